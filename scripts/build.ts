@@ -23,7 +23,7 @@ import { type BuildOptions, build, type Metafile, type Plugin } from 'esbuild';
 import manifest from '../package.json' with { type: 'json' };
 import { currentCommit } from '../src/base/commit.ts';
 import { oldestNode } from '../src/base/version.ts';
-import { highsFiles } from '../src/work/workflows/allocation/solver/highs-files.ts';
+import { highsFiles } from '../src/features/allocation/solver/highs-files.ts';
 import { checkedFrameworks } from './checked-frameworks.ts';
 import { unreachedDeclarations } from './declarations.ts';
 import { billOfMaterials } from './supply-chain.ts';

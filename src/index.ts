@@ -107,8 +107,47 @@ export type {
 } from './crdt/registry/record.ts';
 export type { FindOptions, FoundAgent, FoundAgents } from './crdt/registry/search.ts';
 export * from './deprecated/exports.ts';
+export type {
+  AcceptedAward,
+  AllocateOptions,
+  Allocation,
+  AllocationBid,
+  AllocationGoal,
+  Award,
+  UnawardedLot,
+} from './features/allocation/api/allocation.ts';
+export type { InviteOptions, LinkGrant, LinkStatus, MeshLinks } from './features/links/node/mesh-links.ts';
+export type {
+  Round,
+  RoundAnswer,
+  RoundDecision,
+  RoundEnd,
+  RoundOutcome,
+  RoundParticipant,
+  RoundRule,
+  RoundSeat,
+  RoundStatus,
+} from './features/rounds/api/round.ts';
+export type {
+  AnswerRoundOptions,
+  AskRoundOptions,
+  GetRoundOptions,
+  ListRoundsOptions,
+  RoundSummary,
+  Rounds,
+} from './features/rounds/api/rounds.ts';
+export { borda } from './features/rounds/rules/borda.ts';
+export { majorityVote, plurality } from './features/rounds/rules/first-choices.ts';
+export { medianScore } from './features/rounds/rules/median-score.ts';
+export type {
+  MedianOutcome,
+  RoundChoice,
+  RuleOptions,
+  RuleOutcome,
+  SpoiledAnswer,
+} from './features/rounds/rules/rules.ts';
+export { schulze } from './features/rounds/rules/schulze.ts';
 export type { HomeChannels, HomeGroup, HomeStatus, MeshHomes } from './node/health/mesh-homes.ts';
-export type { InviteOptions, LinkGrant, LinkStatus, MeshLinks } from './node/links/mesh-links.ts';
 export type { Mesh, MeshEvents } from './node/mesh.ts';
 export type { CoordinationOptions, MeshOptions, OpenTelemetryApi } from './node/options.ts';
 export type { Libp2pOptions, MeshLibp2p } from './p2p/libp2p-options.ts';
@@ -345,15 +384,6 @@ export type {
   SubscribeOptions,
   TopicSubscription,
 } from './work/streams/streams.ts';
-export type {
-  AcceptedAward,
-  AllocateOptions,
-  Allocation,
-  AllocationBid,
-  AllocationGoal,
-  Award,
-  UnawardedLot,
-} from './work/workflows/allocation/allocation.ts';
 export type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './work/workflows/calls.ts';
 export type {
   FlowVariable,
@@ -364,36 +394,6 @@ export type {
   RunLockOptions,
 } from './work/workflows/mesh-flow.ts';
 export type { Addressing, FlowCallOptions, MessageOptions, Recipient } from './work/workflows/messages.ts';
-export type {
-  Round,
-  RoundAnswer,
-  RoundDecision,
-  RoundEnd,
-  RoundOutcome,
-  RoundParticipant,
-  RoundRule,
-  RoundSeat,
-  RoundStatus,
-} from './work/workflows/rounds/round.ts';
-export type {
-  AnswerRoundOptions,
-  AskRoundOptions,
-  GetRoundOptions,
-  ListRoundsOptions,
-  RoundSummary,
-  Rounds,
-} from './work/workflows/rounds/rounds.ts';
-export { borda } from './work/workflows/rounds/rules/borda.ts';
-export { majorityVote, plurality } from './work/workflows/rounds/rules/first-choices.ts';
-export { medianScore } from './work/workflows/rounds/rules/median-score.ts';
-export type {
-  MedianOutcome,
-  RoundChoice,
-  RuleOptions,
-  RuleOutcome,
-  SpoiledAnswer,
-} from './work/workflows/rounds/rules/rules.ts';
-export { schulze } from './work/workflows/rounds/rules/schulze.ts';
 export type { StepsOptions, WorkflowStep } from './work/workflows/step.ts';
 export type {
   HistoryOptions,

@@ -14,7 +14,7 @@ const rules: readonly (readonly [RegExp, Tier])[] = [
   [/\.release\.test\.ts$/, 'release'],
   [/^test\/releases\/older\//, 'release'],
   [/\.(slow|property)\.test\.ts$/, 'slow'],
-  [/^test\/(agents|base|browser|conformance|control|crdt|page|protocols|work)\//, 'quick'],
+  [/^test\/(agents|base|browser|conformance|control|crdt|features|page|protocols|work)\//, 'quick'],
   [/^test\/docs\/(guarantees|length|links)\./, 'quick'],
 ];
 

@@ -12,24 +12,29 @@ import type { LinkRequest } from '../../src/base/links/links.ts';
 import { pooledRng, realClock } from '../../src/base/runtime/clock.ts';
 import type { Runtime } from '../../src/base/runtime/runtime.ts';
 import { version } from '../../src/base/version.ts';
-import { defaultOffer } from '../../src/node/links/peer.ts';
-import { checkInput, checkReply, newTerms, probe } from '../../src/node/links/requests.ts';
-import { dialBackoff } from '../../src/node/links/site/dialer.ts';
-import { type Credential, connect, credentialsOf, type HandshakeParts } from '../../src/node/links/site/handshake.ts';
-import { LinkProblem } from '../../src/node/links/site/problems.ts';
-import { Libp2pLinkTransport } from '../../src/p2p/link/libp2p-transport.ts';
-import type { LinkSession } from '../../src/p2p/link/session.ts';
-import { decodeStored } from '../../src/protocols/store/store.ts';
-import { beginning } from '../../src/work/channels/history.ts';
 import {
   type Delivery,
   deliverRequest,
   type Receipt,
   type WireBatch,
   type WireMessage,
-} from '../../src/work/link-mail/wire.ts';
-import type { Uplink } from '../../src/work/links/rows.ts';
-import { changesRequest, differenceRequest, headsRequest } from '../../src/work/mirrors/protocol.ts';
+} from '../../src/features/links/mail/wire.ts';
+import { changesRequest, differenceRequest, headsRequest } from '../../src/features/links/mirrors/protocol.ts';
+import { defaultOffer } from '../../src/features/links/node/peer.ts';
+import { checkInput, checkReply, newTerms, probe } from '../../src/features/links/node/requests.ts';
+import { dialBackoff } from '../../src/features/links/node/site/dialer.ts';
+import {
+  type Credential,
+  connect,
+  credentialsOf,
+  type HandshakeParts,
+} from '../../src/features/links/node/site/handshake.ts';
+import { LinkProblem } from '../../src/features/links/node/site/problems.ts';
+import type { Uplink } from '../../src/features/links/validator/rows.ts';
+import { beginning } from '../../src/features/messages/channels/history.ts';
+import { Libp2pLinkTransport } from '../../src/p2p/link/libp2p-transport.ts';
+import type { LinkSession } from '../../src/p2p/link/session.ts';
+import { decodeStored } from '../../src/protocols/store/store.ts';
 import { serve } from './serve.ts';
 
 const runtime: Runtime = { clock: realClock, rng: pooledRng(), onError: (error) => assert.ifError(error) };

@@ -1,27 +1,27 @@
 /** The machine that orders a node's commands: the primitives, workflows, saved states, schedules, streams, documents. */
 
+import { MirroredMaps } from '../features/links/mirrors/rows/reducer.ts';
+import { LinksReducer } from '../features/links/validator/reducer.ts';
+import { hasSentToItself } from '../features/messages/channels/by-agent.ts';
+import { ChannelsReducer } from '../features/messages/channels/reducer.ts';
+import { hasSubscriptions } from '../features/messages/validator/subscriptions.ts';
+import { RoundsReducer } from '../features/rounds/validator/queries.ts';
 import type { VerifySignature } from '../protocols/coordination/primitives/barrier/reducer.ts';
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import { primitiveReducers } from '../protocols/coordination/primitives.ts';
 import type { Reducers, RowReader, Voice } from '../protocols/store/declare.ts';
-import { hasSentToItself } from '../work/channels/by-agent.ts';
-import { ChannelsReducer } from '../work/channels/reducer.ts';
 import { MeshMaps } from '../work/endings/mesh-maps.ts';
 import { EndingsReducer } from '../work/endings/reducer.ts';
 import { validHoldOf } from '../work/holds.ts';
 import { hostsOf } from '../work/host-rules.ts';
-import { LinksReducer } from '../work/links/reducer.ts';
-import { MirroredMaps } from '../work/mirrors/rows/reducer.ts';
 import { alarmsOf } from '../work/schedules/alarm-names.ts';
 import { SchedulesReducer } from '../work/schedules/reducer.ts';
 import { schedules } from '../work/schedules/store.ts';
 import { StreamsReducer } from '../work/streams/reducer.ts';
 import { heads } from '../work/streams/store.ts';
 import { InviteesReducer } from '../work/workflows/journal/invitees.ts';
-import { hasSubscriptions } from '../work/workflows/journal/messages/subscriptions.ts';
 import type { HomesIn } from '../work/workflows/journal/reclaims.ts';
 import { JournalReducer } from '../work/workflows/journal/reducer.ts';
-import { RoundsReducer } from '../work/workflows/journal/rounds/queries.ts';
 import { StandInsReducer } from '../work/workflows/journal/stand-ins.ts';
 import { DocumentsReducer } from './shared/documents/reducer.ts';
 import { hasDocument } from './shared/documents/store.ts';

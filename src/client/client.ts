@@ -4,6 +4,8 @@ import type { AnyApi } from '../agents/api/starting.ts';
 import type { Arrived } from '../base/arrived.ts';
 import type { QuorateError } from '../base/errors.ts';
 import type { Value } from '../base/value.ts';
+import type { RoundStatus } from '../features/rounds/api/round.ts';
+import type { RoundSummary } from '../features/rounds/api/rounds.ts';
 import type { MapChange, MapEntry, Versioned } from '../protocols/coordination/primitives/atoms/atoms.ts';
 import type {
   AuctionOptions,
@@ -37,8 +39,6 @@ import type {
 } from '../protocols/variables/learning-types.ts';
 import type { VariableExplanation } from '../protocols/variables/variables.ts';
 import type { ReadStreamOptions, StreamEntry, StreamItem, StreamStatus } from '../work/streams/streams.ts';
-import type { RoundStatus } from '../work/workflows/rounds/round.ts';
-import type { RoundSummary } from '../work/workflows/rounds/rounds.ts';
 import type { WorkflowStatus } from '../work/workflows/workflows.ts';
 
 export interface ClientOptions {

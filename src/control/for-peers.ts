@@ -10,7 +10,7 @@ import { checkInput, type Operation, type OperationContext } from './operation.t
 /** Loads operations by the first word of their names. */
 const loaders = new Map<string | undefined, () => Promise<readonly Operation[]>>([
   ['agents', async () => (await import('./operations/call.ts')).calls],
-  ['rounds', async () => (await import('./operations/rounds.ts')).rounds],
+  ['rounds', async () => (await import('../features/rounds/control/operations.ts')).rounds],
   ['tasks', async () => (await import('./operations/tasks.ts')).tasks],
   ['workflows', async () => (await import('./operations/workflows.ts')).workflows],
 ]);

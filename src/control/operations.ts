@@ -4,6 +4,8 @@
  */
 
 import { QuorateError } from '../base/errors.ts';
+import { links } from '../features/links/control/operations.ts';
+import { rounds } from '../features/rounds/control/operations.ts';
 import type { Mesh } from '../node/mesh.ts';
 import { checkInput, type Operation, type OperationContext } from './operation.ts';
 import { access } from './operations/access.ts';
@@ -24,13 +26,11 @@ import { homes } from './operations/homes.ts';
 import { infrastructure } from './operations/infrastructure.ts';
 import { keyedAgents } from './operations/keyed-agents.ts';
 import { leases } from './operations/leases.ts';
-import { links } from './operations/links.ts';
 import { locks } from './operations/locks.ts';
 import { endMember, members } from './operations/members.ts';
 import { outbox } from './operations/outbox.ts';
 import { proposals } from './operations/proposals.ts';
 import { rateLimits } from './operations/rate-limits.ts';
-import { rounds } from './operations/rounds.ts';
 import { schedules } from './operations/schedules.ts';
 import { scoped } from './operations/scope.ts';
 import { search } from './operations/search.ts';

@@ -13,8 +13,8 @@ import {
   words,
 } from '../../control/field.ts';
 import { given, type Input } from '../../control/operation.ts';
-import { linkGrant } from '../../control/operations/links.ts';
 import { networkKeyIn, networkKeyVariable, readNetworkKey } from '../../control/shell/network-key.ts';
+import { linkGrant } from '../../features/links/control/operations.ts';
 import type { Logger, MeshOptions } from '../../index.ts';
 import { anyListenAddress, listenAddress } from '../../integrations/web/mounts.ts';
 import { addresses } from '../addresses.ts';

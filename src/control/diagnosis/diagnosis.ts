@@ -14,12 +14,12 @@ import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
 import { isKeyExposed, isOpenToOthers, type System, systemOf } from '../../base/system.ts';
 import { describeVersion, tooOld } from '../../base/version.ts';
+import { checkLinks } from '../../features/links/control/diagnosis.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import type { MeshOptions } from '../../node/options.ts';
 import { lacksRoot } from '../default-home.ts';
 import { checkZone, diagnoseAgreement } from './agreement.ts';
 import { describeArchive } from './archive.ts';
-import { checkLinks } from './links.ts';
 import { checkRefusals } from './refusals.ts';
 import { diagnoseTuning } from './tuning.ts';
 

@@ -6,6 +6,7 @@
 import { whenSettled } from '../../base/catching.ts';
 import { forwarded, HostLost, type MarkedCall, type RunControl } from '../../base/forwarding.ts';
 import { describeThrown } from '../../base/thrown.ts';
+import { RoundCalls } from '../../features/rounds/control/serving.ts';
 import { demand } from '../access/guard.ts';
 import { refuseInternal } from '../internal-names.ts';
 import { EagerStep } from './eager-step.ts';
@@ -13,7 +14,6 @@ import { type Flow, MeshCalls, type Withdrawable } from './mesh-calls.ts';
 import type { FlowCall } from './messages.ts';
 import { needOf } from './offers.ts';
 import { openStep } from './open-steps.ts';
-import { RoundCalls } from './round-calls.ts';
 import { changeSubscription, sendMessage } from './sending.ts';
 import { errorIn, type Scope, type Worker } from './worker.ts';
 

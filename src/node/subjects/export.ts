@@ -3,8 +3,8 @@ import { segmentsSchema } from '../../agents/shared/states/commands.ts';
 import type { ExportedItem, SubjectItem } from '../../base/access/subjects.ts';
 import { ignoring, isOneOf } from '../../base/catching.ts';
 import type { Value } from '../../base/value.ts';
+import { seatsSchema } from '../../features/rounds/validator/replies.ts';
 import type { Stream } from '../../work/streams/streams.ts';
-import { seatsSchema } from '../../work/workflows/journal/rounds/replies.ts';
 import type { Inventory } from './inventory.ts';
 
 export async function* exportWithAliases(inventory: Inventory): AsyncGenerator<ExportedItem, void> {

@@ -1,19 +1,19 @@
 /** Starts the parts with which validators carry news from one group to another. */
 
-import { MeshCarrier } from '../../agents/shared/homes/carrier.ts';
 import { originOf } from '../../agents/shared/homes/enrolment.ts';
 import type { KnownHomes } from '../../agents/shared/homes/known-homes.ts';
 import type { KindHosts } from '../../agents/shared/hosts/kind-hosts.ts';
 import type { Links } from '../../base/links/links.ts';
+import { loadMail } from '../../features/links/node/load-side.ts';
+import type { Carrier, SendingGroup } from '../../features/messages/channels/carrier.ts';
+import { ChannelDriver } from '../../features/messages/channels/driver.ts';
+import { MeshCarrier } from '../../features/messages/node/carrier.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
-import type { Carrier, SendingGroup } from '../../work/channels/carrier.ts';
-import { ChannelDriver } from '../../work/channels/driver.ts';
 import { type Groups, type Home, servedBy } from '../../work/homes/homes.ts';
 import { ZoneTicks } from '../../work/schedules/zone-ticks.ts';
 import { BarrierWatch } from '../../work/workflows/proxies/barrier-watch.ts';
 import { InviteeDriver } from '../../work/workflows/proxies/invitee-driver.ts';
 import { AbsentWorkers } from '../../work/workflows/worker/absent-workers.ts';
-import { loadMail } from '../links/load-side.ts';
 import type { Assembly } from '../parts.ts';
 
 interface Part {

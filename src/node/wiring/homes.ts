@@ -2,8 +2,8 @@
 import type { KindHosts } from '../../agents/shared/hosts/kind-hosts.ts';
 import type { Links } from '../../base/links/links.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
+import type { ChannelDriver } from '../../features/messages/channels/driver.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import type { ChannelDriver } from '../../work/channels/driver.ts';
 import type { Groups, Home, Homes } from '../../work/homes/homes.ts';
 import type { FailingCalls } from '../../work/schedules/schedules.ts';
 import type { ReaderStore } from '../../work/workflows/handles/delay-reader.ts';

@@ -2,9 +2,9 @@
 import * as v from 'valibot';
 import { decodeValue } from '../../base/encoding/codec.ts';
 import { shortNameOf } from '../../base/links/users.ts';
+import { followBanOfPeer } from '../../features/links/validator/reducer.ts';
 import { decodedAs, name, type RowCommandContext } from '../../protocols/store/declare.ts';
 import { bans } from '../ended-work.ts';
-import { followBanOfPeer } from '../links/reducer.ts';
 import { suspensions } from '../schedules/alarm-subjects.ts';
 import { bansTopic, type Command } from './commands.ts';
 

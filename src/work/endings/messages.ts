@@ -1,4 +1,6 @@
 /** The messages of a subject that the channels hold: delayed, on their way, or kept in case of a restore. */
+
+import { eraseMessage, parcels, stopAwaiting } from '../../features/messages/channels/rows.ts';
 import {
   type Answer,
   done,
@@ -7,7 +9,6 @@ import {
   type RowReader,
   refused,
 } from '../../protocols/store/declare.ts';
-import { eraseMessage, parcels, stopAwaiting } from '../channels/rows.ts';
 import { hostsOfKind, kindAbove } from '../host-rules.ts';
 import type { Message } from '../workflows/journal/rows/message.ts';
 import { findRun } from '../workflows/journal/rows/run.ts';

@@ -16,9 +16,9 @@ import {
   thrownIn,
 } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
+import { bounceReasons } from '../../features/messages/channels/commands.ts';
 import { maxNameLength } from '../../protocols/store/declare.ts';
 import { otherVersion } from '../../protocols/store/store.ts';
-import { bounceReasons } from '../channels/commands.ts';
 import type { Approval } from './calls.ts';
 import { maxCalls, maxUnread } from './journal/commands.ts';
 import type { Head } from './journal/replies.ts';

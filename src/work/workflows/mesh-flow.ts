@@ -3,6 +3,9 @@
 import type { Value } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { FoundAgent } from '../../crdt/registry/search.ts';
+import type { AllocateOptions, Allocation } from '../../features/allocation/api/allocation.ts';
+import type { Round } from '../../features/rounds/api/round.ts';
+import type { AskRoundOptions } from '../../features/rounds/api/rounds.ts';
 import type { AuctionOptions, AuctionResult } from '../../protocols/coordination/primitives/auctions/auctions.ts';
 import type { BarrierOptions, BarrierPassage } from '../../protocols/coordination/primitives/barrier/barrier.ts';
 import type { Invitee } from '../../protocols/coordination/primitives/invitee.ts';
@@ -18,11 +21,8 @@ import type {
   Trial,
   TrialRequest,
 } from '../../protocols/variables/learning-types.ts';
-import type { AllocateOptions, Allocation } from './allocation/allocation.ts';
 import type { Flow, WaitOptions } from './calls.ts';
 import type { Addressing } from './messages.ts';
-import type { Round } from './rounds/round.ts';
-import type { AskRoundOptions } from './rounds/rounds.ts';
 
 /**
  * The flow that the mesh gives to actions and workflows. `Flow` is the part that a test double must have.

@@ -1,7 +1,7 @@
 /** The handshake under lost frames, late commands and restarts. The checkers know nothing of marks. */
 import { expect, it } from 'vitest';
 import { pause } from '../../../src/base/runtime/clock.ts';
-import type { NodeLinks } from '../../../src/node/links/node-links.ts';
+import type { NodeLinks } from '../../../src/features/links/node/node-links.ts';
 import { SimulatedWorld } from '../../../src/p2p/simulated/world.ts';
 import { seeds } from '../../simulation/seeds.ts';
 import { Disk, grant, type Image, Rig, start } from './rig.ts';

@@ -5,8 +5,8 @@
 import { expect, it } from 'vitest';
 import { decodeValue } from '../../../src/base/encoding/codec.ts';
 import { pause } from '../../../src/base/runtime/clock.ts';
-import { checkInput, checkReply, hello } from '../../../src/node/links/requests.ts';
-import { refusedBy } from '../../../src/node/links/site/problems.ts';
+import { checkInput, checkReply, hello } from '../../../src/features/links/node/requests.ts';
+import { refusedBy } from '../../../src/features/links/node/site/problems.ts';
 import { decodeFrame } from '../../../src/p2p/link/frames.ts';
 import type { LinkConnection } from '../../../src/p2p/link/transport.ts';
 import { SimulatedWorld } from '../../../src/p2p/simulated/world.ts';

@@ -2,17 +2,17 @@
 import { QuorateError } from '../../../src/base/errors.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { type Clock, pause, type Rng } from '../../../src/base/runtime/clock.ts';
-import { loadLinks } from '../../../src/node/links/load-side.ts';
-import { NodeLinks } from '../../../src/node/links/node-links.ts';
-import type { LateParts, NodeParts } from '../../../src/node/links/side.ts';
+import { loadLinks } from '../../../src/features/links/node/load-side.ts';
+import { NodeLinks } from '../../../src/features/links/node/node-links.ts';
+import type { LateParts, NodeParts } from '../../../src/features/links/node/side.ts';
+import { LinksReducer } from '../../../src/features/links/validator/reducer.ts';
+import { ChannelsReducer } from '../../../src/features/messages/channels/reducer.ts';
 import type { LinkConnection, LinkTransport } from '../../../src/p2p/link/transport.ts';
 import type { ChannelReceiver } from '../../../src/p2p/network.ts';
 import { LocalEntries } from '../../../src/protocols/sharing/local-entries.ts';
 import { CommandClient } from '../../../src/protocols/store/client/client.ts';
 import { LocalOrdering } from '../../../src/protocols/store/client/local-ordering.ts';
 import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
-import { ChannelsReducer } from '../../../src/work/channels/reducer.ts';
-import { LinksReducer } from '../../../src/work/links/reducer.ts';
 import { quiet } from '../../mesh/mesh-nodes.ts';
 
 await loadLinks();

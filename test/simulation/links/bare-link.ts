@@ -2,8 +2,8 @@
 import * as v from 'valibot';
 import { expect } from 'vitest';
 import type { LinkRequest, Links } from '../../../src/base/links/links.ts';
+import { linksOf } from '../../../src/features/links/node/node-links.ts';
 import type { Mesh } from '../../../src/index.ts';
-import { linksOf } from '../../../src/node/links/node-links.ts';
 import type { SimulatedMesh } from '../../../src/testing.ts';
 
 export const grant = { agents: ['ledger/all'] };

@@ -2,11 +2,6 @@
 import { expect, it, vi } from 'vitest';
 import { defaultLimits } from '../../../src/base/access/grant.ts';
 import type { LinkContext } from '../../../src/base/links/links.ts';
-import type { Mesh } from '../../../src/index.ts';
-import { linksOf, NodeLinks } from '../../../src/node/links/node-links.ts';
-import { CommandClient } from '../../../src/protocols/store/client/client.ts';
-import { parcelCodec } from '../../../src/protocols/variables/mirror/parcel.ts';
-import { simulateMesh } from '../../../src/testing.ts';
 import {
   changesRequest,
   differenceRequest,
@@ -16,7 +11,12 @@ import {
   parcelRequest,
   valueRequest,
   variableRequest,
-} from '../../../src/work/mirrors/protocol.ts';
+} from '../../../src/features/links/mirrors/protocol.ts';
+import { linksOf, NodeLinks } from '../../../src/features/links/node/node-links.ts';
+import type { Mesh } from '../../../src/index.ts';
+import { CommandClient } from '../../../src/protocols/store/client/client.ts';
+import { parcelCodec } from '../../../src/protocols/variables/mirror/parcel.ts';
+import { simulateMesh } from '../../../src/testing.ts';
 import { size } from '../seeds.ts';
 import { findingOf, quiet, shopWith, until } from './mirrors.ts';
 

@@ -23,17 +23,19 @@ if (has('src/storage/chunk-file.ts')) {
   substitute('src/storage/chunk-file.ts', (await import('./machine/chunk-files.ts')).chunkFiles);
   await import('./machine/quirks.ts');
 }
-if (has('src/work/workflows/allocation/solver/solver.ts')) {
+if (has('src/features/allocation/solver/solver.ts')) {
   // The solver must know that time is virtual, and these hosts have what looks like the real clock.
-  const solver = await import('../../../src/work/workflows/allocation/solver/solver.ts');
+  const solver = await import('../../../src/features/allocation/solver/solver.ts');
   await solver.loadSolver();
   const solverFor = (_: unknown, signal: AbortSignal) => solver.solverFor({ hold() {} }, signal);
-  substitute('src/work/workflows/allocation/solver/solver.ts', { ...solver, solverFor });
+  substitute('src/features/allocation/solver/solver.ts', { ...solver, solverFor });
 }
 substitute('src/p2p/libp2p/network.ts', { Libp2pNetwork: (await import('./machine/network.ts')).IpNetwork });
 if (has('src/p2p/link/libp2p-transport.ts')) {
   const { IpLinkTransport } = await import('./machine/links.ts');
-  substitute('src/node/links/transport.ts', { openTransport: async (parts: never) => new IpLinkTransport(parts) });
+  substitute('src/features/links/node/transport.ts', {
+    openTransport: async (parts: never) => new IpLinkTransport(parts),
+  });
 }
 // `createMesh` loads this lazily, and reading files would take real time in the middle of a run.
 await import('../../../src/node/neighbours/on-machine.ts');

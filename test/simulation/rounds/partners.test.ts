@@ -1,12 +1,12 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { verifyRound } from '../../../src/certificates.ts';
+import { beginning } from '../../../src/features/messages/channels/history.ts';
+import { readSeats } from '../../../src/features/rounds/records/reading.ts';
 import { type AskRoundOptions, defineAgent, type Mesh } from '../../../src/index.ts';
 import { SimulatedLinkTransport } from '../../../src/p2p/link/simulated-transport.ts';
 import { simulateMesh } from '../../../src/testing.ts';
-import { beginning } from '../../../src/work/channels/history.ts';
 import { partsOfFlow } from '../../../src/work/workflows/flow/flow.ts';
-import { readSeats } from '../../../src/work/workflows/round-records/reading.ts';
 
 const secret = 'the secret bid of';
 const carrier = defineAgent({

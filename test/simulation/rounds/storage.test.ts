@@ -2,10 +2,10 @@
 import { createHash } from 'node:crypto';
 import { expect, it, vi } from 'vitest';
 import { z } from 'zod';
+import type { RoundParticipant } from '../../../src/features/rounds/api/round.ts';
 import { defineAgent, type Mesh } from '../../../src/index.ts';
 import { ValuesReducer } from '../../../src/protocols/store/machine/values-reducer.ts';
 import { simulateMesh } from '../../../src/testing.ts';
-import type { RoundParticipant } from '../../../src/work/workflows/rounds/round.ts';
 
 const noise = (length: number): Uint8Array => new Uint8Array(createHash('shake256', { outputLength: length }).digest());
 

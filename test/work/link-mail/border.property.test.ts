@@ -8,11 +8,11 @@ import { encodeReference, storedApart } from '../../../src/base/encoding/value-r
 import { QuorateError } from '../../../src/base/errors.ts';
 import { peerIn } from '../../../src/base/links/users.ts';
 import { isNonRetryable, NonRetryableError, reviveThrown } from '../../../src/base/thrown.ts';
+import { type Arrival, exportBatch, importBatch } from '../../../src/features/links/mail/border.ts';
+import { farGroupOf, farName } from '../../../src/features/links/mail/far-groups.ts';
+import type { Batch } from '../../../src/features/messages/channels/commands.ts';
+import { beginning } from '../../../src/features/messages/channels/history.ts';
 import { referencesIn } from '../../../src/protocols/store/declare.ts';
-import type { Batch } from '../../../src/work/channels/commands.ts';
-import { beginning } from '../../../src/work/channels/history.ts';
-import { type Arrival, exportBatch, importBatch } from '../../../src/work/link-mail/border.ts';
-import { farGroupOf, farName } from '../../../src/work/link-mail/far-groups.ts';
 import { encodeFailure, failureIn } from '../../../src/work/workflows/failures.ts';
 import { type Message, type MessageOf, message } from '../../../src/work/workflows/journal/rows/message.ts';
 import { runs } from '../../simulation/seeds.ts';

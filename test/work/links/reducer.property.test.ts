@@ -2,10 +2,10 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
 import { type NodeId, nodeIdFromPublicKey } from '../../../src/base/identity/node-id.ts';
+import type { Changes } from '../../../src/features/links/validator/commands.ts';
+import { LinksReducer } from '../../../src/features/links/validator/reducer.ts';
 import { answerIn, unwrap } from '../../../src/protocols/store/client/answers.ts';
 import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
-import type { Changes } from '../../../src/work/links/commands.ts';
-import { LinksReducer } from '../../../src/work/links/reducer.ts';
 import { runs } from '../../simulation/seeds.ts';
 
 const keys = [1, 2, 3].map((byte) => nodeIdFromPublicKey(new Uint8Array(32).fill(byte)));

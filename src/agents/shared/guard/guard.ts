@@ -8,8 +8,9 @@
  * Every command has an entry in `checks`, or belongs to a reducer that needs none. A test lists those reducers.
  */
 import * as v from 'valibot';
+import type { ChannelCommand } from '../../../features/messages/channels/commands.ts';
+import { parseRoundId } from '../../../features/rounds/validator/commands.ts';
 import type { Answer, GuardContext } from '../../../protocols/store/declare.ts';
-import type { ChannelCommand } from '../../../work/channels/commands.ts';
 import { refusalOfEnded } from '../../../work/endings/refusal.ts';
 import { hostRules, hostsOfKind, kindAbove } from '../../../work/host-rules.ts';
 import { alarmOfCall } from '../../../work/schedules/alarm-calls.ts';
@@ -18,7 +19,6 @@ import { alarmsQueue, type ScheduleCommand } from '../../../work/schedules/comma
 import type { StreamCommand } from '../../../work/streams/commands.ts';
 import type { JournalCommand } from '../../../work/workflows/journal/commands.ts';
 import type { InviteeCommand } from '../../../work/workflows/journal/invitees.ts';
-import { parseRoundId } from '../../../work/workflows/journal/rounds/commands.ts';
 import { isFromHome, message } from '../../../work/workflows/journal/rows/message.ts';
 import { agentOf, findRun } from '../../../work/workflows/journal/rows/run.ts';
 import type { DocumentCommand } from '../documents/commands.ts';

@@ -11,10 +11,10 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { stampToMs } from '../../../base/runtime/hlc.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
+import { delayedOfAgent } from '../../../features/messages/channels/commands.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { decodeStored, isReleased, parseReply, type Sent, type Store, unwrap } from '../../../protocols/store/store.ts';
-import { delayedOfAgent } from '../../../work/channels/commands.ts';
 import type { AgentDetails, SavedAgent } from '../../api/agents.ts';
 import {
   type CommandOf,

@@ -16,6 +16,8 @@ import { decodeInert, encodeValue } from '../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { msToStamp } from '../../../base/runtime/hlc.ts';
 import { isPlainObject } from '../../../crdt/registry/record.ts';
+import { hasSentToItself } from '../../../features/messages/channels/by-agent.ts';
+import { hasSubscriptions } from '../../../features/messages/validator/subscriptions.ts';
 import {
   type Answer,
   done,
@@ -29,7 +31,6 @@ import {
   shareOf,
 } from '../../../protocols/store/declare.ts';
 import { isSuspect } from '../../../protocols/store/store.ts';
-import { hasSentToItself } from '../../../work/channels/by-agent.ts';
 import { deleteAnswers, sweepAnswers } from '../../../work/endings/answers.ts';
 import {
   expireTombstone,
@@ -65,7 +66,6 @@ import {
   withdrawnFrom,
 } from '../../../work/holds.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
-import { hasSubscriptions } from '../../../work/workflows/journal/messages/subscriptions.ts';
 import { findRun } from '../../../work/workflows/journal/rows/run.ts';
 import { firstOpenOf } from '../../../work/workflows/journal/rows/turns.ts';
 import {

@@ -7,6 +7,7 @@
 import { isNamedAfter } from '../../../base/access/owned-ids.ts';
 import { hubName } from '../../../base/links/links.ts';
 import { peerIn, userIn } from '../../../base/links/users.ts';
+import { sites, uplinkRow } from '../../../features/links/validator/rows.ts';
 import {
   type Payer,
   type RangeOptions,
@@ -18,7 +19,6 @@ import {
   table,
 } from '../../../protocols/store/declare.ts';
 import { forgetOrphan } from '../../../work/holds.ts';
-import { sites, uplinkRow } from '../../../work/links/rows.ts';
 import { type OrderedSave, savedTopic } from './commands.ts';
 import { blockBytes, filterBytes, hasBits, positionOf, setBits } from './id-filter.ts';
 import { unlist } from './listing-rows.ts';

@@ -4,9 +4,9 @@ import { didYouMean } from '../../../base/checks/known-names.ts';
 import { limitedForMs } from '../../../base/errors.ts';
 import { withReadableIds } from '../../../base/reporting/run-names.ts';
 import { explainThrown, reviveThrown, type Thrown } from '../../../base/thrown.ts';
+import type { RoundSummaryView } from '../../../features/rounds/validator/replies.ts';
 import { rootName } from '../../homes/names.ts';
 import { type Deadlock, nameOfRun, type Stored } from '../deadlocks/graph.ts';
-import type { RoundSummaryView } from '../journal/rounds/replies.ts';
 import type { RunDelay } from '../workflows.ts';
 import type { Absentees } from './absentees.ts';
 

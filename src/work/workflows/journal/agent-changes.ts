@@ -1,9 +1,9 @@
 /** What becomes of the runs of an agent when its record changes hands, or is deleted. */
 
+import { dropSubscriptions } from '../../../features/messages/validator/subscriptions.ts';
 import { corrected, timeOfDate } from '../../../protocols/store/declare.ts';
 import { runsOfAgent } from '../../holds.ts';
 import { runTopic } from './commands.ts';
-import { dropSubscriptions } from './messages/subscriptions.ts';
 import { end, hasLostRecord, type Loss, lose, tellOwner, turnsOf } from './owners.ts';
 import { forget } from './retention.ts';
 import { type Change, maxRunsAtOnce } from './rows/change.ts';

@@ -2,6 +2,8 @@
 
 import * as v from 'valibot';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
+import { bounceSchema } from '../../../features/messages/channels/commands.ts';
+import { bytesOfSeat, opening, personCommands, roundEntry } from '../../../features/rounds/validator/commands.ts';
 import {
   bytes,
   integer,
@@ -14,8 +16,6 @@ import {
   trace,
   whole,
 } from '../../../protocols/store/declare.ts';
-import { bounceSchema } from '../../channels/commands.ts';
-import { bytesOfSeat, opening, personCommands, roundEntry } from './rounds/commands.ts';
 import {
   bytesOfMessages,
   type Committed,

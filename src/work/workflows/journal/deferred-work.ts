@@ -6,13 +6,13 @@
 
 import { decodeValue } from '../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
+import { cancelCallee, releaseStaged } from '../../../features/messages/validator/post.ts';
+import { releaseRounds } from '../../../features/rounds/validator/retention.ts';
 import { isPatchNote, runTopic } from './commands.ts';
 import { free } from './holdings.ts';
 import { endInvitation } from './invitations.ts';
-import { cancelCallee, releaseStaged } from './messages/post.ts';
 import { assign, parkUntil, tellOwner } from './owners.ts';
 import { expire } from './retention.ts';
-import { releaseRounds } from './rounds/retention.ts';
 import { type Budget, type Change, maxRunsAtOnce } from './rows/change.ts';
 import { add, entryAt } from './rows/entries.ts';
 import { isApproval } from './rows/questions.ts';

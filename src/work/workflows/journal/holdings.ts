@@ -8,11 +8,11 @@
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import { type NodeId, noNode } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
+import { cancelCallee } from '../../../features/messages/validator/post.ts';
+import { leaveRound } from '../../../features/rounds/validator/retention.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import { done } from '../../../protocols/store/declare.ts';
 import { type JournalCommand, runTopic } from './commands.ts';
-import { cancelCallee } from './messages/post.ts';
-import { leaveRound } from './rounds/retention.ts';
 import type { Change } from './rows/change.ts';
 import { add, isStale, watchTimeouts } from './rows/entries.ts';
 import { payerOf, type Run } from './rows/run.ts';

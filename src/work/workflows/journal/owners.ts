@@ -13,6 +13,7 @@
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
+import { postResult } from '../../../features/messages/validator/post.ts';
 import type { RowDeadline, RowReader } from '../../../protocols/store/declare.ts';
 import { timeOfDate } from '../../../protocols/store/declare.ts';
 import { holderToken, setDue, validHoldOf } from '../../holds.ts';
@@ -26,7 +27,6 @@ import {
   type WholeEntry,
   type Written,
 } from './commands.ts';
-import { postResult } from './messages/post.ts';
 import { keep } from './retention.ts';
 import type { Change } from './rows/change.ts';
 import { add, addMove, entryAt, watchTimeouts } from './rows/entries.ts';

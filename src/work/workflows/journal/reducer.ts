@@ -16,6 +16,24 @@
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
+import { bounce } from '../../../features/messages/validator/bounce.ts';
+import { deliverLetters, receive } from '../../../features/messages/validator/delivery.ts';
+import { postReveal, releasePrefix } from '../../../features/messages/validator/post.ts';
+import { releaseSome, sendAtEnd, sendNow, stage } from '../../../features/messages/validator/send.ts';
+import { revealPrefix } from '../../../features/messages/validator/signed-answers.ts';
+import {
+  askAgain,
+  askAgainPrefix,
+  leaveSome,
+  onAskAgain,
+  unsubscribePrefix,
+} from '../../../features/messages/validator/subscriptions.ts';
+import { giveUpIfUnknown, unknownPrefix } from '../../../features/messages/validator/unknown-agents.ts';
+import { actOnRound, openRound } from '../../../features/rounds/validator/asker.ts';
+import { answerRound, vacateSeat } from '../../../features/rounds/validator/people.ts';
+import { endAtDeadline } from '../../../features/rounds/validator/progress.ts';
+import { dropRound, leaveRound, roundExpiryPrefix } from '../../../features/rounds/validator/retention.ts';
+import { sweepOn, sweepPrefix } from '../../../features/rounds/validator/sweep.ts';
 import {
   type Answer,
   corrected,
@@ -46,16 +64,9 @@ import {
   type Written,
 } from './commands.ts';
 import { cancel, cancelChildren, doDeferredWork } from './deferred-work.ts';
-import { deliverLetters, receive } from './delivery.ts';
 import { answerDoubt, doubtAllLocks } from './doubts.ts';
 import { free, hold, settleHolding } from './holdings.ts';
 import { invitations } from './invitations.ts';
-import { bounce } from './messages/bounce.ts';
-import { postReveal, releasePrefix } from './messages/post.ts';
-import { releaseSome, sendAtEnd, sendNow, stage } from './messages/send.ts';
-import { revealPrefix } from './messages/signed-answers.ts';
-import { askAgain, askAgainPrefix, leaveSome, onAskAgain, unsubscribePrefix } from './messages/subscriptions.ts';
-import { giveUpIfUnknown, unknownPrefix } from './messages/unknown-agents.ts';
 import {
   advance,
   assign,
@@ -77,11 +88,6 @@ import {
 import { answerTo } from './queries.ts';
 import { refused, tooMany } from './refusals.ts';
 import { expire, forget, hasKey, isAwaited, unschedule } from './retention.ts';
-import { actOnRound, openRound } from './rounds/asker.ts';
-import { answerRound, vacateSeat } from './rounds/people.ts';
-import { endAtDeadline } from './rounds/progress.ts';
-import { dropRound, leaveRound, roundExpiryPrefix } from './rounds/retention.ts';
-import { sweepOn, sweepPrefix } from './rounds/sweep.ts';
 import { Change, maxRunsAtOnce } from './rows/change.ts';
 import {
   add,

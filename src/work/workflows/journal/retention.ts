@@ -1,10 +1,10 @@
 /** How long an ended run is kept. */
 
 import type { Dependent } from '../../../base/dependent.ts';
+import { letterOf } from '../../../features/messages/validator/post.ts';
 import type { RowDeadline, RowReader, Rows } from '../../../protocols/store/declare.ts';
 import { corrected, timeOfDate } from '../../../protocols/store/declare.ts';
 import { forEver } from './commands.ts';
-import { letterOf } from './messages/post.ts';
 import type { Head } from './replies.ts';
 import { bitsOf } from './rows/bloom.ts';
 import type { Change } from './rows/change.ts';

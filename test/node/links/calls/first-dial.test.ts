@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import type { Links } from '../../../../src/base/links/links.ts';
 import { seededRng } from '../../../../src/base/runtime/clock.ts';
-import { Peers } from '../../../../src/node/links/calls/peers.ts';
+import { Peers } from '../../../../src/features/links/node/calls/peers.ts';
 import { ManualClock } from '../../../manual-clock.ts';
 
 it('lets a read wait for the first attempt of a slow device, and no longer once that has failed', async () => {

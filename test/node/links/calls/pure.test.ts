@@ -2,14 +2,14 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { QuorateError } from '../../../../src/base/errors.ts';
 import { peerIn, subjectFrom, userIn } from '../../../../src/base/links/users.ts';
-import { errorForPeer, errorFromPeer } from '../../../../src/node/links/calls/errors.ts';
+import { errorForPeer, errorFromPeer } from '../../../../src/features/links/node/calls/errors.ts';
 import {
   emptyPage,
   type Listed,
   mergedPages,
   type Page,
   prefixWithin,
-} from '../../../../src/node/links/calls/pages.ts';
+} from '../../../../src/features/links/node/calls/pages.ts';
 import { handlerFailed } from '../../../../src/protocols/messaging/outcome.ts';
 
 const name = fc.string({ unit: fc.constantFrom('a', 'b', '-', '/'), maxLength: 4 });

@@ -2,8 +2,8 @@
 
 import * as v from 'valibot';
 import { runIdOf } from '../../../../base/access/owned-ids.ts';
+import { bounceReasons } from '../../../../features/messages/channels/commands.ts';
 import { name, node, since, storedValue, trace, whole } from '../../../../protocols/store/declare.ts';
-import { bounceReasons } from '../../../channels/commands.ts';
 import { askingRound, attestation, type Pledge } from './attestation.ts';
 
 /** The name of a run has its kind, a dot and its method. */

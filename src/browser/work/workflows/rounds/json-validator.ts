@@ -1,4 +1,0 @@
-/** A page leaves the validator out for its size. The asker's own schema still checks each answer. */
-import type * as inNode from '../../../../work/workflows/rounds/json-validator.ts';
-
-export const issuesIn: typeof inNode.issuesIn = async () => [];

@@ -1,0 +1,123 @@
+/** Carries the channels of a group across links, and leaves the others to the carrier of its mesh. */
+import { defaultLimits } from '../../../base/access/grant.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import type { Links } from '../../../base/links/links.ts';
+import type { Clock } from '../../../base/runtime/clock.ts';
+import { Deadline } from '../../../base/runtime/waiting.ts';
+import type { Homes } from '../../../work/homes/homes.ts';
+import { rootName } from '../../../work/homes/names.ts';
+import type { Carrier, LinkState, Receiver, SendingGroup } from '../../messages/channels/carrier.ts';
+import type { Lane, Mark } from '../../messages/channels/commands.ts';
+import { exportBatch } from './border.ts';
+import { type FarGroup, farGroupOf, type Side } from './far-groups.ts';
+import { type Delivery, deliverRequest, type Receipt, type WireBatch } from './wire.ts';
+
+/** The border adds to each message, and the batch must still fit into a command. */
+const batchBytes = 16 * 1024;
+/** A peer has this long to answer, and more for large values, as on a link of 64 kbit/s. Milliseconds. */
+const answerMs = 60_000;
+const slowestBytesPerMs = 8;
+
+export interface LinkCarrierParts {
+  readonly links: Links;
+  readonly homes: Pick<Homes, 'isLinked'>;
+  readonly side: Side;
+  readonly clock: Clock;
+  readonly inner: Carrier;
+  readonly from: SendingGroup;
+}
+
+export class LinkCarrier implements Carrier {
+  readonly #parts: LinkCarrierParts;
+  /** By peer. */
+  readonly #changes = new Map<string, number>();
+  /** The homes that have answered with another origin than their channel has. */
+  readonly #doubted = new Set<string>();
+
+  constructor(parts: LinkCarrierParts) {
+    this.#parts = parts;
+  }
+
+  homeOf(unit: string, signal: AbortSignal): Promise<string> {
+    return this.#parts.inner.homeOf(unit, signal);
+  }
+
+  async isUnknown(unit: string, signal: AbortSignal): Promise<boolean> {
+    return (await this.#parts.inner.isUnknown?.(unit, signal)) === true;
+  }
+
+  linkTo(home: string): LinkState | undefined {
+    const { links } = this.#parts;
+    const peer = this.#groupOf(home)?.peer;
+    if (peer === undefined || links.isForgotten(peer)) return undefined;
+    return { peer, isUp: links.isUp(peer), changes: this.#changes.get(peer) ?? 0, grant: links.grantAt(peer) };
+  }
+
+  onLinkChange(listener: (peer: string) => void): () => void {
+    return this.#parts.links.onChange((peer) => {
+      this.#changes.set(peer, (this.#changes.get(peer) ?? 0) + 1);
+      listener(peer);
+    });
+  }
+
+  async reach(home: string, former: string | undefined, signal: AbortSignal): Promise<Receiver | undefined> {
+    const { links, inner } = this.#parts;
+    const group = this.#groupOf(home);
+    if (group === undefined) return inner.reach(home, former, signal);
+    // The name may have been invited again since this node has read the links.
+    if (links.isForgotten(group.peer)) await links.refresh({ signal });
+    if (links.isForgotten(group.peer)) return undefined;
+
+    if (!links.isUp(group.peer)) throw new QuorateError('NOT_DELIVERED', 'The link is down.');
+    const [known, hub = links.origin] = former?.split(' ') ?? [];
+    // The further homes of a former hub have no successors.
+    if (hub !== links.origin && group.home !== rootName) return undefined;
+    const isSure = known !== undefined && !this.#doubted.has(home);
+    const origin = isSure ? known : (await this.#ask(group, { lane: 'calls' }, signal)).origin;
+    if (origin === known) this.#doubted.delete(home);
+    return origin === undefined ? undefined : this.#receiver(home, group, origin, signal);
+  }
+
+  #receiver(name: string, group: FarGroup, origin: string, signal: AbortSignal): Receiver {
+    const { links, from } = this.#parts;
+    const exchange = async (lane: Lane, batch?: WireBatch): Promise<Mark | undefined> => {
+      const receipt = await this.#ask(group, { lane, expected: origin, batch }, signal);
+      if (receipt.origin === origin) return receipt.cursor;
+      this.#doubted.add(name);
+      throw new QuorateError('CONFLICT', 'The receiver has been replaced. The channel turns to its successor.');
+    };
+    return {
+      // All roots have the same origin, and another hub must not get what the former one has acknowledged.
+      origin: links.site === undefined ? origin : `${origin} ${links.origin}`,
+      formerOrigin: origin,
+      batchBytes,
+      cursor: (lane) => exchange(lane),
+      async deliver(lane, batch) {
+        const limits = { ...defaultLimits, ...links.grantAt(group.peer)?.limits };
+        const cursor = await exchange(lane, exportBatch(batch, { home: from.name, limits }));
+        if (cursor === undefined)
+          throw new QuorateError('WRONG_VERSION', 'The receiver has answered without a cursor.');
+        return cursor;
+      },
+    };
+  }
+
+  async #ask(
+    group: FarGroup,
+    part: Pick<Delivery, 'lane' | 'expected' | 'batch'>,
+    stop: AbortSignal,
+  ): Promise<Receipt> {
+    const { links, clock, from } = this.#parts;
+    stop.throwIfAborted();
+    const bytes = part.batch?.values.reduce((sum, value) => sum + value.length, 0) ?? 0;
+    const late = (): QuorateError => new QuorateError('TIMED_OUT', 'The other side of the link does not answer.');
+    using deadline = new Deadline(clock, answerMs + bytes / slowestBytesPerMs, late);
+    const delivery = { from: from.name, origin: from.origin() as string, to: group.home, ...part };
+    return await links.ask(group.peer, deliverRequest, delivery, { signal: deadline.signal, inOrder: true });
+  }
+
+  #groupOf(home: string): FarGroup | undefined {
+    const { links, homes, side } = this.#parts;
+    return farGroupOf(side, home, (name) => homes.isLinked(name) || links.isForgotten(name));
+  }
+}

@@ -1,0 +1,95 @@
+/** Answers the deliveries of peers, on the node that holds the connection. That node acts as a client of the receiving group. */
+import type { Need } from '../../../base/access/access.ts';
+import { namesAgent } from '../../../base/access/grant.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import type { LinkContext, LinkPeer, Links } from '../../../base/links/links.ts';
+import type { RefusalReason } from '../../../base/reporting/link-refusals.ts';
+import type { Clock } from '../../../base/runtime/clock.ts';
+import { unknownGraceMs } from '../../../work/gone.ts';
+import { type Home, type Homes, servedBy } from '../../../work/homes/homes.ts';
+import { rootName, zoneIn } from '../../../work/homes/names.ts';
+import { kindAbove } from '../../../work/host-rules.ts';
+import type { Carrier, SendingGroup } from '../../messages/channels/carrier.ts';
+import { accepted, type Batch } from '../../messages/channels/commands.ts';
+import { importBatch } from './border.ts';
+import { farName, mainGroupOf, type Side } from './far-groups.ts';
+import { type Delivery, deliverRequest, type Receipt, type WireBatch } from './wire.ts';
+
+export interface ReceptionParts {
+  readonly homes: Homes;
+  readonly side: Side;
+  readonly clock: Clock;
+  readonly startedAt: number;
+  /** Returns the way to the groups of this mesh in the name of a far one. */
+  carrierOf(from: SendingGroup): Carrier;
+  /** Whether this node has seen a host of the kind, and so knows which methods that opens to clients. */
+  knowsMethods(kind: string): boolean;
+  originOf(home: Home): string | undefined;
+}
+
+export function receiveMessages(links: Links, parts: ReceptionParts): void {
+  links.serve(deliverRequest, (delivery, context) => receive(parts, delivery, context));
+}
+
+async function receive(parts: ReceptionParts, delivery: Delivery, context: LinkContext): Promise<Receipt> {
+  const { homes, side } = parts;
+  const { to, lane, batch } = delivery;
+  const { peer, signal } = context;
+  await homes.whenRouted({ signal });
+  if (!isOfThisMesh(homes, to)) throw new QuorateError('NOT_FOUND', `The other side has no home '${to}'.`);
+  const from = farName(side, { peer: peer.name, home: delivery.from });
+  const receiver = await parts.carrierOf({ name: from, origin: () => delivery.origin }).reach(to, undefined, signal);
+  const origin = receiver?.origin;
+  if (receiver === undefined || origin !== delivery.expected) return { origin };
+  if (batch !== undefined)
+    return { origin, cursor: await receiver.deliver(lane, checked(parts, delivery, batch, peer)) };
+
+  // A further home of the peer can be restored while the link stays up. It then asks this, and may lack our results.
+  if (lane === 'calls' && delivery.from !== mainGroupOf(peer.name).home) {
+    const command = { kind: 'channels.retry', channel: [from, 'results'] };
+    accepted(await homes.at(to).store.client.submit(command, { signal }));
+  }
+  return { origin, cursor: await receiver.cursor(lane) };
+}
+
+const isOfThisMesh = (homes: Homes, home: string): boolean =>
+  servedBy(homes).some(({ name }) => name === home) ||
+  homes.isForgotten(home) ||
+  homes.all().some(({ name }) => name === home);
+
+/** A link may be up before the application hosts its kinds. For a while, this throws if the answer depends on one. */
+function refusalOf(parts: ReceptionParts, { grant, principal }: LinkPeer, need: Need): RefusalReason | undefined {
+  const { side, clock, startedAt, knowsMethods } = parts;
+  // Such a site offers its whole home, and has no other agents.
+  if (grant === undefined && !side.hasRoot) return undefined;
+  const isGranted = principal.may(need);
+  const isCertain = grant !== undefined && isGranted === principal.may({ ...need, mustBeNamed: true });
+  if (isCertain || knowsMethods(kindAbove(need.name as string))) return isGranted ? undefined : 'not-granted';
+  if (clock.now() >= startedAt + unknownGraceMs) return 'no-host';
+  throw new QuorateError('NOT_FOUND', `No node hosts the kind of '${need.name}'.`, { reason: 'no-host' });
+}
+
+function checked(parts: ReceptionParts, delivery: Delivery, given: WireBatch, peer: LinkPeer): Batch {
+  const { homes, side, clock } = parts;
+  const { to, lane, origin } = delivery;
+  const { name, principal, grant } = peer;
+  const batch = importBatch(given, {
+    peer: name,
+    limits: principal.limits,
+    refusalOf: (need) => refusalOf(parts, peer, need),
+    from: { name: farName(side, { peer: name, home: delivery.from }), origin },
+    to: { name: to, origin: parts.originOf(homes.at(to)) },
+    lane,
+    now: Math.max(0, Math.floor(clock.wallNow())),
+    grantsSome: (agent) => grant === undefined || namesAgent(grant, agent),
+    // A site that has just started may not host its kinds yet.
+    livesHere: (agent) => (side.site === undefined ? homes.linkOf(agent) === undefined : zoneIn(agent) === side.site),
+  });
+  // A call that is stored in the wrong group would never run, or would keep its kind from getting a home.
+  const isSettled = (agent: string): boolean =>
+    !side.hasRoot || (homes.isDeclared(kindAbove(agent)) && (to === rootName || homes.known(agent)?.name === to));
+  const unsettled = batch.envelopes.flatMap(({ receiver }, index) => (isSettled(receiver) ? [] : [index]));
+  const { storedBytes, openWork } = principal.limits;
+  const main = farName(side, mainGroupOf(name));
+  return { ...batch, link: { peer: name, device: peer.origin, main, unsettled, storedBytes, openWork } };
+}

@@ -1,0 +1,93 @@
+/** Tells each site the heads of what it mirrors. Sites with the same rule share its listing, and a change wakes only those. */
+import { getOrInsert } from '../../../../base/collections/maps.ts';
+import { type Clock, pause } from '../../../../base/runtime/clock.ts';
+import { byId, checkCount, digestOfListing, type Head, type Listing } from '../protocol.ts';
+import type { Rule, Sort } from '../rules.ts';
+import { Wakeup } from '../wakeup.ts';
+
+/** Changes that follow each other within this time travel together. */
+const gatherMs = 1_000;
+
+interface Shared {
+  readonly rule: Rule;
+  readonly sites: Set<Wakeup>;
+  heads?: Promise<readonly Head[]> | undefined;
+}
+
+const keyOf = ([sort, name, isPrefix]: Rule): string => `${sort} ${isPrefix} ${name}`;
+
+export class Listings {
+  readonly #clock: Clock;
+  readonly #list: (rule: Rule) => Promise<readonly Head[]>;
+  readonly #byRule = new Map<string, Shared>();
+
+  constructor(clock: Clock, list: (rule: Rule) => Promise<readonly Head[]>) {
+    this.#clock = clock;
+    this.#list = list;
+  }
+
+  onChange(sort: Sort, name: string): void {
+    outdate(this.#byRule.get(keyOf([sort, name, false])));
+    for (let length = 0; length <= name.length; length++) {
+      outdate(this.#byRule.get(keyOf([sort, name.slice(0, length), true])));
+    }
+  }
+
+  onGap(): void {
+    for (const shared of this.#byRule.values()) outdate(shared);
+  }
+
+  /** `digest` is that of the listing which the site has. */
+  async *follow(rules: readonly Rule[], digest: number, signal: AbortSignal): AsyncGenerator<Listing> {
+    checkCount(rules.length);
+    const wakeup = new Wakeup();
+    const all = rules.map((rule) => getOrInsert(this.#byRule, keyOf(rule), () => ({ rule, sites: new Set<Wakeup>() })));
+    for (const { sites } of all) sites.add(wakeup);
+    try {
+      let sent = await this.#read(all);
+      yield this.#dated(digestOfListing(rules, sent) === digest ? { heads: [] } : { rules, heads: [...sent.values()] });
+      for (;;) {
+        await wakeup.wait(signal);
+        const present = await this.#read(all);
+        const heads = [...differences(sent, present)];
+        sent = present;
+        if (heads.length === 0) continue;
+        yield this.#dated({ heads });
+        await pause(this.#clock, gatherMs, signal);
+      }
+    } finally {
+      for (const { rule, sites } of all) {
+        sites.delete(wakeup);
+        if (sites.size === 0) this.#byRule.delete(keyOf(rule));
+      }
+    }
+  }
+
+  #dated(listing: Omit<Listing, 'date'>): Listing {
+    return { ...listing, date: Math.floor(this.#clock.wallNow()) };
+  }
+
+  async #read(all: readonly Shared[]): Promise<Map<string, Head>> {
+    const listed = all.map((shared) => {
+      shared.heads ??= this.#list(shared.rule).catch((error: unknown) => {
+        shared.heads = undefined;
+        throw error;
+      });
+      return shared.heads;
+    });
+    const heads = byId((await Promise.all(listed)).flat());
+    checkCount(heads.size);
+    return heads;
+  }
+}
+
+function outdate(shared: Shared | undefined): void {
+  if (shared?.heads === undefined) return;
+  shared.heads = undefined;
+  for (const site of shared.sites) site.wake();
+}
+
+function* differences(sent: ReadonlyMap<string, Head>, present: ReadonlyMap<string, Head>): Generator<Head> {
+  for (const [id, head] of present) if (sent.get(id)?.[2] !== head[2]) yield head;
+  for (const [id, [sort, name]] of sent) if (!present.has(id)) yield [sort, name, 0];
+}

@@ -1,0 +1,82 @@
+/** Reads mirrored maps for sites. Many sites ask the same at about the same time, and then share one read. */
+import type * as v from 'valibot';
+import { getOrInsert, keepNewest } from '../../../../base/collections/maps.ts';
+import { referenceIn } from '../../../../base/encoding/value-reference.ts';
+import { storedSchema } from '../../../../protocols/coordination/primitives/atoms/map-reducer.ts';
+import { type CommandClient, parseReply, unwrap } from '../../../../protocols/store/store.ts';
+import { checkCount, type Head, pieceBytes } from '../protocol.ts';
+import { headsPage, type MirrorQuery } from '../rows/requests.ts';
+import type { Rule } from '../rules.ts';
+
+/** Enough for all pages of a map with 100,000 small entries. */
+const maxAnswers = 512;
+
+export class MapSource {
+  readonly #client: CommandClient;
+  readonly #answers = new Map<string, { readonly name: string; readonly answer: Promise<unknown> }>();
+  /** The large values that are being sent, by hash. */
+  readonly #values = new Map<unknown, { readonly bytes: Promise<Uint8Array>; readers: number }>();
+
+  constructor(client: CommandClient) {
+    this.#client = client;
+  }
+
+  onChange(map: string): void {
+    for (const [key, { name }] of this.#answers) if (name === map) this.#answers.delete(key);
+  }
+
+  onGap(): void {
+    this.#answers.clear();
+  }
+
+  /** Lists the maps of a rule, and begins the logs of those that have none. */
+  async list(rule: Rule): Promise<Head[]> {
+    const [, start, isPrefix] = rule;
+    const all: Head[] = [];
+    for await (const page of this.#client.pages(
+      { kind: 'map.heads', start, isPrefix },
+      headsPage,
+      ({ next }) => next,
+    )) {
+      all.push(...page.heads.map(([name, head]): Head => ['maps', name, head]));
+      checkCount(all.length);
+      const names = page.heads.filter(([, head]) => head === 0).map(([name]) => name);
+      if (names.length > 0) unwrap(await this.#client.repeat({ kind: 'map.track', names }));
+    }
+    if (all.some(([, , head]) => head === 0)) return this.list(rule);
+    // A listing may be ahead of the notices, and no answer may be older than the head that a site was told.
+    for (const [, name] of all) this.onChange(name);
+    return all;
+  }
+
+  read<Reply>(query: MirrorQuery & { name: string }, schema: v.GenericSchema<unknown, Reply>): Promise<Reply> {
+    const key = JSON.stringify(query);
+    const answer =
+      this.#answers.get(key)?.answer ??
+      this.#client
+        .query(query)
+        .then((given) => parseReply(schema, unwrap(given)))
+        .catch((error: unknown) => {
+          this.#answers.delete(key);
+          throw error;
+        });
+    keepNewest(this.#answers, key, { name: query.name, answer }, maxAnswers);
+    return answer as Promise<Reply>;
+  }
+
+  /** Yields the present value of an entry, or nothing if there is none. */
+  async *pieces(name: string, key: string): AsyncGenerator<{ readonly piece: Uint8Array }> {
+    const found = unwrap(await this.#client.query({ kind: 'map.get', name, key }));
+    if (found === undefined) return;
+    const [stored] = parseReply(storedSchema, found);
+    const id = referenceIn(stored)?.hash ?? stored;
+    const value = getOrInsert(this.#values, id, () => ({ bytes: this.#client.load(stored), readers: 0 }));
+    value.readers++;
+    try {
+      const bytes = await value.bytes;
+      for (let at = 0; at < bytes.length; at += pieceBytes) yield { piece: bytes.subarray(at, at + pieceBytes) };
+    } finally {
+      if (--value.readers === 0) this.#values.delete(id);
+    }
+  }
+}

@@ -1,0 +1,150 @@
+/** Answers the requests of mirrors at a hub, within each site's grant. */
+import type { AccessGrant } from '../../../../base/access/access.ts';
+import { attempt, reportUnless } from '../../../../base/catching.ts';
+import { invalid } from '../../../../base/checks/arguments.ts';
+import { getOrInsert } from '../../../../base/collections/maps.ts';
+import { QuorateError } from '../../../../base/errors.ts';
+import type { LinkContext, Links } from '../../../../base/links/links.ts';
+import type { SharedEntries } from '../../../../protocols/sharing/shared-entries.ts';
+import { maxNameLength } from '../../../../protocols/store/declare.ts';
+import type { Following } from '../../../../protocols/store/store.ts';
+import type { Definition } from '../../../../protocols/variables/definition.ts';
+import type { MeshVariables } from '../../../../protocols/variables/mesh-variables.ts';
+import { parcelCodec } from '../../../../protocols/variables/mirror/parcel.ts';
+import type { Home } from '../../../../work/homes/homes.ts';
+import {
+  changesRequest,
+  differenceRequest,
+  digestOf,
+  headsRequest,
+  matchRequest,
+  parcelRequest,
+  valueRequest,
+  variableRequest,
+} from '../protocol.ts';
+import { isMirrorable, isOfVariable } from '../rows/names.ts';
+import { changesPage, differencePage, fingerprintsPage } from '../rows/requests.ts';
+import { rulesOf, type Sort } from '../rules.ts';
+import { Intake } from './intake.ts';
+import { Listings } from './listings.ts';
+import { MapSource } from './map-source.ts';
+import { followNotices } from './notices.ts';
+import { VariableSource } from './variable-source.ts';
+
+export interface HubParts {
+  readonly links: Pick<Links, 'serve'>;
+  readonly root: Home;
+  /** The store `variables`. */
+  readonly entries: SharedEntries;
+  readonly variables: Pick<MeshVariables, 'definitionOf'>;
+}
+
+/** Returns a function that stops. */
+export function serveMirrors(parts: HubParts): () => void {
+  const { links, root, entries } = parts;
+  const { client, clock, onError } = root.store;
+  const maps = new MapSource(client);
+  const listings: Listings = new Listings(clock, (rule) => (rule[0] === 'maps' ? maps : variables).list(rule));
+  const onChange = (name: string): void => listings.onChange('variables', name);
+  const variables = new VariableSource({ clock, entries, coordination: root.coordination, onChange });
+  let notices: Following | undefined;
+  const watch = (): Following =>
+    followNotices(client, {
+      onNotice(map, key) {
+        if (isOfVariable(map, key)) return variables.onNotice(map, key);
+        maps.onChange(map);
+        listings.onChange('maps', map);
+      },
+      onGap() {
+        for (const part of [maps, variables, listings]) part.onGap();
+      },
+      onError: reportUnless(onError, 'watching mirrored maps', 'STOPPED'),
+    });
+
+  links.serve(
+    headsRequest,
+    oneAtATime(({ digest }, { peer, signal }) => {
+      const rules = rulesOf(peer.grant as AccessGrant).filter(([, name]) => name.length <= maxNameLength);
+      if (rules.length > 0) notices ??= watch();
+      return listings.follow(rules, digest, signal);
+    }),
+  );
+  links.serve(variableRequest, async ({ name }, context) => {
+    requireRead(context, 'variables', name);
+    return { edition: (await variables.read(name))?.bytes };
+  });
+  serveMaps(links, maps);
+  const intakes = serveParcels(parts);
+  return () => {
+    for (const part of [notices, variables, ...intakes.values()]) part?.stop();
+  };
+}
+
+export function serveMaps(links: HubParts['links'], maps: MapSource): void {
+  links.serve(changesRequest, async (input, context) => {
+    requireRead(context, 'maps', input.name);
+    return maps.read({ ...input, kind: 'map.changes' }, changesPage);
+  });
+  links.serve(matchRequest, async ({ digest, ...range }, context) => {
+    requireRead(context, 'maps', range.name);
+    const { fingerprints, next } = await maps.read({ ...range, kind: 'map.fingerprints' }, fingerprintsPage);
+    return { isSame: next === undefined && digestOf(fingerprints) === digest };
+  });
+  links.serve(differenceRequest, async (input, context) => {
+    requireRead(context, 'maps', input.name);
+    return maps.read({ ...input, kind: 'map.difference' }, differencePage);
+  });
+  links.serve(
+    valueRequest,
+    oneAtATime(({ name, key }, context) => {
+      requireRead(context, 'maps', name);
+      return maps.pieces(name, key);
+    }),
+  );
+}
+
+function serveParcels({ links, root, variables }: HubParts): ReadonlyMap<string, Intake> {
+  const intakes = new Map<string, Intake>();
+  function definitionOf(name: string): Definition<unknown> {
+    const definition = attempt(() => variables.definitionOf(name), 'NOT_FOUND', 'INVALID_ARGUMENT');
+    if (definition?.learns) return definition;
+    throw new QuorateError('NOT_FOUND', `No running node defines "${name}" with learn.`);
+  }
+  links.serve(parcelRequest, async ({ name, id, sums }, { peer, signal }) => {
+    if (!peer.principal.may({ verb: 'report', resource: 'variables', name })) throw notGranted('report', name);
+    definitionOf(name);
+    if (parcelCodec.decode(sums) === undefined) throw invalid('The trials cannot be added', { sums: 'are malformed' });
+    const intake = getOrInsert(intakes, name, () => new Intake(root, name, () => definitionOf(name)));
+    return { version: await intake.add({ peer, id, sums, signal }) };
+  });
+  return intakes;
+}
+
+type Stream<Input, Reply> = (input: Input, context: LinkContext) => AsyncIterable<Reply>;
+
+/** An open stream holds memory at the hub, and a site needs only one of each kind. */
+function oneAtATime<Input, Reply>(open: Stream<Input, Reply>): Stream<Input, Reply> {
+  const running = new Map<string, AbortSignal>();
+  return async function* (input, context) {
+    const { peer, signal } = context;
+    if (running.get(peer.name)?.aborted === false) {
+      throw new QuorateError('RATE_LIMITED', 'This site has such a request open already. End that one first.');
+    }
+    running.set(peer.name, signal);
+    try {
+      yield* open(input, context);
+    } finally {
+      if (running.get(peer.name) === signal) running.delete(peer.name);
+    }
+  };
+}
+
+function requireRead({ peer }: LinkContext, resource: Sort, name: string): void {
+  const isOpen = resource === 'variables' || isMirrorable(name);
+  if (!isOpen || !peer.principal.may({ verb: 'read', resource, name })) throw notGranted('read', name);
+}
+
+const notGranted = (verb: string, name: string): QuorateError =>
+  new QuorateError('NOT_PERMITTED', `The grant of this site lacks '${verb}' for '${name}'. Add it at the hub.`, {
+    reason: 'not-granted',
+  });

@@ -1,0 +1,143 @@
+/** Makes the editions of variables. All sites get the same one, and a busy variable gets new ones at a bounded rate. */
+import { getOrInsert } from '../../../../base/collections/maps.ts';
+import { encodeValue } from '../../../../base/encoding/codec.ts';
+import { Alarm } from '../../../../base/runtime/alarm.ts';
+import type { Clock } from '../../../../base/runtime/clock.ts';
+import { TokenBucket } from '../../../../base/runtime/token-bucket.ts';
+import type { Atoms } from '../../../../protocols/coordination/primitives/atoms/atoms.ts';
+import { keyPart } from '../../../../protocols/sharing/entry-keys.ts';
+import type { SharedEntries } from '../../../../protocols/sharing/shared-entries.ts';
+import { agreementsMap } from '../../../../protocols/variables/agreed/map-agreements.ts';
+import { contributionKey, definitionKey } from '../../../../protocols/variables/entries.ts';
+import { baseKeyOf } from '../../../../protocols/variables/learning/trial-log.ts';
+import { sumsMap } from '../../../../protocols/variables/learning/trial-logs.ts';
+import { editionOf } from '../../../../protocols/variables/mirror/edition.ts';
+import { checkCount, digestOf, type Head, maxMirroredItems } from '../protocol.ts';
+import type { Rule } from '../rules.ts';
+
+/** What a variable that learns all day costs each site: about 1 MB a day. */
+const bytesPerSecond = 12;
+const burstBytes = 16 * 1024;
+/** The head, the request, and the packets around them. */
+const overheadBytes = 600;
+/** The longest that the rate holds back a change of contributions. An agreed value never waits. */
+const contributionsMs = 30_000;
+
+interface Edited {
+  readonly bytes: Uint8Array;
+  readonly head: number;
+}
+
+interface Published {
+  readonly budget: TokenBucket;
+  readonly outdating: Alarm;
+  edition?: Promise<Edited | undefined> | undefined;
+}
+
+interface SourceParts {
+  readonly clock: Clock;
+  readonly entries: SharedEntries;
+  readonly coordination: Pick<Atoms, 'map'>;
+  readonly onChange: (variable: string) => void;
+}
+
+export class VariableSource {
+  readonly #parts: SourceParts;
+  /** By the `keyPart` of the name, which is all that the key of a base has. */
+  readonly #published = new Map<string, Published>();
+  readonly #unsubscribe: () => void;
+
+  constructor(parts: SourceParts) {
+    this.#parts = parts;
+    this.#unsubscribe = parts.entries.onAnyKey((key) => {
+      const name = key.slice(key.indexOf('/') + 1);
+      if (key === definitionKey(name) || key === contributionKey(name)) this.#onChange(name, contributionsMs);
+    });
+  }
+
+  onNotice(map: string, key: string): void {
+    if (map === agreementsMap) this.#onChange(key, 0);
+    else this.#outdate(this.#published.get(key.slice(0, key.indexOf('/'))), Number.POSITIVE_INFINITY);
+  }
+
+  onGap(): void {
+    for (const published of this.#published.values()) published.edition = undefined;
+  }
+
+  stop(): void {
+    this.#unsubscribe();
+    for (const { outdating } of this.#published.values()) outdating.cancel();
+  }
+
+  async list([, start, isPrefix]: Rule): Promise<Head[]> {
+    const heads: Head[] = [];
+    for (const name of isPrefix ? await this.#namesWith(start) : [start]) {
+      const edited = await this.read(name);
+      if (edited !== undefined) heads.push(['variables', name, edited.head]);
+    }
+    return heads;
+  }
+
+  /** Resolves with undefined if the variable has neither an agreed value nor a live node that defines it. */
+  async read(name: string): Promise<Edited | undefined> {
+    const published = getOrInsert(this.#published, keyPart(name), () => this.#open(name));
+    published.edition ??= this.#edit(name, published);
+    let edited: Edited | undefined;
+    try {
+      edited = await published.edition;
+      return edited;
+    } finally {
+      // A site may ask for any number of names.
+      if (edited === undefined && this.#published.get(keyPart(name)) === published)
+        this.#published.delete(keyPart(name));
+    }
+  }
+
+  #open(name: string): Published {
+    const { clock, onChange } = this.#parts;
+    return {
+      budget: new TokenBucket({ rate: bytesPerSecond, capacity: burstBytes, tokens: burstBytes, now: clock.now() }),
+      outdating: new Alarm(clock, () => {
+        const published = this.#published.get(keyPart(name));
+        if (published !== undefined) published.edition = undefined;
+        onChange(name);
+      }),
+    };
+  }
+
+  async #edit(name: string, { budget }: Published): Promise<Edited | undefined> {
+    const { clock, entries, coordination } = this.#parts;
+    const [agreed, base] = await Promise.all([
+      coordination.map(agreementsMap).get(name),
+      coordination.map(sumsMap).get(baseKeyOf(name)),
+    ]);
+    const edition = editionOf(name, entries, agreed, base);
+    if (edition === undefined) return undefined;
+    const bytes = encodeValue(edition);
+    // An edition that could not wait adds nothing to a debt, which would hold back later ones for days.
+    if (budget.level(clock.now()) >= 0) budget.spend(bytes.length + overheadBytes, clock.now());
+    return { bytes, head: digestOf(bytes) };
+  }
+
+  async #namesWith(prefix: string): Promise<Set<string>> {
+    const { entries, coordination } = this.#parts;
+    const agreed = coordination.map(agreementsMap).entries({ prefix, limit: maxMirroredItems + 1, largeValues: false });
+    const names = new Set(await Array.fromAsync(agreed, ({ key }) => key));
+    for (const key of entries.keys()) {
+      if (key.startsWith(definitionKey(prefix))) names.add(key.slice(definitionKey('').length));
+    }
+    checkCount(names.size);
+    return names;
+  }
+
+  #onChange(name: string, withinMs: number): void {
+    const published = this.#published.get(keyPart(name));
+    if (published === undefined) this.#parts.onChange(name);
+    else this.#outdate(published, withinMs);
+  }
+
+  #outdate(published: Published | undefined, withinMs: number): void {
+    const now = this.#parts.clock.now();
+    published?.outdating.setBy(now + Math.min(withinMs, published.budget.waitMs(1, 0, now)));
+  }
+}

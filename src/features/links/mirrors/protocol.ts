@@ -1,0 +1,108 @@
+/** The requests of mirrors on a link, as docs/protocol/link-mirrors.md gives them. The site makes them all. */
+import { hash } from 'node:crypto';
+import * as v from 'valibot';
+import { encodeValue } from '../../../base/encoding/codec.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import type { LinkRequest } from '../../../base/links/links.ts';
+import { bytes, whole } from '../../../protocols/store/declare.ts';
+import { parcelCodec } from '../../../protocols/variables/mirror/parcel.ts';
+import { type Rule, type Sort, sorts } from './rules.ts';
+
+/**
+ * Maps and variables that one site mirrors. With more, its mirror stops, and its health says so.
+ * @limit Links
+ */
+export const maxMirroredItems = 1_000;
+/**
+ * One mirrored variable, with the contributions of all of the hub's nodes. A larger one is not mirrored.
+ * @limit Links
+ */
+const maxEditionBytes = 512 * 1024;
+export const pieceBytes = 64 * 1024;
+/** The last date that a stamp can hold. */
+const maxDate = 2 ** 42 - 2 ** 36;
+
+const list = <Item extends v.GenericSchema>(most: number, item: Item) => v.pipe(v.array(item), v.maxLength(most));
+const key = v.pipe(v.string(), v.maxLength(256));
+const name = v.pipe(key, v.minLength(1));
+const sort = v.picklist(sorts);
+const range = { name, after: v.optional(key), until: v.optional(key) };
+const fingerprints = list(256, whole());
+const changes = list(500, v.tuple([key, v.optional(bytes(32 * 1024))]));
+
+function request<Input, Reply>(
+  verb: string,
+  input: v.GenericSchema<unknown, Input>,
+  reply: v.GenericSchema<unknown, Reply>,
+): LinkRequest<Input, Reply> {
+  return { name: `mirror.${verb}`, servedBy: 'hub', input, reply };
+}
+
+/** The *head* of a map or variable changes whenever that does. It is 0 for one that the hub no longer has. */
+export type Head = readonly [sort: Sort, name: string, head: number];
+
+export interface Listing {
+  /** The hub's date, in milliseconds since 1970. */
+  readonly date: number;
+  /** If present, `heads` lists all that these cover. Otherwise it has the changes. */
+  readonly rules?: readonly Rule[] | undefined;
+  readonly heads: readonly Head[];
+}
+
+export const headsRequest = request<{ digest: number }, Listing>(
+  'heads',
+  v.object({ digest: whole() }),
+  v.object({
+    date: whole(0, maxDate),
+    rules: v.optional(list(maxMirroredItems, v.tuple([sort, v.pipe(v.string(), v.maxLength(1_024)), v.boolean()]))),
+    heads: list(2 * maxMirroredItems, v.tuple([sort, name, whole()])),
+  }),
+);
+
+export const changesRequest = request(
+  'changes',
+  v.object({ name, cursor: whole() }),
+  v.object({ changes, cursor: whole(), hasMore: v.boolean(), hasGap: v.boolean() }),
+);
+
+export const matchRequest = request(
+  'match',
+  v.object({ ...range, digest: whole() }),
+  v.object({ isSame: v.boolean() }),
+);
+
+export const differenceRequest = request(
+  'difference',
+  v.object({ ...range, fingerprints }),
+  v.object({ changes, unmatched: fingerprints, next: v.optional(key) }),
+);
+
+export const valueRequest = request('value', v.object({ name, key }), v.object({ piece: bytes(pieceBytes) }));
+
+export const variableRequest = request(
+  'variable',
+  v.object({ name }),
+  v.object({ edition: v.optional(bytes(maxEditionBytes)) }),
+);
+
+export const parcelRequest = request(
+  'parcel',
+  v.object({ name, id: whole(), sums: bytes(parcelCodec.maxBytes) }),
+  v.object({ version: whole() }),
+);
+
+export const idOf = (of: Sort, named: string): string => `${of}/${named}`;
+
+export const digestOf = (value: unknown): number => hash('sha256', encodeValue(value), 'buffer').readUIntBE(0, 6) || 1;
+
+export const byId = (heads: readonly Head[]): Map<string, Head> =>
+  new Map(heads.map((head) => [idOf(head[0], head[1]), head]));
+
+export const digestOfListing = (rules: readonly Rule[] | undefined, heads: ReadonlyMap<string, Head>): number =>
+  digestOf([rules, [...heads.keys()].sort().map((id) => heads.get(id))]);
+
+export const tooManyText = `A site mirrors at most ${maxMirroredItems} maps and variables, and its grant covers more. Narrow the grant.`;
+
+export function checkCount(count: number): void {
+  if (count > maxMirroredItems) throw new QuorateError('LIMIT_EXCEEDED', tooManyText, { limit: maxMirroredItems });
+}

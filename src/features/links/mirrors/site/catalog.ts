@@ -1,0 +1,165 @@
+/** What a site has mirrored. It is a map of the site's home, which each of its devices keeps in memory. */
+import { reportUnless } from '../../../../base/catching.ts';
+import { encodeLarge } from '../../../../base/encoding/codec.ts';
+import { QuorateError } from '../../../../base/errors.ts';
+import { byteSize } from '../../../../base/reporting/byte-size.ts';
+import { delay } from '../../../../base/runtime/clock.ts';
+import { untilAborted } from '../../../../base/runtime/waiting.ts';
+import type { Versioned } from '../../../../protocols/coordination/primitives/atoms/atoms.ts';
+import { watchMap } from '../../../../protocols/coordination/primitives/atoms/map-watch.ts';
+import { keyPart } from '../../../../protocols/sharing/entry-keys.ts';
+import { isExpected, unwrap } from '../../../../protocols/store/store.ts';
+import type { Home } from '../../../../work/homes/homes.ts';
+import type { Change } from '../rows/requests.ts';
+import type { Rule, Sort } from '../rules.ts';
+
+export const catalogMap = 'quorate/mirror';
+/**
+ * All that a hub can mirror on a site, and at most half of the site's quota. Beyond it, the mirror stops growing, and
+ * the site's health says so.
+ * @limit Links
+ */
+const maxMirrorBytes = 256 * 2 ** 20;
+/** The watch polls only to find a lost event. */
+const checkMs = 60_000;
+const retryMs = 1_000;
+
+/** A mirrored map or variable. */
+export interface Item {
+  readonly sort: Sort;
+  readonly name: string;
+  /** The hub that `head` comes from. */
+  readonly origin: string;
+  /** The cursor in a map's log, or the digest of a variable's edition. It is 0 if there is none. */
+  readonly head: number;
+  /** False until the first copy is complete. */
+  readonly isReadable: boolean;
+  /** Set while a map is being compared with the hub's. */
+  readonly comparing?: { readonly after?: string } | undefined;
+  readonly edition?: Uint8Array | undefined;
+}
+
+export interface Parcel {
+  readonly id: number;
+  readonly sums: Uint8Array;
+  /** Set once the hub has answered: its base includes the parcel from this version on. */
+  readonly version?: number | undefined;
+}
+
+export interface Records {
+  /** A name that these cover, and that has no item, does not exist at the hub. */
+  readonly rules: readonly Rule[];
+  /** `keeper` is the device that has kept the mirror current since `asOf`, if any. */
+  readonly age: { readonly asOf: number; readonly keeper?: string | undefined };
+  readonly [key: `item/${string}`]: Item;
+  readonly [key: `parcel/${string}`]: Parcel;
+}
+
+export const itemKey = (sort: Sort, name: string): `item/${string}` => `item/${sort}/${keyPart(name)}`;
+export const parcelKey = (variable: string): `parcel/${string}` => `parcel/${keyPart(variable)}`;
+/** Returns the name of a map's copy. A hub can write to no other map of the site. */
+export const copyOf = (map: string): string => `quorate/mirror/${keyPart(map)}`;
+
+export class Catalog {
+  isLoaded = false;
+  readonly #home: Home;
+  readonly #stopping: AbortSignal;
+  #records = new Map<string, Versioned<unknown>>();
+  readonly #listeners = new Set<() => void>();
+
+  constructor(home: Home, stopping: AbortSignal) {
+    this.#home = home;
+    this.#stopping = stopping;
+    void this.#keepFollowing();
+  }
+
+  get<Key extends keyof Records>(key: Key): Records[Key] | undefined {
+    return this.#records.get(key)?.value as Records[Key] | undefined;
+  }
+
+  items(): Item[] {
+    return [...this.#records].flatMap(([key, { value }]) => (key.startsWith('item/') ? [value as Item] : []));
+  }
+
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  /** Resolves once the condition holds. It is tested after each change. */
+  async until(holds: () => boolean, signal?: AbortSignal): Promise<void> {
+    if (holds()) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const unsubscribe = this.onChange(() => holds() && resolve());
+    await untilAborted(untilAborted(promise, this.#stopping), signal).finally(() => {
+      unsubscribe();
+      resolve();
+    });
+  }
+
+  /** Sets or deletes a record, with changes of a copy. Rejects with `CONFLICT` if another device has changed the record. */
+  async write<Key extends keyof Records>(
+    key: Key,
+    record: Records[Key] | undefined,
+    along?: { readonly name: string; readonly changes: readonly Change[] },
+  ): Promise<void> {
+    const { store } = this.#home;
+    const before = this.#records.get(key);
+    const maxMirrored = await this.#limit();
+    const value = record && encodeLarge('A mirror', record);
+    const write = { kind: 'map.write', name: catalogMap, key, value, ifVersion: before?.version ?? 0, along };
+    // The other records are few, and must be stored when the mirror is full.
+    const answer = await store.client.submit(key.startsWith('item/') ? { ...write, maxMirrored } : write);
+    if (!answer.ok && answer.data['limit'] === maxMirrored) throw tooLarge(maxMirrored);
+    if (unwrap(answer) === false) return;
+    await this.until(() => this.#records.get(key)?.version !== before?.version);
+  }
+
+  /** Rejects with `LIMIT_EXCEEDED` if the mirror cannot grow by so much. */
+  async checkRoom(bytes: number): Promise<void> {
+    const used = Number(unwrap(await this.#home.store.client.query({ kind: 'map.mirrored' })));
+    const limit = await this.#limit();
+    if (bytes > 0 && used + bytes > limit) throw tooLarge(limit);
+  }
+
+  async #limit(): Promise<number> {
+    const { coordination } = this.#home;
+    const { quotaBytes } = coordination.status().storage ?? (await coordination.storage());
+    return Math.min(maxMirrorBytes, Math.floor(quotaBytes / 2));
+  }
+
+  async #keepFollowing(): Promise<void> {
+    const { clock, onError } = this.#home.store;
+    while (!this.#stopping.aborted) {
+      await this.#follow().catch(reportUnless(onError, 'reading the mirror', isExpected));
+      await delay(clock, retryMs, this.#stopping);
+    }
+  }
+
+  async #follow(): Promise<void> {
+    const { store, coordination } = this.#home;
+    const signal = this.#stopping;
+    const all = await Array.fromAsync(coordination.map(catalogMap).entries({ signal, timeoutMs: store.timeoutMs }));
+    this.#records = new Map(all.map((entry) => [entry.key, entry]));
+    this.isLoaded = true;
+    this.#notify();
+    const seen = new Map(all.map(({ key, version }) => [key, version]));
+    const target = { client: store.client, map: catalogMap, prefix: '', exact: false, everyMs: checkMs };
+    for await (const change of watchMap({ ...target, seen, signal })) {
+      if (change.deleted) this.#records.delete(change.key);
+      else this.#records.set(change.key, change);
+      this.#notify();
+    }
+  }
+
+  #notify(): void {
+    for (const listener of [...this.#listeners]) listener();
+  }
+}
+
+const tooLarge = (limit: number): QuorateError =>
+  new QuorateError(
+    'LIMIT_EXCEEDED',
+    `This site mirrors at most ${byteSize(limit)}, and its grant covers more. Narrow the grant, or delete entries at the hub.`,
+    { limit },
+  );

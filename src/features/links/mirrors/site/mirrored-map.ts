@@ -1,0 +1,74 @@
+/** One of the hub's maps, as a site sees it: reads go to its copy, and writes are refused. */
+import { checkCall } from '../../../../base/checks/arguments.ts';
+import { entriesOrPage, watchOptions } from '../../../../base/deprecated.ts';
+import { closable, endsNormally } from '../../../../base/runtime/closable.ts';
+import { firstOf } from '../../../../base/runtime/waiting.ts';
+import type { MapChange, StrongMap, WatchOptions } from '../../../../protocols/coordination/primitives/atoms/atoms.ts';
+import type { ReadOptions } from '../../../../protocols/store/options.ts';
+import { readArguments } from '../../../../protocols/store/store.ts';
+import { copyOf } from './catalog.ts';
+import type { SiteParts } from './parts.ts';
+import { Reading } from './reading.ts';
+
+export function mirroredMap<V>(parts: SiteParts, name: string): StrongMap<V> {
+  const copy = parts.home.coordination.map<V>(copyOf(name));
+  const reading = new Reading(parts, 'maps', name);
+  const refuse = (): Promise<never> => Promise.reject(reading.readOnly());
+
+  // A copy is deleted when its grant ends. So each read checks again at its end, and never takes that for the hub's state.
+  async function read<T>(options: ReadOptions | undefined, from: () => PromiseLike<T>): Promise<T> {
+    await reading.ready(options);
+    const found = await from();
+    reading.check();
+    return found;
+  }
+
+  async function* iterate<T>(options: ReadOptions | undefined, items: AsyncIterable<T>): AsyncGenerator<T> {
+    await reading.ready(options);
+    yield* items;
+    reading.check();
+  }
+
+  async function* changes(options: WatchOptions, signal: AbortSignal): AsyncGenerator<MapChange<V>, void> {
+    const forever = { signal, timeoutMs: Number.POSITIVE_INFINITY };
+    const revoked = new AbortController();
+    const unsubscribe = parts.catalog.onChange(() => reading.state === 'refused' && revoked.abort());
+    try {
+      await reading.ready(forever);
+      for await (const change of copy.watch({ ...options, signal: firstOf(signal, revoked.signal) })) {
+        await reading.ready(forever);
+        yield change;
+      }
+      reading.check();
+    } catch (error) {
+      if (!endsNormally(error, signal)) throw error;
+    } finally {
+      unsubscribe();
+    }
+  }
+
+  return {
+    name,
+    get mirror() {
+      return reading.age;
+    },
+    get: async (key, options) => read(checkCall('map.get', readArguments, options), () => copy.get(key, options)),
+    entries(options) {
+      const entries = copy.entries(options);
+      return entriesOrPage(
+        options,
+        () => iterate(options, entries),
+        () => read(options, () => entries),
+      );
+    },
+    watch(what?: WatchOptions | string, more?: object) {
+      const options = (watchOptions(what, more) ?? {}) as WatchOptions;
+      // This checks the options, and reads nothing.
+      copy.watch(options);
+      return closable(options.signal, (signal) => changes(options, signal));
+    },
+    set: refuse,
+    compareAndSet: refuse,
+    delete: refuse,
+  };
+}

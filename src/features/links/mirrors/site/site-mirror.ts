@@ -1,0 +1,128 @@
+/** The mirror of a site: the hub's maps and variables that its grant lets it read, in the rows of its own home. */
+import { reportUnless } from '../../../../base/catching.ts';
+import { stopped } from '../../../../base/errors.ts';
+import { hubName, type Links } from '../../../../base/links/links.ts';
+import { type Finding, warn } from '../../../../base/reporting/finding.ts';
+import { within } from '../../../../base/runtime/waiting.ts';
+import type { Coordination } from '../../../../protocols/coordination/coordination.ts';
+import type { SharedEntries } from '../../../../protocols/sharing/shared-entries.ts';
+import { readEdition } from '../../../../protocols/variables/mirror/edition.ts';
+import { FleetTrials } from '../../../../protocols/variables/mirror/fleet-trials.ts';
+import { HubValue } from '../../../../protocols/variables/mirror/hub-value.ts';
+import type { VariableCopy, VariableMirror } from '../../../../protocols/variables/mirror/mirror.ts';
+import { SiteClock } from '../../../../protocols/variables/mirror/site-clock.ts';
+import type { Home } from '../../../../work/homes/homes.ts';
+import { Age } from './age.ts';
+import { Catalog, itemKey } from './catalog.ts';
+import { Copier } from './copier.ts';
+import { mirroredMap } from './mirrored-map.ts';
+import type { SiteParts } from './parts.ts';
+import { Reading } from './reading.ts';
+import { parcelUnderWay, Uploader } from './uploader.ts';
+
+/** How long a start or a stop waits for the site's validators. */
+const validatorsWaitMs = 2_000;
+
+export class SiteMirror {
+  readonly #parts: SiteParts;
+  readonly #stopping = new AbortController();
+  readonly #learning = new Set<string>();
+  readonly #subscriptions: readonly (() => void)[];
+  /** Set while this device holds the link. */
+  #keeping: { readonly copier: Copier; readonly uploader: Uploader; readonly over: AbortController } | undefined;
+
+  constructor(links: Links, home: Home, devices: Pick<SharedEntries, 'nodes'>) {
+    const catalog = new Catalog(home, this.#stopping.signal);
+    const isConnected = (device: string): boolean =>
+      links.isUp(hubName) && !links.holds(hubName) && devices.nodes().some((node) => node === device);
+    this.#parts = { links, home, catalog, age: new Age(home.store, catalog, isConnected) };
+    this.#subscriptions = [links.onChange(() => this.#update()), catalog.onChange(() => this.#update())];
+  }
+
+  /** Resolves when the mirror has been read from the disk, or the site's validators have not answered. */
+  async load(): Promise<void> {
+    const { home, catalog } = this.#parts;
+    const loaded = catalog.until(() => catalog.isLoaded);
+    await within(home.store.clock, validatorsWaitMs, loaded);
+  }
+
+  /** Returns the coordination in which the maps of the whole mesh are the mirrored ones. */
+  behind(coordination: Coordination): Coordination {
+    return {
+      ...coordination,
+      map: <V>(...given: Parameters<Coordination['map']>) => {
+        const map = coordination.map<V>(...given);
+        return map.name.startsWith('zone/') ? map : mirroredMap<V>(this.#parts, map.name);
+      },
+    };
+  }
+
+  variables(): VariableMirror {
+    const { home, age } = this.#parts;
+    const hlc = new SiteClock(() => age.date());
+    return {
+      hlc,
+      coordination: home.coordination,
+      open: (definition, onChange) => new HubValue(definition, this.#copyOf(definition.name), hlc, onChange),
+      trials: { of: (name) => this.#trialsOf(name) },
+    };
+  }
+
+  findings(): Finding[] {
+    const { copier, uploader } = this.#keeping ?? {};
+    const findings: Finding[] = [];
+    if (copier?.problem !== undefined) {
+      const found = `The mirror of the hub's maps and variables cannot catch up. ${copier.problem}`;
+      findings.push(
+        warn('mirror', found, 'Remove the cause. Until then, the site reads what it has, and tries again.'),
+      );
+    }
+    if (uploader?.problem !== undefined) {
+      const found = `The hub does not take this site's trials. ${uploader.problem}`;
+      findings.push(warn('trials', found, 'Remove the cause. Until then, the site keeps its trials, and tries again.'));
+    }
+    return findings;
+  }
+
+  async stop(): Promise<void> {
+    const { home, age } = this.#parts;
+    for (const unsubscribe of this.#subscriptions) unsubscribe();
+    this.#keeping?.over.abort(stopped());
+    await within(home.store.clock, validatorsWaitMs, age.stop());
+    this.#stopping.abort(stopped());
+  }
+
+  #trialsOf(name: string): FleetTrials {
+    this.#learning.add(name);
+    return new FleetTrials(this.#copyOf(name));
+  }
+
+  #copyOf(name: string): VariableCopy {
+    const { catalog } = this.#parts;
+    const key = itemKey('variables', name);
+    return {
+      reading: new Reading(this.#parts, 'variables', name),
+      edition: () => readEdition(catalog.get(key)?.edition),
+      parcel: () => parcelUnderWay(catalog, name)?.sums,
+      onChange: (listener) => catalog.onChange(listener),
+    };
+  }
+
+  #update(): void {
+    const { links, catalog, home } = this.#parts;
+    if (!links.holds(hubName) || !catalog.isLoaded) {
+      this.#keeping?.over.abort(stopped());
+      this.#keeping = undefined;
+    } else if (this.#keeping === undefined) {
+      this.#keeping = {
+        copier: new Copier(this.#parts),
+        uploader: new Uploader(this.#parts, this.#learning),
+        over: new AbortController(),
+      };
+      const { copier, uploader, over } = this.#keeping;
+      for (const part of [copier, uploader]) {
+        part.run(over.signal).catch(reportUnless(home.store.onError, 'keeping the mirror', 'STOPPED'));
+      }
+    }
+  }
+}

@@ -1,0 +1,119 @@
+/**
+ * Adds the agents of peers to searches and listings. The ids of a site begin with `KIND/SITE`, so the sites are asked in
+ * that order until the page is full, and reading all pages costs about one request for each site and page.
+ */
+import { ignoring } from '../../../../base/catching.ts';
+import { byText } from '../../../../base/collections/sorted.ts';
+import { isQuorateError } from '../../../../base/errors.ts';
+import { hubName } from '../../../../base/links/links.ts';
+import type { AgentId } from '../../../../base/value.ts';
+import { isRetryable } from '../../../../protocols/store/store.ts';
+import type { Homes } from '../../../../work/homes/homes.ts';
+import { rootName } from '../../../../work/homes/names.ts';
+import { kindAbove } from '../../../../work/host-rules.ts';
+import {
+  emptyPage,
+  type Listed,
+  mergedPages,
+  type Page,
+  prefixWithin,
+  type Range,
+  readableIn,
+  type SentPage,
+} from './pages.ts';
+import type { Peers } from './peers.ts';
+
+/**
+ * Sites that one search, listing or erasure asks at the same time. The others wait for their turn.
+ * @limit Links
+ */
+export const maxSitesAsked = 32;
+
+export interface Search<Item extends Listed> extends Range {
+  /** Only these kinds can match. Default: all. */
+  readonly kinds?: readonly string[] | undefined;
+  /** Only the agents of these homes can match. Default: all. */
+  readonly homes?: readonly string[] | undefined;
+  readonly signal: AbortSignal | undefined;
+  ask(peer: string): Promise<SentPage<Item>>;
+}
+
+export class PeerSearch {
+  readonly #peers: Peers;
+  readonly #homes: Homes;
+
+  constructor(peers: Peers, homes: Homes) {
+    this.#peers = peers;
+    this.#homes = homes;
+  }
+
+  /** Resolves with the page that this mesh and its peers have together. */
+  async extend<Item extends Listed>(own: Page<Item>, search: Search<Item>): Promise<Page<Item>> {
+    // Without its list of links, a hub cannot tell which sites are missing.
+    const routing = this.#homes.whenRouted({ signal: search.signal }).then(() => true, ignoring(isRetryable));
+    if (!(await routing)) return mergedPages([own, { ...emptyPage, absent: [rootName] }], search.limit);
+    const waiting = this.#peers.links.site === undefined ? this.#sitesFor(search) : this.#hubFor(search);
+    let page = own;
+    for (;;) {
+      const { next } = page;
+      const asked = waiting.splice(0, maxSitesAsked).filter(([, first]) => next === undefined || first <= next);
+      if (asked.length === 0) return page;
+      const pages = await Promise.all(asked.map(([peer]) => this.#pageOf(peer, search)));
+      page = mergedPages([page, ...pages], search.limit);
+    }
+  }
+
+  /** Returns the sites that may have matches, each with the least id that it may have, in the order of those. */
+  #sitesFor(search: Search<Listed>): [site: string, first: AgentId][] {
+    const { links } = this.#peers;
+    const firsts = new Map<string, AgentId>();
+    for (const site of search.homes ?? links.names()) {
+      // A site that has only been invited has no kinds, so it is not missed.
+      const [first] = (links.peer(site)?.kinds ?? [])
+        .filter((kind) => search.kinds?.includes(kind) ?? true)
+        .map((kind) => `${kind}/${site}`)
+        .filter((id) => prefixWithin(search, `${id}/`) !== undefined && this.#homes.linkOf(id) === site)
+        .sort(byText);
+      if (first !== undefined) firsts.set(site, first);
+    }
+    return [...firsts].sort(([, a], [, b]) => byText(a, b));
+  }
+
+  #hubFor(search: Search<Listed>): [hub: string, first: AgentId][] {
+    const { links } = this.#peers;
+    if (search.homes?.every((home) => home === links.site)) return [];
+    const grant = links.grantAt(hubName);
+    const granted = grant === undefined ? [''] : readableIn(grant).map(({ start }) => start);
+    const mayMatch = granted.some((start) => {
+      const prefix = prefixWithin(search, start);
+      if (prefix === undefined) return false;
+      const kinds = search.kinds ?? (prefix.includes('/') ? [kindAbove(prefix)] : undefined);
+      // The other agents of a kind with a home are at other sites, which no link reaches.
+      const isOfHub = (kind: string): boolean =>
+        prefixWithin({ ...search, prefix }, kind) !== undefined &&
+        (this.#homes.ruleOf(kind) === undefined || start.startsWith(`${kind}/`));
+      return kinds?.some(isOfHub) ?? true;
+    });
+    return mayMatch ? [[hubName, '']] : [];
+  }
+
+  /** A peer that fails, or names what is not its own, counts as absent. So no peer can fail the search of others. */
+  async #pageOf<Item extends Listed>(peer: string, search: Search<Item>): Promise<Page<Item>> {
+    const { prefix, after = '', signal } = search;
+    const absent = { ...emptyPage, absent: [peer] };
+    await this.#peers.whenDialled(peer, signal);
+    if (this.#peers.isAway(peer)) return absent;
+    const isInRange = (id: AgentId): boolean => id > after && id.startsWith(prefix);
+    const isOwn = (id: AgentId): boolean => isInRange(id) && this.#homes.linkOf(id) === peer;
+    try {
+      const { agents, next, isPartial } = await search.ask(peer);
+      const own = agents.filter(({ id }) => isOwn(id));
+      // Otherwise a peer could keep a loop over the pages from ever reaching the next one.
+      if (next !== undefined && !(own.length >= search.limit && next === own.at(-1)?.id)) return absent;
+      return { agents: own, next, indexing: [], absent: isPartial ? [peer] : undefined };
+    } catch (error) {
+      if (signal?.aborted || isQuorateError(error, 'STOPPED')) throw error;
+      return absent;
+    }
+  }
+}

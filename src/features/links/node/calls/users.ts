@@ -1,0 +1,147 @@
+/**
+ * Erasures, exports and bans across links. A site that has left its offer at the default shares its users with the hub.
+ * Any other peer has users of its own, so a notice reaches only what its sender has brought there.
+ */
+import type { Access } from '../../../../base/access/access-control.ts';
+import { isMessageId } from '../../../../base/access/owned-ids.ts';
+import type { Erasure, ExportedItem, SubjectDataOptions, SubjectItem } from '../../../../base/access/subjects.ts';
+import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
+import type { LinkPeer } from '../../../../base/links/links.ts';
+import { linkIn, subjectFrom } from '../../../../base/links/users.ts';
+import { firstOf } from '../../../../base/runtime/waiting.ts';
+import { eraseBrought, sumOfErasures } from '../../../../node/subjects/erase.ts';
+import type { SubjectParts } from '../../../../node/subjects/parts.ts';
+import { reportAbsent } from '../../../../work/homes/listing.ts';
+import { answersPrefix } from '../../../../work/workflows/journal/rows/asked.ts';
+import { mayShareUsers, type Notice, Notices } from './notices.ts';
+import type { Peers } from './peers.ts';
+import { endUser, exportUser, maxKept, type ReplyOf } from './requests.ts';
+
+export type UserAccess = Pick<Access, 'erase' | 'export' | 'ban' | 'unban'>;
+
+export interface UsersParts extends SubjectParts {
+  /** Reaches only this mesh. */
+  readonly access: UserAccess;
+  readonly stopping: AbortSignal;
+  readonly onError: (error: unknown, where: string) => void;
+}
+
+/** How long an export waits for a site's next item. Milliseconds. */
+const nextItemMs = 60_000;
+const maxNamed = 10;
+
+function waitsFor(what: string, absent: readonly string[]): QuorateError {
+  const more = absent.length > maxNamed ? ` and ${absent.length - maxNamed} more` : '';
+  const text = `No answer came from '${absent.slice(0, maxNamed).join("', '")}'${more}. The ${what} is stored, and takes effect there when the link is back. Repeat it to learn whether it has. For a site that is banned or gone for good, run 'quorate homes forget NAME'.`;
+  return new QuorateError('NO_QUORUM', text, { absent });
+}
+
+export function usersOver(peers: Peers, parts: UsersParts): UserAccess {
+  const { access, warn } = parts;
+  const { links } = peers;
+  const notices = new Notices({
+    ...parts,
+    peers,
+    // What waited in the peer's channel may have arrived since this side has erased.
+    onDone: async (peer, { act, user, kinds }) =>
+      act === 'erase' && eraseBrought(parts, subjectFrom(peer, user), { user, kinds }),
+  });
+  const isForSites = (subject: string): boolean => links.site === undefined && linkIn(links, subject) === undefined;
+  const tellSites = async (notice: Notice, what: string): Promise<void> => {
+    if (!isForSites(notice.user)) return;
+    const { absent } = await notices.post(notice);
+    if (absent.length === 0) return;
+    if (notice.work === 'cancel') throw waitsFor(what, absent);
+    warn(waitsFor(what, absent).message);
+  };
+  return {
+    async erase(user, options = {}) {
+      const here = await access.erase(user, options);
+      if (linkIn(links, user) !== undefined) return here;
+      const { kinds, signal, onAbsent } = options;
+      const { done, absent } = await notices.post({ act: 'erase', user, kinds: kinds && [...kinds] }, signal);
+      if (absent.length > 0 && onAbsent === undefined) throw waitsFor('erasure', absent);
+      for (const peer of absent) onAbsent?.(peer);
+      return sumOfErasures([here, ...done]);
+    },
+    async *export(user, options = {}) {
+      yield* access.export(user, options);
+      const absent = new Map<string, unknown>();
+      for (const site of isForSites(user) ? [...links.names()].filter((one) => mayShareUsers(links, one)) : []) {
+        try {
+          yield* exportAt(peers, site, user, options);
+        } catch (error) {
+          options.signal?.throwIfAborted();
+          if (!isQuorateError(error, 'NOT_PERMITTED')) absent.set(site, error);
+        }
+      }
+      reportAbsent(absent, options.onAbsent);
+    },
+    async ban(user, options) {
+      await access.ban(user, options);
+      await tellSites({ act: 'ban', user, work: options?.work, alarms: options?.alarms }, 'ban');
+    },
+    async unban(user) {
+      await access.unban(user);
+      await tellSites({ act: 'unban', user }, 'lifting of the ban');
+    },
+  };
+}
+
+async function* exportAt(
+  { links, clock }: Peers,
+  site: string,
+  user: string,
+  { kinds, signal }: SubjectDataOptions,
+): AsyncGenerator<ExportedItem, void> {
+  const silent = new AbortController();
+  const watch = () => clock.after(nextItemMs, () => silent.abort());
+  let timer = watch();
+  try {
+    const over = firstOf(silent.signal, signal);
+    for await (const item of links.follow(site, exportUser, { user, kinds: kinds && [...kinds] }, { signal: over })) {
+      timer.cancel();
+      yield { ...item, link: site } as ExportedItem;
+      timer = watch();
+    }
+    over.throwIfAborted();
+  } finally {
+    timer.cancel();
+  }
+}
+
+/** An answer may be a sealed bid. The id of its run names its method, or has the digest of a long one. */
+function mayBeAnswer({ name }: SubjectItem): boolean {
+  return name.split('/').some((part) => isMessageId(part) && (part.startsWith(answersPrefix) || part.startsWith('~')));
+}
+
+export function serveUsers({ links }: Peers, parts: UsersParts): void {
+  const { access, homes } = parts;
+  const isShared = ({ grant }: LinkPeer, user: string): boolean =>
+    grant === undefined && !homes.hasRoot && linkIn(links, user) === undefined;
+  const replyOf = ({ erased, kept }: Erasure): ReplyOf<typeof endUser> => ({
+    erased,
+    kept: kept.slice(0, maxKept),
+    isDone: kept.every(({ reason }) => reason !== 'open'),
+  });
+  links.serve(endUser, async ({ act, user, kinds, work, alarms }, { peer, signal }) => {
+    if (act !== 'erase') {
+      if (isShared(peer, user)) await (act === 'ban' ? access.ban(user, { work, alarms }) : access.unban(user));
+      return replyOf({ erased: 0, kept: [] });
+    }
+    if (isShared(peer, user)) return replyOf(await access.erase(user, { kinds, signal }));
+    // The peer has chosen the user's name, so no agent counts as named after it.
+    const reply = replyOf(await eraseBrought(parts, subjectFrom(peer.name, user), { signal }));
+    const isShown = ({ type, name }: (typeof reply.kept)[number]): boolean =>
+      (type === 'agent' || type === 'run') && peer.principal.may({ verb: 'read', resource: `${type}s`, name });
+    return { ...reply, kept: reply.kept.filter(isShown) };
+  });
+  links.serve(exportUser, async function* ({ user, kinds }, { peer, signal }) {
+    if (!isShared(peer, user)) {
+      const text = 'This site has users of its own, and exports none. Ask its operator.';
+      throw new QuorateError('NOT_PERMITTED', text, { reason: 'not-granted' });
+    }
+    for await (const item of access.export(user, { kinds, signal }))
+      yield mayBeAnswer(item) ? { ...item, value: undefined, isShared: true as const } : item;
+  });
+}

@@ -1,0 +1,223 @@
+/**
+ * The connections of sites to this node. A site's row names its one connection, and `reconcile` makes this node agree
+ * with that row. So a ban, a replacement and a newer connection at another node all end a connection in the same way.
+ */
+import { codeOf, reportUnless } from '../../../../base/catching.ts';
+import { QuorateError } from '../../../../base/errors.ts';
+import type { LinkPeer } from '../../../../base/links/links.ts';
+import { every } from '../../../../base/runtime/clock.ts';
+import { LinkSession } from '../../../../p2p/link/session.ts';
+import type { LinkConnection, LinkTransport } from '../../../../p2p/link/transport.ts';
+import { isExpected } from '../../../../protocols/store/store.ts';
+import type { Hub } from '../../validator/rows.ts';
+import { lineageSince, randomWord } from '../keys.ts';
+import {
+  challenge,
+  checkInput,
+  type Hello,
+  type HelloReply,
+  hello,
+  newTerms,
+  report,
+  type Terms,
+} from '../requests.ts';
+import { logAndRedact, type Replies, serve, sessionLimits } from '../serving.ts';
+import type { SideParts } from '../side.ts';
+import { openTransport } from '../transport.ts';
+import { Departures } from './departures.ts';
+import type { Directory } from './directory.ts';
+import { HubHandshake } from './handshake.ts';
+import type { Listeners } from './listeners.ts';
+
+interface Connection {
+  readonly id: string;
+  readonly session: LinkSession;
+  readonly binding: Uint8Array;
+  /** Set when the site is admitted. */
+  peer?: LinkPeer;
+  hasSaidHello: boolean;
+  backlog: number;
+  /** What the site was told last. */
+  told?: Pick<Terms, 'revision' | 'generation' | 'addresses'> & { readonly peer: LinkPeer };
+}
+
+const checkMs = 10_000;
+/** A node that cannot learn of bans serves its sites for this long, as it does its clients. */
+const maxStaleMs = 30_000;
+/** Most sites of a dead process connect again within this time, which saves storing that they left. */
+const orphanMs = 120_000;
+
+export class Connections {
+  readonly #parts: SideParts;
+  readonly #directory: Directory;
+  readonly #listeners: Listeners;
+  readonly #handshake: HubHandshake;
+  readonly #departures: Departures;
+  readonly #byId = new Map<string, Connection>();
+  readonly #bySite = new Map<string, Connection>();
+  /** The sites whose stored connection is at a process that has ended. */
+  readonly #orphans = new Set<string>();
+  transport: LinkTransport | undefined;
+  #stopChecks: (() => void) | undefined;
+
+  constructor(parts: SideParts, directory: Directory, listeners: Listeners) {
+    this.#parts = parts;
+    this.#directory = directory;
+    this.#listeners = listeners;
+    this.#handshake = new HubHandshake(parts, directory);
+    this.#departures = new Departures(parts.homes.root.store);
+    parts.links.serve(report, async ({ backlog, kinds }, { peer }) => {
+      const connection = this.#bySite.get(peer.name);
+      if (connection === undefined) return;
+      connection.backlog = backlog;
+      await this.#handshake.learnKinds(peer.name, connection.id, kinds);
+    });
+  }
+
+  async listen({ listen, announce }: NonNullable<SideParts['options']['acceptLinks']>): Promise<void> {
+    const transport = await openTransport(this.#parts);
+    this.transport = transport;
+    await transport.listen(listen, (connection) => this.#accept(connection));
+    const announceAddresses = (): void =>
+      this.#listeners.announce(announce.length > 0 ? announce : transport.addresses());
+    announceAddresses();
+    this.#stopChecks = every(this.#parts.clock, checkMs, () => {
+      announceAddresses();
+      this.#checkValidators();
+      this.#releaseOrphans();
+    });
+  }
+
+  async stop(): Promise<void> {
+    this.#stopChecks?.();
+    for (const connection of this.#byId.values()) this.#close(connection, "the hub's node is stopping");
+    await Promise.all([this.#departures.stop(), this.transport?.stop()]);
+  }
+
+  sessionOf(name: string): LinkSession | undefined {
+    return this.#bySite.get(name)?.session;
+  }
+
+  backlogs(): (readonly [name: string, backlog: number])[] {
+    return Array.from(this.#bySite, ([name, { backlog }]) => [name, backlog]);
+  }
+
+  /** Call it when the row of a site has changed, or the process that it names has come or gone. */
+  reconcile(name: string): void {
+    const { device, isBanned } = this.#directory.sites.get(name) ?? {};
+    const holder = device?.holder;
+    const held = this.#bySite.get(name);
+    if (held !== undefined && held.id !== holder?.connection) this.#close(held, 'it has been superseded');
+    if (holder === undefined || this.#listeners.isLive(holder)) this.#orphans.delete(name);
+    else this.#orphans.add(name);
+    if (device === undefined || holder?.process !== this.#listeners.process) return;
+
+    const connection = this.#byId.get(holder.connection);
+    if (connection !== undefined && !isBanned) {
+      this.#adopt(connection, this.#parts.links.peer(name) as LinkPeer);
+      return;
+    }
+    if (connection !== undefined) this.#close(connection, 'the site is banned');
+    this.#departures.add({ name, connection: holder.connection, backlog: device.backlog, agoMs: 0 });
+  }
+
+  /** Call it when the hub's key or addresses have changed. */
+  updateAll(): void {
+    for (const connection of this.#bySite.values()) this.#update(connection);
+  }
+
+  #adopt(connection: Connection, peer: LinkPeer): void {
+    if (connection.peer === peer) return;
+    connection.peer = peer;
+    connection.session.admit(sessionLimits(peer.principal.limits));
+    this.#bySite.set(peer.name, connection);
+    this.#update(connection);
+  }
+
+  #accept(accepted: LinkConnection): void {
+    const session = new LinkSession(accepted, this.#parts, (...request) => this.#handle(connection, ...request));
+    const id = randomWord(this.#parts.rng);
+    const connection: Connection = { id, session, binding: accepted.binding, hasSaidHello: false, backlog: 0 };
+    this.#byId.set(id, connection);
+    void session.closed.then(() => this.#remove(connection));
+  }
+
+  #handle(connection: Connection, name: string, input: unknown, signal: AbortSignal): Replies | undefined {
+    if (connection.peer !== undefined) return serve(this.#parts, connection.peer, name, input, signal);
+    const fail = (error: unknown): never => {
+      signal.throwIfAborted();
+      throw logAndRedact(error, this.#parts);
+    };
+    if (name === challenge.name)
+      return this.#handshake.prove(connection.binding, checkInput(challenge, input).generation).catch(fail);
+    if (name === hello.name && !connection.hasSaidHello)
+      return this.#greet(connection, checkInput(hello, input), signal).catch(fail);
+    return undefined;
+  }
+
+  async #greet(connection: Connection, said: Hello, signal: AbortSignal): Promise<HelloReply> {
+    connection.hasSaidHello = true;
+    connection.backlog = said.backlog;
+    const holder = { node: this.#parts.entries.self, process: this.#listeners.process, connection: connection.id };
+    const refusal = await this.#handshake.admit(said, connection.binding, holder, signal);
+    if (refusal !== undefined || connection.peer === undefined) return { refusal: refusal ?? 'overtaken' };
+    return { terms: this.#nextTerms(connection, connection.peer, said.generation) };
+  }
+
+  #nextTerms(connection: Connection, peer: LinkPeer, knownGeneration: number): Terms {
+    const hub = this.#directory.hub as Hub;
+    const { subject: _, ...grant } = { ...peer.grant };
+    const revision = (connection.told?.revision ?? 0) + 1;
+    const addresses = this.#listeners.addressesFor(peer.name);
+    connection.told = { revision, generation: hub.generation, addresses, peer };
+    const { version } = this.#parts;
+    return { revision, origin: hub.origin, version, grant, addresses, ...lineageSince(hub, knownGeneration) };
+  }
+
+  /** Tells a site what has changed. It keeps former addresses, so the restart of another node is no news. */
+  #update(connection: Connection): void {
+    const { peer, told, session } = connection;
+    if (peer === undefined || told === undefined) return;
+    const hasMoved = this.#listeners.addressesFor(peer.name).some((address) => !told.addresses.includes(address));
+    if (!hasMoved && told.peer === peer && told.generation === this.#directory.hub?.generation) return;
+    // The site gets the terms with its next hello.
+    session
+      .ask(newTerms.name, this.#nextTerms(connection, peer, told.generation))
+      .catch((error: unknown) => this.#close(connection, `the site did not take new terms (${codeOf(error)})`));
+  }
+
+  #checkValidators(): void {
+    const { clock, onError } = this.#parts;
+    if (this.#bySite.size === 0) return;
+    this.#directory.refresh().catch(reportUnless(onError, 'reading links', isExpected));
+    if (clock.now() - this.#directory.confirmedAt < maxStaleMs) return;
+    for (const connection of this.#bySite.values()) this.#close(connection, "the hub's node has lost its validators");
+  }
+
+  #releaseOrphans(): void {
+    const { sites, confirmedAt } = this.#directory;
+    if (this.#orphans.size === 0) return;
+    // A node that is cut off takes all others for dead.
+    if (this.#parts.clock.now() - confirmedAt >= maxStaleMs) return;
+    for (const name of this.#orphans) {
+      const { holder, backlog = 0 } = sites.get(name)?.device ?? {};
+      if (holder === undefined) continue;
+      const agoMs = this.#listeners.lostForMs(holder.node);
+      if (agoMs >= orphanMs) this.#departures.add({ name, connection: holder.connection, backlog, agoMs });
+    }
+  }
+
+  #close(connection: Connection, why: string): void {
+    connection.session.close(new QuorateError('PEER_UNREACHABLE', `The connection has ended: ${why}.`, { why }));
+    this.#remove(connection);
+  }
+
+  #remove({ id, peer, backlog }: Connection): void {
+    if (!this.#byId.delete(id) || peer === undefined) return;
+    const { name } = peer;
+    this.#bySite.delete(name);
+    if (this.#directory.sites.get(name)?.device?.holder?.connection === id)
+      this.#departures.add({ name, connection: id, backlog, agoMs: 0 });
+    this.#parts.onChange(name);
+  }
+}

@@ -1,0 +1,27 @@
+/** Connects the channels of this node's groups with its links. */
+
+import { originOf } from '../../../agents/shared/homes/enrolment.ts';
+import type { KnownHomes } from '../../../agents/shared/homes/known-homes.ts';
+import type { KindHosts } from '../../../agents/shared/hosts/kind-hosts.ts';
+import type { Links } from '../../../base/links/links.ts';
+import type { Clock } from '../../../base/runtime/clock.ts';
+import type { Carrier, SendingGroup } from '../../messages/channels/carrier.ts';
+import { MeshCarrier } from '../../messages/node/carrier.ts';
+import { LinkCarrier } from '../mail/carrier.ts';
+import { receiveMessages } from '../mail/reception.ts';
+
+interface MailParts {
+  readonly links: Links;
+  readonly homes: KnownHomes;
+  readonly hosts: KindHosts | undefined;
+  readonly clock: Clock;
+}
+
+/** Serves the deliveries of peers, and returns a function that makes the carrier of a group. */
+export function connectMail({ links, homes, hosts, clock }: MailParts): (from: SendingGroup) => Carrier {
+  const side = { site: links.site, hasRoot: homes.hasRoot };
+  const carrierOf = (from: SendingGroup): Carrier => new MeshCarrier(homes, from);
+  const knowsMethods = (kind: string): boolean => (hosts?.definitionOf(kind) ?? hosts?.of(kind)[0]) !== undefined;
+  receiveMessages(links, { homes, side, clock, startedAt: clock.now(), carrierOf, originOf, knowsMethods });
+  return (from) => new LinkCarrier({ links, homes, side, clock, from, inner: carrierOf(from) });
+}

@@ -1,0 +1,71 @@
+/** `mesh.links`: the sites of a hub, or the hub of a site. */
+import type { AccessGrant } from '../../../base/access/access.ts';
+import type { OrderingOptions } from '../../../protocols/store/options.ts';
+
+/** What the other side of a link may do: a client's grant, whose subject is `link:NAME`. At most 24 KiB. */
+export type LinkGrant = Omit<AccessGrant, 'subject'>;
+
+export interface InviteOptions extends OrderingOptions {
+  /** Needed for a new name. Otherwise the default is the grant that the name has. */
+  readonly grant?: LinkGrant | undefined;
+  /** How long the invitation can be redeemed, by the hub's clock. Default: 7 days. At most 366 days. */
+  readonly expiresInMs?: number | undefined;
+  /**
+   * Gives a name that is in use to another device, or to one that was refused as a copy. The former device loses the link
+   * when the invitation is redeemed, or at once if the site is banned. An earlier invitation ends at once.
+   */
+  readonly replace?: boolean | undefined;
+}
+
+/** The other side of one link. Times are milliseconds since 1970. */
+export interface LinkStatus {
+  /** The name of a site, or `hub`. */
+  readonly name: string;
+  /** `invited` and `expired` mean that no device has the name. A restore of the hub makes invitations expire. */
+  readonly state: 'online' | 'offline' | 'invited' | 'expired' | 'banned';
+  /** Now, while it is online. Undefined if it has never connected, or if a site has not seen its hub since its start. */
+  readonly lastSeenAt: number | undefined;
+  /** Its release of Quorate. */
+  readonly version: string | undefined;
+  /** Its public key, written like the id of a node. */
+  readonly key: string | undefined;
+  /**
+   * The messages that wait here to go to it, and those that wait there, including those that a grant has refused.
+   * A site reports a change within 15 s while it is online, and the hub keeps the last report. A hub reports nothing.
+   */
+  readonly backlog: { readonly outgoing: number; readonly incoming: number | undefined };
+  /** The erasures of users that the other side has not carried out yet, if there are any. */
+  readonly pendingErasures?: number | undefined;
+  /** What it may do here. */
+  readonly grant: LinkGrant;
+  /** Set while an invitation is open. */
+  readonly invitationExpiresAt: number | undefined;
+  /** At a hub: that a copy of the site was refused in the last day. At a site: why it has no link. */
+  readonly problem: string | undefined;
+}
+
+/**
+ * Any node of a hub can use these, once one has the option `acceptLinks`. A site has only `list` and `key`. To end a
+ * link, use `mesh.access.ban('link:NAME')`. To give up a site and its messages, use `mesh.homes.forget(NAME)`.
+ */
+export interface MeshLinks {
+  /**
+   * Resolves with one line, which admits one site. Keep it secret until it is used. Rejects with `ALREADY_EXISTS` if the
+   * name has a device or an open invitation, unless `replace` is set.
+   *
+   * @example
+   * const line = await mesh.links.invite('shop-7', { grant: { agents: [{ name: 'ledger/all', methods: ['count'] }] } });
+   */
+  invite(name: string, options: InviteOptions): Promise<string>;
+  /** Lists the links by name. It sends nothing across them. */
+  list(options?: OrderingOptions): Promise<LinkStatus[]>;
+  /** Replaces a site's grant, and aborts its open requests. Rejects with `NOT_FOUND`. */
+  setGrant(name: string, grant: LinkGrant, options?: OrderingOptions): Promise<void>;
+  /**
+   * Gives the hub a new key, which the former one signs. Sites follow when they are online, and invitations stay valid.
+   * Take a backup afterwards: sites refuse a hub that was restored with an earlier key.
+   */
+  rotateKey(options?: OrderingOptions): Promise<void>;
+  /** Resolves with this side's public key. A site gets one with each invitation that it redeems, and waits for its first. */
+  key(options?: OrderingOptions): Promise<string>;
+}

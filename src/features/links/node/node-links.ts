@@ -1,0 +1,190 @@
+/** The links of a node. The code of a hub or a site is loaded only when the node turns out to belong to one. */
+import type { AccessGrant } from '../../../base/access/access.ts';
+import { reportUnless, whenSettled } from '../../../base/catching.ts';
+import { QuorateError, stopped } from '../../../base/errors.ts';
+import {
+  hubName,
+  type LinkCallOptions,
+  type LinkPeer,
+  type LinkRequest,
+  type Links,
+} from '../../../base/links/links.ts';
+import type { Finding } from '../../../base/reporting/finding.ts';
+import { Emitter } from '../../../base/runtime/emitter.ts';
+import type { FormerFeed } from '../../../crdt/feeds/feed-file.ts';
+import type { MeshStatus } from '../../../node/health/status.ts';
+import { loadSide } from './load-side.ts';
+import type { MeshLinks } from './mesh-links.ts';
+import { hubEntry, type LateParts, type NodeParts, relayProtocol, type Served, type Side } from './side.ts';
+
+const byApi = new WeakMap<MeshLinks, Links>();
+
+/** Returns what is behind `mesh.links`, for the layers above a node. */
+export const linksOf = (api: MeshLinks): Links => byApi.get(api) as Links;
+
+export class NodeLinks implements Links {
+  readonly site: string | undefined;
+  readonly #parts: NodeParts;
+  readonly #served = new Map<string, Served>();
+  readonly #events: Emitter<{ change: string }>;
+  readonly #users: (() => unknown)[] = [];
+  readonly #late = Promise.withResolvers<LateParts>();
+  /** When this node last ran, it belonged to a hub. */
+  readonly #wasHub: boolean;
+  #loading: Promise<Side> | undefined;
+  #side: Side | undefined;
+  #hasStopped = false;
+
+  constructor(parts: NodeParts, former: readonly FormerFeed[]) {
+    this.#parts = parts;
+    byApi.set(this.api, this);
+    this.site = parts.options.link?.name;
+    this.#events = new Emitter((error) => parts.onError(error, 'following links'));
+    this.#wasHub = former.some(({ entries }) => entries.has(hubEntry));
+    parts.networking?.network.handle(relayProtocol, { maxFrameBytes: 2 ** 17, maxInboundPerPeer: 4 }, (channel) => {
+      if (this.#side === undefined) channel.abort(new Error('This node has no links.'));
+      else this.#side.router.accept(channel);
+    });
+  }
+
+  /** Call it when all parts of the node exist. Rejects if the port for links cannot be opened. */
+  async start(late: LateParts): Promise<void> {
+    const { entries, onError } = this.#parts;
+    this.#late.resolve(late);
+    if (this.#isUsed) return void (await this.#load());
+    const unsubscribe = entries.onKey(hubEntry, () => {
+      if (!this.#isUsed) return;
+      unsubscribe();
+      this.#load().catch(reportUnless(onError, 'starting links', 'STOPPED'));
+    });
+  }
+
+  async stop(): Promise<void> {
+    this.#hasStopped = true;
+    await whenSettled(this.#loading);
+    await this.#side?.stop();
+  }
+
+  get #isUsed(): boolean {
+    const { options, entries } = this.#parts;
+    if (loadSide === undefined) return false;
+    const isConfigured = this.site !== undefined || options.acceptLinks !== undefined;
+    return isConfigured || this.#loading !== undefined || this.#wasHub || entries.of(hubEntry).size > 0;
+  }
+
+  async #load(): Promise<Side> {
+    if (this.#hasStopped) throw stopped();
+    const { networking } = this.#parts;
+    const load = this.#isUsed ? loadSide : undefined;
+    if (load === undefined || networking === undefined) {
+      const text =
+        "No node of this mesh accepts links. Start one with acceptLinks: ['0.0.0.0:4710'], or with --accept-links.";
+      throw new QuorateError('INVALID_OPTIONS', text, { fields: { acceptLinks: 'is not set' } });
+    }
+    this.#loading ??= this.#late.promise.then(async (late) => {
+      const onChange = (peer: string): void => this.#events.emit('change', peer);
+      const side = await load({ ...this.#parts, ...late, networking, links: this, served: this.#served, onChange });
+      this.#side = side;
+      for (const use of this.#users) await use();
+      await side.start();
+      return side;
+    });
+    return this.#loading;
+  }
+
+  whenUsed(use: () => unknown): void {
+    this.#users.push(use);
+  }
+
+  get origin(): string | undefined {
+    return this.#side?.origin;
+  }
+
+  get isReady(): boolean {
+    return this.#side?.isReady ?? !this.#isUsed;
+  }
+
+  readonly ready: Links['ready'] = async (options) => {
+    if (!this.isReady) await this.refresh(options);
+  };
+
+  readonly refresh: Links['refresh'] = async (options) => {
+    if (this.#isUsed) await (this.#side ?? (await this.#load())).refresh(options);
+  };
+
+  names(): Iterable<string> {
+    return this.site === undefined ? (this.#side?.names() ?? []) : [hubName];
+  }
+
+  has(peer: string): boolean {
+    return this.site === undefined ? (this.#side?.has(peer) ?? false) : peer === hubName;
+  }
+
+  peer(name: string): LinkPeer | undefined {
+    return this.#side?.peer(name);
+  }
+
+  isUp(peer: string): boolean {
+    return this.#side?.isUp(peer) ?? false;
+  }
+
+  get isStarting(): boolean {
+    return this.#side?.isStarting ?? false;
+  }
+
+  holds(peer: string): boolean {
+    return this.#side?.holds(peer) ?? false;
+  }
+
+  grantAt(peer: string): AccessGrant | undefined {
+    return this.#side?.grantAt(peer);
+  }
+
+  isForgotten(peer: string): boolean {
+    return this.#side?.isForgotten(peer) ?? false;
+  }
+
+  readonly forget: Links['forget'] = async (peer, options) => (await this.#load()).forget(peer, options);
+
+  onChange(listener: (peer: string) => void): () => void {
+    return this.#events.on('change', listener);
+  }
+
+  readonly ask: Links['ask'] = async (...call) => (this.#side ?? (await this.#load())).router.ask(...call);
+
+  async *follow<Input, Reply>(
+    peer: string,
+    request: LinkRequest<Input, Reply>,
+    input: Input,
+    options?: LinkCallOptions,
+  ): AsyncIterable<Reply> {
+    yield* (this.#side ?? (await this.#load())).router.follow(peer, request, input, options);
+  }
+
+  readonly serve: Links['serve'] = (request, handler) => {
+    const otherSide = this.site === undefined ? 'site' : 'hub';
+    if (request.servedBy !== otherSide) this.#served.set(request.name, { request, handler } as Served);
+  };
+
+  status(): MeshStatus['links'] {
+    return this.#side && { site: this.site, addresses: this.#side.transport?.addresses() ?? [] };
+  }
+
+  /** Adds the bytes of links to those of the mesh. */
+  addTraffic({ bytesSent, bytesReceived }: MeshStatus['traffic']): MeshStatus['traffic'] {
+    const own = this.#side?.transport?.counters ?? { bytesSent: 0, bytesReceived: 0 };
+    return { bytesSent: bytesSent + own.bytesSent, bytesReceived: bytesReceived + own.bytesReceived };
+  }
+
+  findings(): readonly Finding[] {
+    return this.#side?.findings() ?? [];
+  }
+
+  readonly api: MeshLinks = {
+    invite: async (name, options) => (await this.#load()).api.invite(name, options),
+    list: async (options) => (this.#isUsed ? (await this.#load()).api.list(options) : []),
+    setGrant: async (name, grant, options) => (await this.#load()).api.setGrant(name, grant, options),
+    rotateKey: async (options) => (await this.#load()).api.rotateKey(options),
+    key: async (options) => (await this.#load()).api.key(options),
+  };
+}

@@ -1,0 +1,111 @@
+/** Sends a request across a link from any node: over its own connection, or through the node that has one. */
+import * as v from 'valibot';
+import { ignoring } from '../../../base/catching.ts';
+import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { LinkCallOptions, LinkRequest, Links } from '../../../base/links/links.ts';
+import type { LinkSession } from '../../../p2p/link/session.ts';
+import type { Channel } from '../../../p2p/network.ts';
+import { isExpected } from '../../../protocols/store/store.ts';
+import { Relay } from './relay.ts';
+import { checkReply } from './requests.ts';
+import type { Replies } from './serving.ts';
+import type { SideParts } from './side.ts';
+
+export interface Routes {
+  /** Returns this node's connection to a peer. */
+  sessionOf(peer: string): LinkSession | undefined;
+  holderOf(peer: string): NodeId | undefined;
+  /** Resolves when this node knows all connections that another node may have heard of. */
+  refresh?(): Promise<void>;
+  /** Returns a sentence on why a peer has no connection. */
+  whyDown(peer: string): string;
+  /** Returns what the peers that are connected to this node have reported. */
+  backlogs?(): readonly (readonly [peer: string, backlog: number])[];
+}
+
+const forwarded = v.tuple([v.string(), v.string(), v.unknown(), v.boolean()]);
+const backlogsReply = v.array(v.tuple([v.string(), v.number()]));
+
+export class LinkRouter implements Pick<Links, 'ask' | 'follow'> {
+  readonly #self: NodeId;
+  readonly #routes: Routes;
+  readonly #relay: Relay;
+  #hasStopped = false;
+
+  constructor(parts: SideParts, routes: Routes) {
+    this.#self = parts.entries.self;
+    this.#routes = routes;
+    this.#relay = new Relay(parts, (name, input, signal) => this.#serveNode(name, input, signal));
+  }
+
+  readonly ask: Links['ask'] = async (peer, request, input, options) => {
+    for await (const reply of this.follow(peer, request, input, options)) return reply;
+    return checkReply(request, undefined);
+  };
+
+  async *follow<Input, Reply>(
+    peer: string,
+    request: LinkRequest<Input, Reply>,
+    input: Input,
+    { signal, inOrder = false }: LinkCallOptions = {},
+  ): AsyncIterable<Reply> {
+    try {
+      const replies =
+        this.#routes.sessionOf(peer)?.follow(request.name, input, { signal, inOrder }) ??
+        (await this.#relayTo(peer, signal)).follow('forward', [peer, request.name, input, inOrder], {
+          signal,
+          inOrder,
+        });
+      for await (const reply of replies) yield checkReply(request, reply);
+    } catch (error) {
+      signal?.throwIfAborted();
+      if (this.#hasStopped) throw stopped();
+      if (!isQuorateError(error, 'STOPPED')) throw error;
+      // Callers take that code to mean that their own mesh has stopped.
+      const text = `A node of the link to '${peer}' has stopped, and the request may have taken effect.`;
+      throw new QuorateError('UNKNOWN_OUTCOME', text, { link: peer });
+    }
+  }
+
+  async backlogsAt(node: NodeId, signal: AbortSignal): Promise<readonly (readonly [string, number])[]> {
+    if (node === this.#self) return this.#routes.backlogs?.() ?? [];
+    const session = await this.#relay.sessionWith(node, signal);
+    return v.parse(backlogsReply, await session.ask('backlogs', undefined, { signal }));
+  }
+
+  accept(channel: Channel): void {
+    this.#relay.accept(channel);
+  }
+
+  stop(): void {
+    this.#hasStopped = true;
+    this.#relay.stop();
+  }
+
+  #relayTo(peer: string, signal: AbortSignal | undefined): Promise<LinkSession> {
+    const holder = this.#routes.holderOf(peer);
+    if (holder === undefined || holder === this.#self) throw this.#notDelivered(peer);
+    return this.#relay.sessionWith(holder, signal);
+  }
+
+  #serveNode(name: string, input: unknown, signal: AbortSignal): Replies | undefined {
+    if (name === 'backlogs') return this.backlogsAt(this.#self, signal);
+    return name === 'forward' ? this.#forward(v.parse(forwarded, input), signal) : undefined;
+  }
+
+  async *#forward(
+    [peer, name, input, inOrder]: v.InferOutput<typeof forwarded>,
+    signal: AbortSignal,
+  ): AsyncIterable<unknown> {
+    if (this.#routes.sessionOf(peer) === undefined) await this.#routes.refresh?.().catch(ignoring(isExpected));
+    const session = this.#routes.sessionOf(peer);
+    if (session === undefined) throw this.#notDelivered(peer);
+    yield* session.follow(name, input, { signal, inOrder });
+  }
+
+  #notDelivered(peer: string): QuorateError {
+    const text = `${this.#routes.whyDown(peer)} Nothing was sent. Try again later, or send a message, which waits for the link.`;
+    return new QuorateError('NOT_DELIVERED', text, { reason: 'link-down', link: peer });
+  }
+}

@@ -1,0 +1,75 @@
+/** Runs one request of a peer: checks its input, ends it when the grant changes, and redacts its error. */
+import type { ClientLimits } from '../../../base/access/access.ts';
+import { redacted } from '../../../base/access/redact.ts';
+import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import type { LinkContext, LinkPeer } from '../../../base/links/links.ts';
+import type { SessionLimits } from '../../../p2p/link/session.ts';
+import { checkInput } from './requests.ts';
+import type { SideParts } from './side.ts';
+
+export type Replies = Promise<unknown> | AsyncIterable<unknown>;
+
+/** Room for the request around a value of `maxBytes`. */
+const envelopeBytes = 64 * 1024;
+/**
+ * One reply from the other side of a link, unless its `maxBytes` is higher. More fails with `PAYLOAD_TOO_LARGE`.
+ * @limit Links
+ */
+const maxReplyBytes = 8 * 2 ** 20;
+
+export const sessionLimits = (limits: ClientLimits): SessionLimits => ({
+  ...limits,
+  maxBytes: limits.maxBytes + envelopeBytes,
+  maxReplyBytes: Math.max(limits.maxBytes, maxReplyBytes) + envelopeBytes,
+});
+
+/** Returns the error that a peer may see, and logs one that no part of the mesh has expected. */
+export function logAndRedact(error: unknown, { onError }: Pick<SideParts, 'onError'>): Error {
+  if (isQuorateError(error)) return redacted(error);
+  onError(error, 'serving a link');
+  return redacted(new QuorateError('HANDLER_FAILED', 'A request over a link has failed.'));
+}
+
+/** Returns undefined for a request that this side does not serve. */
+export function serve(
+  parts: Pick<SideParts, 'served' | 'onError'>,
+  peer: LinkPeer,
+  name: string,
+  given: unknown,
+  cancelled: AbortSignal,
+): Replies | undefined {
+  const served = parts.served.get(name);
+  if (served === undefined) return undefined;
+  const input = checkInput(served.request, given);
+  const ended = new AbortController();
+  const context: LinkContext = { peer, signal: ended.signal };
+  cancelled.addEventListener('abort', () => ended.abort(cancelled.reason));
+  const release = peer.principal.onEnd((reason) => ended.abort(reason));
+  const fail = (error: unknown): never => {
+    ended.signal.throwIfAborted();
+    throw logAndRedact(error, parts);
+  };
+
+  async function* guarded(items: AsyncIterable<unknown>): AsyncIterable<unknown> {
+    try {
+      for await (const item of items) {
+        ended.signal.throwIfAborted();
+        yield item;
+      }
+      // The peer must not take an aborted stream for a complete one.
+      ended.signal.throwIfAborted();
+    } catch (error) {
+      fail(error);
+    } finally {
+      release();
+    }
+  }
+
+  try {
+    const replies = served.handler(input, context);
+    return Symbol.asyncIterator in replies ? guarded(replies) : replies.catch(fail).finally(release);
+  } catch (error) {
+    release();
+    return fail(error);
+  }
+}

@@ -1,0 +1,68 @@
+/** What the two sides of a link need from their node, and what they give to it. */
+import type { Definitions } from '../../../agents/durable/definition/callers.ts';
+import type { Policies } from '../../../agents/shared/policy/policies.ts';
+import type { LinkContext, LinkRequest, Links } from '../../../base/links/links.ts';
+import type { ChannelStatus } from '../../../base/reporting/channel-status.ts';
+import type { Finding } from '../../../base/reporting/finding.ts';
+import type { Runtime } from '../../../base/runtime/runtime.ts';
+import type { ResolvedOptions } from '../../../node/options.ts';
+import type { LinkTransport } from '../../../p2p/link/transport.ts';
+import type { Channel, Network } from '../../../p2p/network.ts';
+import type { MeshMembership } from '../../../protocols/membership/mesh-membership.ts';
+import { entryKeys } from '../../../protocols/sharing/entry-keys.ts';
+import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
+import type { Homes } from '../../../work/homes/homes.ts';
+import type { MeshLinks } from './mesh-links.ts';
+
+/** Carries a request from any node of a mesh to the one that has the link's connection. */
+export const relayProtocol = '/quorate/link-relay/1';
+
+/** Each node of a hub has this entry. If it accepts links, the entry has its addresses. */
+export const hubEntry = entryKeys.hub;
+/** A device of a site has this entry while it is connected. */
+export const uplinkEntry = entryKeys.uplink;
+
+export interface Served {
+  readonly request: LinkRequest<unknown, unknown>;
+  readonly handler: (input: unknown, context: LinkContext) => Promise<unknown> | AsyncIterable<unknown>;
+}
+
+/** What a single process lacks. */
+interface Networking {
+  readonly network: Network;
+  readonly membership: Pick<MeshMembership, 'ensureConnected'>;
+}
+
+export interface NodeParts extends Runtime {
+  readonly options: Pick<ResolvedOptions, 'mesh' | 'logger' | 'link' | 'acceptLinks'>;
+  readonly version: string;
+  readonly entries: SharedEntries;
+  readonly policies: Policies;
+  readonly linkTransport?: LinkTransport | undefined;
+  readonly networking: Networking | undefined;
+}
+
+/** The parts that are made after the links, because they use them. */
+export interface LateParts {
+  readonly homes: Homes;
+  readonly definitions: Definitions | undefined;
+  /** Returns the channels of the groups that this node validates. */
+  readonly channels: () => readonly ChannelStatus[];
+}
+
+export interface SideParts extends NodeParts, LateParts {
+  readonly networking: Networking;
+  readonly links: Links;
+  readonly served: ReadonlyMap<string, Served>;
+  readonly onChange: (peer: string) => void;
+}
+
+export interface Side extends Omit<Links, 'site' | 'onChange' | 'serve' | 'whenUsed' | 'ask' | 'follow' | 'ready'> {
+  readonly transport: LinkTransport | undefined;
+  readonly api: MeshLinks;
+  readonly router: Pick<Links, 'ask' | 'follow'> & { accept(channel: Channel): void };
+  /** Opens the port of a hub, or lets a site dial. */
+  start(): Promise<void>;
+  findings(): readonly Finding[];
+  stop(): Promise<void>;
+}

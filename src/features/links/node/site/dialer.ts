@@ -1,0 +1,195 @@
+/**
+ * Keeps one device of a site connected to the hub. A device dials while no other says that it is connected, so the link
+ * needs no lease, and moves to whichever device can reach the hub. If two connect at once, the hub keeps the later one.
+ */
+import { reportUnless } from '../../../../base/catching.ts';
+import { QuorateError } from '../../../../base/errors.ts';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { Invitation } from '../../../../base/links/invitation.ts';
+import { hubName } from '../../../../base/links/links.ts';
+import { Backoff } from '../../../../base/runtime/backoff.ts';
+import { delay, pause, type Rng } from '../../../../base/runtime/clock.ts';
+import { untilAborted } from '../../../../base/runtime/waiting.ts';
+import type { LinkSession } from '../../../../p2p/link/session.ts';
+import type { LinkTransport } from '../../../../p2p/link/transport.ts';
+import { randomWord } from '../keys.ts';
+import { type Replies, serve } from '../serving.ts';
+import { type SideParts, uplinkEntry } from '../side.ts';
+import { openTransport } from '../transport.ts';
+import { connect, credentialsOf, type HandshakeParts } from './handshake.ts';
+import { bannedHub, connecting, failedHere, LinkProblem, lost } from './problems.ts';
+import type { StoredUplink } from './stored-uplink.ts';
+
+const firstPauseMs = 500;
+/**
+ * The pause between a site's attempts to reach its hub. It doubles up to this, and varies by a quarter.
+ * @limit Links
+ */
+const maxPauseMs = 30_000;
+/** Only a connection that has lasted this long ends the backoff. */
+const stableMs = 10_000;
+/** Each device waits this much longer than the one before it, so that two rarely dial at once. */
+const turnMs = 2_000;
+
+export const dialBackoff = (rng: Rng): Backoff => new Backoff(rng, firstPauseMs, maxPauseMs);
+
+interface DialerParts extends SideParts, Pick<HandshakeParts, 'name' | 'offer' | 'describe'> {
+  readonly invitation: Invitation;
+  readonly stored: StoredUplink;
+  readonly onConnected: (session: LinkSession) => void;
+}
+
+export class Dialer {
+  transport: LinkTransport | undefined;
+  session: LinkSession | undefined;
+  /** Why this device has no connection. While it has one: why a new invitation was not redeemed. */
+  problem: LinkProblem | undefined = connecting();
+  /** The first attempt has not ended. */
+  isStarting = true;
+  readonly #parts: DialerParts;
+  readonly #unsubscribe: () => void;
+  /** Aborts the present attempt or pause. */
+  #step = new AbortController();
+  #wake: (() => void) | undefined;
+  #running: Promise<void> | undefined;
+  #hasStopped = false;
+
+  constructor(parts: DialerParts) {
+    this.#parts = parts;
+    this.#unsubscribe = parts.entries.onKey(uplinkEntry, () => this.review());
+  }
+
+  async start(): Promise<void> {
+    const { onError } = this.#parts;
+    const transport = await openTransport(this.#parts);
+    this.transport = transport;
+    this.#running = this.#run(transport)
+      .finally(() => transport.stop())
+      .catch((error: unknown) => onError(error, 'keeping the link'));
+  }
+
+  async stop(): Promise<void> {
+    this.#hasStopped = true;
+    this.#unsubscribe();
+    this.#step.abort();
+    this.#wake?.();
+    this.session?.close();
+    await this.#running;
+  }
+
+  /** Another device of the site that is connected. */
+  get holder(): NodeId | undefined {
+    const { entries } = this.#parts;
+    return entries
+      .of(uplinkEntry)
+      .keys()
+      .find((node) => node !== entries.self);
+  }
+
+  /** Call it when the stored link has changed. */
+  review(): void {
+    if (this.#parts.stored.isBanned) this.session?.close();
+    this.#wake?.();
+    this.#parts.onChange(hubName);
+  }
+
+  async #run(transport: LinkTransport): Promise<void> {
+    const { clock, rng, stored } = this.#parts;
+    const backoff = dialBackoff(rng);
+    let pauseMs = 0;
+    while (!this.#hasStopped) {
+      this.#step = new AbortController();
+      await delay(clock, pauseMs, this.#step.signal);
+      if (this.#hasStopped) return;
+      if (stored.isBanned || this.holder !== undefined) {
+        this.problem = stored.isBanned ? bannedHub() : connecting();
+        this.#endStart();
+        await new Promise<void>((resolve) => {
+          this.#wake = resolve;
+        });
+        backoff.reset();
+      } else {
+        await this.#connect(transport).catch((error: unknown) => this.#onFailure(error));
+        this.#endStart();
+        if (this.session !== undefined && (await this.#hold(this.session)) >= stableMs) backoff.reset();
+      }
+      pauseMs = backoff.next();
+    }
+  }
+
+  #endStart(): void {
+    if (!this.isStarting) return;
+    this.isStarting = false;
+    this.#parts.onChange(hubName);
+  }
+
+  async #connect(transport: LinkTransport): Promise<void> {
+    const { invitation, stored, entries, clock } = this.#parts;
+    const { signal } = this.#step;
+    // The devices of a site that starts all wait for its validators, so their turns count from here.
+    await stored.read({ signal });
+    await pause(clock, turnMs * entries.nodes().filter((node) => node < entries.self).length, signal);
+    if (this.holder !== undefined) return;
+    if (stored.isBanned) throw bannedHub();
+    let first: LinkProblem | undefined;
+    for (const credential of credentialsOf(invitation, stored.row)) {
+      const ready = Promise.withResolvers<void>();
+      const handle: HandshakeParts['handle'] = (...request) =>
+        this.session === undefined ? this.#serveLater(ready.promise, ...request) : this.#serve(...request);
+      try {
+        this.session = await connect({ ...this.#parts, transport, handle }, credential, signal);
+        this.problem = first;
+        this.#parts.onConnected(this.session);
+        ready.resolve();
+        return;
+      } catch (error) {
+        if (!(error instanceof LinkProblem)) throw error;
+        first ??= error;
+      }
+    }
+    throw first;
+  }
+
+  /** Resolves with how long the connection has lasted. */
+  async #hold(session: LinkSession): Promise<number> {
+    const { entries, clock, rng, options } = this.#parts;
+    const since = clock.now();
+    if (this.#hasStopped) session.close();
+    options.logger.info('The link to the hub is up.');
+    entries.set(uplinkEntry, randomWord(rng));
+    this.problem = lost(await session.closed);
+    this.session = undefined;
+    entries.delete(uplinkEntry);
+    if (!this.#hasStopped) options.logger.info(`The link to the hub is down: ${this.problem.message}.`);
+    return clock.now() - since;
+  }
+
+  #onFailure(error: unknown): void {
+    const { onError, options } = this.#parts;
+    if (this.#hasStopped) return;
+    reportUnless(onError, 'connecting to the hub', LinkProblem, QuorateError)(error);
+    const problem = error instanceof LinkProblem ? error : failedHere(error);
+    if (problem.message !== this.problem?.message)
+      options.logger[problem.isLasting ? 'warn' : 'info'](
+        `This site has no link: ${problem.message}. ${problem.advice}`,
+      );
+    this.problem = problem;
+  }
+
+  #serve(name: string, input: unknown, signal: AbortSignal): Replies | undefined {
+    const peer = this.#parts.links.peer(hubName);
+    return peer && serve(this.#parts, peer, name, input, signal);
+  }
+
+  /** The hub may ask as soon as it has admitted the site, which must first store that. */
+  #serveLater(ready: Promise<void>, name: string, input: unknown, signal: AbortSignal): Replies | undefined {
+    const start = (): Replies | undefined => this.#serve(name, input, signal);
+    async function* later(): AsyncIterable<unknown> {
+      await untilAborted(ready, signal);
+      const replies = start();
+      if (replies !== undefined && Symbol.asyncIterator in replies) yield* replies;
+      else yield replies;
+    }
+    return this.#parts.served.has(name) ? later() : undefined;
+  }
+}

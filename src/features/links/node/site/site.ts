@@ -1,0 +1,204 @@
+/** The link of a site, on any of its devices. */
+
+import type { AccessGrant } from '../../../../base/access/access.ts';
+import { checkCall } from '../../../../base/checks/arguments.ts';
+import { QuorateError } from '../../../../base/errors.ts';
+import { createIdentity } from '../../../../base/identity/identity.ts';
+import { decodeInvitation } from '../../../../base/links/invitation.ts';
+import { hubName, subjectOfLink } from '../../../../base/links/links.ts';
+import { type Finding, fail, warn } from '../../../../base/reporting/finding.ts';
+import { orderingArguments } from '../../../../protocols/store/store.ts';
+import type { Home } from '../../../../work/homes/homes.ts';
+import type { Uplink } from '../../validator/rows.ts';
+import { pendingErasures } from '../calls/notices.ts';
+import { decodeGrant, encodeGrant } from '../grants.ts';
+import type { LinkStatus, MeshLinks } from '../mesh-links.ts';
+import { defaultOffer, Peer } from '../peer.ts';
+import { newTerms, probe, type Terms } from '../requests.ts';
+import { LinkRouter } from '../router.ts';
+import type { Side, SideParts } from '../side.ts';
+import { Dialer } from './dialer.ts';
+import { withTerms } from './handshake.ts';
+import { Reporter } from './reporter.ts';
+import { StoredUplink } from './stored-uplink.ts';
+
+type LinkOption = NonNullable<SideParts['options']['link']>;
+
+async function onlyAtHub(): Promise<never> {
+  throw new QuorateError('NOT_PERMITTED', 'This node belongs to a site. Use a node of its hub to manage links.');
+}
+
+export class SiteSide implements Side {
+  readonly router: LinkRouter;
+  readonly #parts: SideParts;
+  readonly #link: LinkOption;
+  readonly #stored: StoredUplink;
+  readonly #reporter: Reporter;
+  readonly #dialer: Dialer;
+  #peer: Peer | undefined;
+  #grant: AccessGrant | undefined;
+  /** That of the last terms on this connection. */
+  #revision = 0;
+  #wasUp = false;
+  #lastSeenAt: number | undefined;
+
+  constructor(parts: SideParts, link: LinkOption) {
+    const { name, offer = defaultOffer } = link;
+    // An offer that is too large must fail the start, not each hello.
+    encodeGrant(offer);
+    this.#parts = parts;
+    this.#link = link;
+    this.#reporter = new Reporter(parts);
+    this.#stored = new StoredUplink((parts.homes.own as Home).store, () => this.#onStored());
+    this.#dialer = new Dialer({
+      ...parts,
+      name,
+      offer,
+      invitation: decodeInvitation(link.invitation),
+      stored: this.#stored,
+      describe: () => this.#reporter.forHello(),
+      onConnected: (session) => {
+        this.#revision = 0;
+        void this.#reporter.reportOver(session);
+      },
+      onChange: () => this.#onChange(),
+    });
+    this.router = new LinkRouter(parts, {
+      sessionOf: (peer) => (this.has(peer) ? this.#dialer.session : undefined),
+      holderOf: (peer) => (this.has(peer) ? this.#dialer.holder : undefined),
+      whyDown: () => `This site has no link: ${this.#dialer.problem?.message}.`,
+    });
+    parts.links.serve(newTerms, (terms, { signal }) => this.#takeTerms(terms, signal));
+    parts.links.serve(probe, async ({ mark }, { signal }) => ({
+      isOwn: (await this.#stored.read({ signal }))?.ratchet.marks.includes(mark) === true,
+    }));
+  }
+
+  start(): Promise<void> {
+    return this.#dialer.start();
+  }
+
+  async stop(): Promise<void> {
+    this.#stored.stop();
+    this.router.stop();
+    await this.#dialer.stop();
+  }
+
+  get origin(): string | undefined {
+    return this.#peer?.origin;
+  }
+
+  get transport(): Side['transport'] {
+    return this.#dialer.transport;
+  }
+
+  get isStarting(): boolean {
+    return this.#dialer.isStarting;
+  }
+
+  get isReady(): boolean {
+    return this.#stored.isRead;
+  }
+
+  readonly refresh: Side['refresh'] = async (options) => void (await this.#stored.read(options));
+  readonly forget = onlyAtHub;
+
+  names(): Iterable<string> {
+    return [hubName];
+  }
+
+  has(peer: string): boolean {
+    return peer === hubName;
+  }
+
+  isForgotten(): boolean {
+    return false;
+  }
+
+  peer(name: string): Peer | undefined {
+    return this.has(name) ? this.#peer : undefined;
+  }
+
+  holds(peer: string): boolean {
+    return this.has(peer) && this.#dialer.session !== undefined;
+  }
+
+  isUp(peer: string): boolean {
+    return this.holds(peer) || (this.peer(peer) !== undefined && this.#dialer.holder !== undefined);
+  }
+
+  grantAt(peer: string): AccessGrant | undefined {
+    return this.has(peer) ? this.#grant : undefined;
+  }
+
+  /** A site without its link stays ready, because it is meant to work alone. */
+  findings(): readonly Finding[] {
+    const { problem, session } = this.#dialer;
+    if (problem === undefined) return [];
+    const { message, advice, isLasting } = problem;
+    if (session !== undefined)
+      return [warn('link', `the site keeps its former link, as its new invitation failed: ${message}`, advice)];
+    return this.isUp(hubName) ? [] : [(isLasting ? fail : warn)('link', `no link to the hub: ${message}`, advice)];
+  }
+
+  readonly api: MeshLinks = {
+    invite: onlyAtHub,
+    setGrant: onlyAtHub,
+    rotateKey: onlyAtHub,
+    key: async (options) => {
+      checkCall('key', orderingArguments, options);
+      const error = (): Error =>
+        new QuorateError(
+          'TIMED_OUT',
+          `This site gets its key when it first connects, but ${this.#dialer.problem?.message}.`,
+        );
+      return createIdentity((await this.#stored.whenEnrolled(error, options)).seed).id;
+    },
+    list: async (options) => {
+      checkCall('list', orderingArguments, options);
+      const [row, outgoing] = await Promise.all([this.#stored.read(options), this.#reporter.backlog(options)]);
+      const isUp = this.isUp(hubName);
+      const whileDown = this.#stored.isBanned ? 'banned' : 'offline';
+      const status: LinkStatus = {
+        name: hubName,
+        state: isUp ? 'online' : whileDown,
+        lastSeenAt: isUp ? this.#parts.clock.wallNow() : this.#lastSeenAt,
+        version: row?.enrolment?.version,
+        key: row?.enrolment?.hubKey,
+        backlog: { outgoing, incoming: undefined },
+        pendingErasures: (await pendingErasures(this.#parts.homes, options)).get(hubName),
+        grant: structuredClone(this.#link.offer ?? defaultOffer),
+        invitationExpiresAt: undefined,
+        problem: isUp ? undefined : this.#dialer.problem?.message,
+      };
+      return [status];
+    },
+  };
+
+  /** The offer stays the same while this process runs, so the hub's open requests end only with their connection. */
+  #onStored(): void {
+    const { name, offer } = this.#link;
+    const enrolment = this.#stored.row?.enrolment;
+    const facts = enrolment && { name: hubName, origin: enrolment.origin, key: enrolment.hubKey, grant: offer };
+    this.#peer = facts && new Peer(facts, this.#parts);
+    this.#grant = enrolment && { ...decodeGrant(enrolment.grant), subject: subjectOfLink(name) };
+    this.#dialer.review();
+  }
+
+  #onChange(): void {
+    if (this.#wasUp) this.#lastSeenAt = this.#parts.clock.wallNow();
+    this.#wasUp = this.isUp(hubName);
+    this.#parts.onChange(hubName);
+  }
+
+  async #takeTerms(terms: Terms, signal: AbortSignal): Promise<void> {
+    this.#revision = Math.max(this.#revision, terms.revision);
+    const change = (row: Uplink | undefined): Uplink => {
+      if (row !== undefined && terms.revision < this.#revision) return row;
+      const enrolment = row?.enrolment && withTerms(row.enrolment, terms);
+      if (row !== undefined && enrolment !== undefined) return { ...row, enrolment };
+      throw new QuorateError('INVALID_ARGUMENT', 'These terms do not follow from the key that this site trusts.');
+    };
+    await this.#stored.update(change, { signal });
+  }
+}

@@ -1,0 +1,226 @@
+/** The validators' side of links. The node that has a connection checks its signatures, since a mesh trusts its nodes. */
+import { encodeValue } from '../../../base/encoding/codec.ts';
+import { noNode } from '../../../base/identity/node-id.ts';
+import { hubName, subjectOfLink } from '../../../base/links/links.ts';
+import { peerIn } from '../../../base/links/users.ts';
+import {
+  type Answer,
+  done,
+  type Payer,
+  type QuotaClass,
+  type RowCommandContext,
+  type RowContext,
+  type RowReader,
+  type RowReducer,
+  refused,
+  since,
+} from '../../../protocols/store/declare.ts';
+import { refusalOf, stateOfInvitation } from './admission.ts';
+import { type Changes, type Command, type CommandOf, commands, linksTopic, type Query, queries } from './commands.ts';
+import {
+  bannedPeers,
+  changes,
+  type Hub,
+  hubRow,
+  maxSuccessions,
+  type Site,
+  seedRow,
+  sites,
+  uplinkRow,
+} from './rows.ts';
+
+/** With one more site of the largest size, a page still fits in an answer. */
+const pageBytes = 56 * 1024;
+const maxCopies = 8;
+
+export class LinksReducer implements RowReducer<Command, Query> {
+  readonly name = 'links';
+  readonly commands = since(9, commands);
+  readonly queries = since(9, queries);
+
+  /** A full site must connect to get rid of its backlog, and a full hub must be able to narrow a grant. */
+  quotaClassOf({ kind }: Command): QuotaClass {
+    return kind === 'links.invite' ? 'new' : 'end';
+  }
+
+  apply(command: Command, context: RowCommandContext): Answer {
+    switch (command.kind) {
+      case 'links.found':
+        return onFound(command, context);
+      case 'links.rotate':
+        return onRotate(command, context);
+      case 'links.invite':
+        return onInvite(command, context);
+      case 'links.grant':
+        return onGrant(command, context);
+      case 'links.forget':
+        return onForget(command, context);
+      case 'links.admit':
+        return onAdmit(command, context);
+      case 'links.kinds':
+        return onKinds(command, context);
+      case 'links.copy':
+        return onCopy(command, context);
+      case 'links.leave':
+        return onLeave(command, context);
+      case 'links.save':
+        return onSave(command, context);
+    }
+  }
+
+  query(query: Query, rows: RowReader): Answer {
+    if (query.kind === 'links.changes') return done(changesAfter(query.after, rows));
+    if (query.kind === 'links.seed') return done({ hub: rows.get(hubRow, []), seed: rows.get(seedRow, []) });
+    return done({ uplink: rows.get(uplinkRow, []), isBanned: rows.has(bannedPeers, [hubName]) });
+  }
+
+  recovered(context: RowContext): void {
+    const hub = context.rows.get(hubRow, []);
+    if (hub !== undefined) saveHub({ ...hub, restores: hub.restores + 1 }, context);
+  }
+
+  isBlank(rows: RowReader): boolean {
+    return !rows.has(uplinkRow, []);
+  }
+}
+
+/** Called by the command that bans a subject, or lifts its ban. */
+export function followBanOfPeer(subject: string, isBanned: boolean, context: RowContext): void {
+  const { rows } = context;
+  const name = peerIn(subject);
+  if (name === undefined || subject !== subjectOfLink(name)) return;
+  if (isBanned) rows.put(bannedPeers, [name], true, payer);
+  else rows.delete(bannedPeers, [name]);
+  const site = rows.get(sites, [name]);
+  if (site === undefined) context.emit(linksTopic, true);
+  else saveSite(name, site, context);
+}
+
+/** A link belongs to the mesh, whichever node has last written it. */
+const payer: Payer = { node: noNode, name: 'links' };
+
+function saveHub(hub: Hub, context: RowContext): Answer {
+  context.rows.put(hubRow, [], hub, payer);
+  context.emit(linksTopic, true);
+  return done();
+}
+
+function saveSite(name: string, site: Partial<Site>, context: RowContext): Answer {
+  const { rows } = context;
+  const change = context.nextToken();
+  if (site.change !== undefined) rows.delete(changes, [site.change]);
+  rows.put(changes, [change], name, payer);
+  rows.put(sites, [name], { ...site, change }, payer);
+  context.emit(linksTopic, true);
+  return done();
+}
+
+const withoutDevice = (site: Partial<Site>): Partial<Site> => ({
+  ...site,
+  device: undefined,
+  formerKey: site.device?.key ?? site.formerKey,
+});
+
+function onFound({ origin, seed }: CommandOf<'found'>, context: RowContext): Answer {
+  if (context.rows.has(hubRow, [])) return done();
+  context.rows.put(seedRow, [], seed, payer);
+  return saveHub({ origin, generation: 0, successions: [], restores: 0 }, context);
+}
+
+/** If another rotation came first, the key that this one would retire is retired already. */
+function onRotate({ generation, seed, succession }: CommandOf<'rotate'>, context: RowContext): Answer {
+  const hub = context.rows.get(hubRow, []);
+  if (hub === undefined || generation > hub.generation + 1) return refused('CONFLICT');
+  if (generation <= hub.generation) return done();
+  const successions = [...hub.successions, succession].slice(-maxSuccessions);
+  context.rows.put(seedRow, [], seed, payer);
+  return saveHub({ ...hub, generation, successions }, context);
+}
+
+function onInvite({ name, digest, expiresInMs, grant, replace }: CommandOf<'invite'>, context: RowContext): Answer {
+  const { rows, date } = context;
+  const hub = rows.get(hubRow, []);
+  const site = rows.get(sites, [name]);
+  if (hub === undefined) return refused('CONFLICT');
+  if (digest === site?.invitation?.digest || digest === site?.device?.redeemed) return done();
+  if (grant === undefined && site?.grant === undefined) return refused('NOT_FOUND', { name });
+  const isInUse = site?.device !== undefined || stateOfInvitation({ hub, site }, date) === 'open';
+  if (isInUse && !replace) return refused('ALREADY_EXISTS', { name });
+
+  const invitation = { digest, expiresAt: date + expiresInMs, restores: hub.restores };
+  const invited = { ...site, grant: grant ?? site?.grant, invitation };
+  // Lifting the ban for the new device must not let a stolen one back in.
+  return saveSite(name, rows.has(bannedPeers, [name]) ? withoutDevice(invited) : invited, context);
+}
+
+function onGrant({ name, grant }: CommandOf<'grant'>, context: RowContext): Answer {
+  const site = context.rows.get(sites, [name]);
+  return site?.grant === undefined ? refused('NOT_FOUND', { name }) : saveSite(name, { ...site, grant }, context);
+}
+
+function onForget({ name }: CommandOf<'forget'>, context: RowContext): Answer {
+  const site = context.rows.get(sites, [name]);
+  if (site === undefined) return refused('NOT_FOUND', { name });
+  return saveSite(name, { ...withoutDevice(site), grant: undefined, invitation: undefined }, context);
+}
+
+function onAdmit(command: CommandOf<'admit'>, context: RowContext): Answer {
+  const { rows, date } = context;
+  const { kind: _, name, digest, origin, ...stated } = command;
+  const site = rows.get(sites, [name]);
+  const refusal = refusalOf(
+    command,
+    { hub: rows.get(hubRow, []), site, isBanned: rows.has(bannedPeers, [name]) },
+    date,
+  );
+  if (site === undefined || refusal !== undefined) return done(refusal);
+  if (site.device?.key === command.key)
+    return saveSite(name, { ...site, device: { ...site.device, ...stated, seenAt: date } }, context);
+
+  const device = { ...stated, origin, redeemed: digest as string, seenAt: date };
+  return saveSite(name, { ...withoutDevice(site), invitation: undefined, device }, context);
+}
+
+function onKinds({ name, connection, kinds }: CommandOf<'kinds'>, context: RowContext): Answer {
+  const site = context.rows.get(sites, [name]);
+  if (site?.device?.holder?.connection !== connection) return done();
+  return saveSite(name, { ...site, device: { ...site.device, kinds } }, context);
+}
+
+function onCopy({ name, key, mark }: CommandOf<'copy'>, context: RowContext): Answer {
+  const site = context.rows.get(sites, [name]);
+  if (site?.device?.key !== key) return done();
+  const marks = new Set(site.device.copies?.marks);
+  if (mark !== undefined) marks.add(mark);
+  const copies = { seenAt: context.date, marks: [...marks].slice(-maxCopies) };
+  return saveSite(name, { ...site, device: { ...site.device, copies } }, context);
+}
+
+function onLeave({ departures }: CommandOf<'leave'>, context: RowContext): Answer {
+  for (const { name, connection, backlog, agoMs } of departures) {
+    const site = context.rows.get(sites, [name]);
+    if (site?.device?.holder?.connection !== connection) continue;
+    const seenAt = Math.max(site.device.seenAt, context.date - agoMs);
+    saveSite(name, { ...site, device: { ...site.device, holder: undefined, backlog, seenAt } }, context);
+  }
+  return done();
+}
+
+function onSave({ uplink }: CommandOf<'save'>, context: RowContext): Answer {
+  if (uplink.revision !== (context.rows.get(uplinkRow, [])?.revision ?? 0) + 1) return done(false);
+  context.rows.put(uplinkRow, [], uplink, payer);
+  context.emit(linksTopic, true);
+  return done(true);
+}
+
+function changesAfter(after: number, rows: RowReader): Changes {
+  const page: Changes = { hub: rows.get(hubRow, []), changed: [], hasMore: false };
+  let size = 0;
+  for (const [, name] of rows.range(changes, [], { after: [after] })) {
+    if (size >= pageBytes) return { ...page, hasMore: true };
+    const site = rows.get(sites, [name]) as Site;
+    page.changed.push({ name, site, isBanned: rows.has(bannedPeers, [name]) });
+    size += encodeValue(page.changed.at(-1)).length;
+  }
+  return page;
+}

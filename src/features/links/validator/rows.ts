@@ -1,0 +1,105 @@
+/** The rows of links. A hub has its key and its sites in the root, and a site has its *uplink* in its home. */
+import * as v from 'valibot';
+import { addresses, count, key, kinds, secret, signature, word } from '../../../base/links/shapes.ts';
+import { bytes, node, type RowReader, table } from '../../../protocols/store/declare.ts';
+import { ratchetSchema } from './ratchet.ts';
+
+/**
+ * The grant or the offer of a link, when encoded. More is refused with `PAYLOAD_TOO_LARGE`.
+ * @limit Links
+ */
+export const maxGrantBytes = 24 * 1024;
+/**
+ * Rotations of the hub's key that a site or an invitation can miss. After more, the site needs a new invitation.
+ * @limit Links
+ */
+export const maxSuccessions = 64;
+
+export const encodedGrant = bytes(maxGrantBytes);
+
+/** A key of the hub, signed by the one before it. */
+export const successionSchema = v.object({ key, signature });
+export type Succession = v.InferOutput<typeof successionSchema>;
+
+export const hubSchema = v.object({
+  /** Its first key. */
+  origin: key,
+  generation: count,
+  /** The last one is that of `generation`. */
+  successions: v.array(successionSchema),
+  restores: count,
+});
+export type Hub = v.InferOutput<typeof hubSchema>;
+
+/** The connection of a site: at which process it ends, and its random id. */
+export const holderSchema = v.object({ node, process: word, connection: word });
+
+const deviceSchema = v.object({
+  key,
+  origin: word,
+  /** The digest of the invitation that it has redeemed. */
+  redeemed: word,
+  ratchet: ratchetSchema,
+  offer: encodedGrant,
+  kinds,
+  version: word,
+  backlog: count,
+  /** When its last connection began or ended. */
+  seenAt: v.number(),
+  holder: v.optional(holderSchema),
+  /** When a copy was last refused, and marks that only copies have. */
+  copies: v.optional(v.object({ seenAt: v.number(), marks: v.array(word) })),
+});
+export type Device = v.InferOutput<typeof deviceSchema>;
+
+/** A forgotten site has no `grant`. */
+export const siteSchema = v.object({
+  /** Its key in `changes`. */
+  change: count,
+  grant: v.optional(encodedGrant),
+  /** `restores` is the hub's at the time. */
+  invitation: v.optional(v.object({ digest: word, expiresAt: v.number(), restores: count })),
+  device: v.optional(deviceSchema),
+  /** The key of the device that was replaced or forgotten last, which is told so. */
+  formerKey: v.optional(key),
+});
+export type Site = v.InferOutput<typeof siteSchema>;
+
+/** What a site has from redeeming an invitation, and what its hub has told it since. */
+const enrolmentSchema = v.object({
+  /** The seed of the site's key at this hub. */
+  seed: secret,
+  origin: key,
+  hubKey: key,
+  generation: count,
+  addresses,
+  grant: encodedGrant,
+  version: word,
+});
+export type Enrolment = v.InferOutput<typeof enrolmentSchema>;
+
+export const uplinkSchema = v.object({
+  revision: count,
+  /** The site's origin, and its key for each invitation, are derived from this. */
+  secret,
+  ratchet: ratchetSchema,
+  /** The digests of the last invitations that the site has redeemed. */
+  redeemed: v.array(word),
+  enrolment: v.optional(enrolmentSchema),
+});
+export type Uplink = v.InferOutput<typeof uplinkSchema>;
+
+export const hubRow = table<[], Hub>('links.hub');
+/** The seed of the hub's present key. It is apart, so that only the nodes that sign read it. */
+export const seedRow = table<[], Uint8Array>('links.seed');
+export const sites = table<[name: string], Site>('links.site');
+/** Each site under the token of its last change, so that a node reads only what is new to it. */
+export const changes = table<[change: number], string>('links.change');
+export const bannedPeers = table<[name: string]>('links.ban');
+export const uplinkRow = table<[], Uplink>('links.uplink');
+
+/** Returns the seed of this site's key and the origin of its hub, once it has redeemed an invitation. */
+export function siteKeyOf(rows: RowReader): { readonly seed: Uint8Array; readonly hub: string } | undefined {
+  const enrolment = rows.get(uplinkRow, [])?.enrolment;
+  return enrolment && { seed: enrolment.seed, hub: enrolment.origin };
+}

@@ -1,0 +1,215 @@
+/** The commands, queries and answers of channels. docs/protocol/channels.md describes them. */
+import * as v from 'valibot';
+import { refusalReasons } from '../../../base/reporting/link-refusals.ts';
+import type { Value } from '../../../base/value.ts';
+import { name, since, whole } from '../../../protocols/store/declare.ts';
+import { defineRefusals } from '../../../protocols/store/store.ts';
+import { rootName } from '../../../work/homes/names.ts';
+
+/**
+ * The time for which a sender keeps the messages that another home has acknowledged, in case that home is restored. It
+ * ends early when three quarters of the sender's quota are used.
+ * @limit Storage
+ */
+export const keepSentMs = 7 * 86_400_000;
+/** The most messages that one command handles. Each costs about ten rows. */
+export const batchSize = 100;
+/** A batch of several messages has at most this many bytes besides its large values, so that it fits into a command. */
+export const batchBytes = 48 * 1024;
+export const pageSize = 64;
+
+/** Has an event with the `ChannelKey` of a channel that has work again, and with each unit that begins to be held back. */
+export const channelsTopic = 'channels';
+
+export const { accepted, refused, tooMany } = defineRefusals({
+  limits: { 'channels-per-link': 'channels of one link' },
+});
+
+const home = v.union([v.literal(rootName), name]);
+/** Two groups have two channels each way, so that no result waits behind the calls that a full receiver refuses. */
+const lane = v.picklist(['calls', 'results']);
+export type Lane = v.InferOutput<typeof lane>;
+
+export const channelKey = v.strictTuple([home, lane]);
+export type ChannelKey = [to: string, lane: Lane];
+
+/** The origin tells a group from a former one of the same name, whose numbers mean something else. */
+const source = v.strictTuple([home, lane, name]);
+export type Source = readonly [from: string, lane: Lane, origin: string];
+
+const refusal = v.picklist(refusalReasons);
+
+/** A place in a channel, just behind the row with this number. The digest covers all rows up to there. */
+export const mark = v.strictObject({
+  epoch: whole(),
+  number: whole(),
+  date: whole(),
+  digest: v.pipe(v.string(), v.maxLength(32)),
+  /** The sender's count of refusals when it sent the row. A restored sender can tell from it that it has forgotten some. */
+  seenRefusals: v.optional(whole()),
+  /** In a cursor: the rows of the last batch that the receiver has refused (`refused.ts`). */
+  refused: v.optional(v.pipe(v.array(v.strictTuple([whole(), refusal])), v.maxLength(batchSize))),
+});
+export type Mark = v.InferOutput<typeof mark>;
+
+/** A message, with what channels need to know of it. Only the journal reads the message itself. */
+const envelope = v.strictObject({
+  /** The name that decides the home: an agent, or a run. */
+  receiver: v.pipe(v.string(), v.nonEmpty()),
+  subject: v.optional(name),
+  message: v.custom<Value>((input) => input !== undefined),
+  /** The number of its row, by which a receiver can refuse it. */
+  number: v.optional(whole()),
+  /** Set if it must not pass an earlier message that was refused for this reason. */
+  withheld: v.optional(refusal),
+});
+export type Envelope = v.InferOutput<typeof envelope>;
+
+/** What the receiving mesh knows of the peer from which a batch has come. */
+const fromLink = v.strictObject({
+  peer: name,
+  /** Differs once an operator has admitted another device. */
+  device: name,
+  /** The home to which calls for the peer go. */
+  main: home,
+  /** The indexes of the envelopes whose home must first be settled. */
+  unsettled: v.array(whole()),
+  storedBytes: v.optional(whole(1)),
+  openWork: v.optional(whole(1)),
+});
+export type FromLink = v.InferOutput<typeof fromLink>;
+
+/** The rows that lead from one mark to another. A row whose message was erased or given up has no envelope. */
+export const batch = v.strictObject({
+  after: mark,
+  end: mark,
+  envelopes: v.pipe(v.array(envelope), v.maxLength(batchSize)),
+  /** The receiver lacks results that were sent up to this date, and has now got all that are left. */
+  gapUntil: v.optional(whole()),
+  link: v.optional(fromLink),
+});
+export type Batch = v.InferOutput<typeof batch>;
+
+/** A forwarder names the version that it has read, so what it learnt before another one acted has no effect. */
+const asRead = { channel: channelKey, version: whole() };
+
+/** A group does not know the name of its home, so a command states it as `from`, or as `to` at the receiver. */
+export const commands = v.variant('kind', [
+  /** Only the journal gives this command. */
+  v.strictObject({
+    kind: v.literal('channels.post'),
+    ...envelope.entries,
+    lane,
+    /** Another home. Without it, the message is held back until a node has found the home, which may be this one. */
+    to: v.optional(home),
+    delayMs: v.optional(whole()),
+    /** Until `stopAwaiting` gets this key, the message comes back if its receiver is lost, even after its delivery. */
+    awaited: v.optional(v.string()),
+    /** The agent that sends the message. */
+    sender: since(10, v.optional(name)),
+  }),
+  /** Drops the messages that this agent has sent to itself so far. Only reducers can send it. */
+  v.strictObject({ kind: since(10, v.literal('channels.dropOwn')), agent: name }),
+  /** Replaces the message of a parcel, and ends its delay. Only reducers can send it. */
+  v.strictObject({ kind: since(10, v.literal('channels.amend')), parcel: whole(), message: envelope.entries.message }),
+  /** Passes on messages that are held back, to this group itself if `to` is `from`. Answers whether more are left. */
+  v.strictObject({ kind: v.literal('channels.route'), unit: name, from: home, to: home }),
+  /** Gives up messages that are held back, or with `to`, those that this home has refused. Answers with their number. */
+  v.strictObject({ kind: v.literal('channels.discard'), unit: name, from: home, to: v.optional(home) }),
+  /** Gives back the overdue calls to a unit whose kind the mesh does not know (`unknown-kinds.ts`). */
+  v.strictObject({ kind: v.literal('channels.return'), unit: name, from: home }),
+  /** Takes a batch that begins at the cursor, and answers with the cursor. */
+  v.strictObject({ kind: v.literal('channels.deliver'), source, to: home, ...batch.entries }),
+  /** Tells the sender the receiver's cursor. It answers like `channels.get` unless it is stale, as does `abandon`. */
+  v.strictObject({ kind: v.literal('channels.acknowledge'), ...asRead, from: home, origin: name, cursor: mark }),
+  /** Gives up the first message that waits, if it is for this receiver. Answers whether it was. */
+  v.strictObject({ kind: v.literal('channels.skip'), ...asRead, from: home, receiver: name }),
+  /** Gives up a part of a channel whose receiver is gone for good, and in the end the channel. */
+  v.strictObject({ kind: v.literal('channels.abandon'), ...asRead, from: home }),
+  /** Gives up a part of what a replaced receiver has taken, and in the end turns the channel to its successor. */
+  v.strictObject({ kind: v.literal('channels.replace'), ...asRead, from: home, origin: name }),
+  /** Appends a batch of the refused messages again, and has the cursor checked. Answers whether it has found any. */
+  v.strictObject({ kind: v.literal('channels.retry'), channel: channelKey }),
+  /** Deletes the losses of the channels to a home. Answers whether there were any. */
+  v.strictObject({ kind: v.literal('channels.dismiss'), to: home }),
+]);
+export type ChannelCommand = v.InferOutput<typeof commands>;
+export type CommandOf<Verb> = Extract<ChannelCommand, { kind: `channels.${Verb & string}` }>;
+
+const lossKind = v.picklist(['gap', 'forgotten', 'undelivered']);
+
+export const queries = v.variant('kind', [
+  v.strictObject({ kind: v.literal('channels.get'), channel: channelKey }),
+  v.strictObject({ kind: v.literal('channels.list'), after: v.optional(channelKey) }),
+  v.strictObject({
+    kind: v.literal('channels.read'),
+    ...asRead,
+    after: whole(),
+    until: whole(),
+    maxBytes: v.optional(whole(1, batchBytes)),
+  }),
+  v.strictObject({ kind: v.literal('channels.cursor'), source }),
+  v.strictObject({ kind: v.literal('channels.held') }),
+  /** A page of the messages that are delayed beyond this date. */
+  v.strictObject({ kind: v.literal('channels.delayed'), date: whole(), after: v.optional(whole()) }),
+  /** The first delayed messages from and to an agent. */
+  v.strictObject({ kind: since(10, v.literal('channels.delayedOf')), agent: name }),
+  /** Whether `channels.return` would find a call at this date. */
+  v.strictObject({ kind: v.literal('channels.overdue'), unit: name, date: whole() }),
+  v.strictObject({ kind: v.literal('channels.units'), after: v.optional(name) }),
+  v.strictObject({ kind: v.literal('channels.losses'), after: v.optional(v.strictTuple([home, lossKind])) }),
+]);
+export type ChannelQuery = v.InferOutput<typeof queries>;
+
+export const delayedOfAgent = v.object({
+  messages: v.array(
+    v.object({ id: v.string(), from: v.optional(v.string()), to: v.string(), action: v.string(), at: v.number() }),
+  ),
+  hasMore: v.boolean(),
+});
+
+export const channelState = v.object({
+  ...asRead,
+  origin: v.optional(name),
+  cursor: mark,
+  acknowledged: whole(),
+  backlog: whole(),
+  /** The date of the first row that waits, and the receiver of its message. */
+  since: v.optional(whole()),
+  receiver: v.optional(v.string()),
+  /** The messages that are set aside, with the unit and the reason of one. */
+  refused: v.optional(v.object({ count: whole(), receiver: v.string(), reason: refusal })),
+});
+export type ChannelState = v.InferOutput<typeof channelState>;
+
+/** `bytes` includes large values. */
+export const rowsPage = v.object({
+  end: mark,
+  envelopes: v.array(envelope),
+  gapUntil: v.optional(whole()),
+  bytes: whole(),
+});
+export type RowsPage = v.InferOutput<typeof rowsPage>;
+
+/** How many messages are held back, and the unit and date of the oldest. */
+export const heldState = v.object({ backlog: whole(), unit: name, since: whole() });
+
+export const loss = v.object({
+  to: home,
+  kind: lossKind,
+  count: whole(),
+  /** The messages were sent between these dates. */
+  since: whole(),
+  until: whole(),
+  /** The receiver of the first undelivered message. */
+  receiver: v.optional(v.string()),
+});
+export type Loss = v.InferOutput<typeof loss>;
+
+/**
+ * Why a message comes back to the journal: a home was `forgotten`, `replaced`, or `restored` with a gap, an operator gave
+ * it up, the kind of its agent is `unknown`, or the receiver has refused it.
+ */
+export const bounceReasons = ['forgotten', 'replaced', 'restored', 'discarded', 'unknown', ...refusalReasons] as const;
+export const bounceSchema = v.strictObject({ reason: v.picklist(bounceReasons), from: home, to: v.optional(home) });
+export type Bounce = v.InferOutput<typeof bounceSchema>;

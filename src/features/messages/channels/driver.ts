@@ -1,0 +1,232 @@
+/**
+ * Runs the channels of one group on one of its validators, which are there whenever a quorum is. The first validator that
+ * is present acts at once. Each further one steps in after a longer time without progress, because the first may be
+ * unable to reach a receiver. Two that act together do no harm.
+ *
+ * The driver looks at its own copy of the state, so a group without channels sends nothing for it. A channel across
+ * a link *rests* while it is idle or the link is down, and then costs nothing until an event concerns it.
+ */
+import * as v from 'valibot';
+import { reportUnless } from '../../../base/catching.ts';
+import { getOrInsert } from '../../../base/collections/maps.ts';
+import { stopped } from '../../../base/errors.ts';
+import type { ChannelStatus } from '../../../base/reporting/channel-status.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import { Semaphore } from '../../../base/runtime/semaphore.ts';
+import type { Value } from '../../../base/value.ts';
+import { type Following, isExpected, parseReply } from '../../../protocols/store/store.ts';
+import type { Home } from '../../../work/homes/homes.ts';
+import type { Carrier, LinkState } from './carrier.ts';
+import { type ChannelKey, channelKey, channelsTopic, pageSize } from './commands.ts';
+import { Forwarder, type ForwarderParts } from './forwarder.ts';
+import { Router } from './router.ts';
+import { type Reasons, type Survey, statusesOf, survey } from './survey.ts';
+
+/** The intervals of the looks, while a channel needs attention and while none does. Milliseconds. */
+const lookMs = 2_000;
+const restingLookMs = 20_000;
+/** How long a validator leaves a backlog to each one before it. Milliseconds. */
+const standbyMs = 10_000;
+/** How often an idle channel asks whether its receiver was restored. A group with many asks less often. Milliseconds. */
+const probeMs = 15_000;
+const probeMsPerChannel = 200;
+const largeAtOnce = 4;
+const largeOfLinksAtOnce = 16;
+
+const eventSchema = v.union([v.string(), channelKey]);
+
+/** Measures for how long the same thing has been waiting. */
+class Stall {
+  #waiting: number | undefined;
+  #since = 0;
+
+  lengthMs(waiting: number | undefined, now: number): number {
+    if (waiting !== this.#waiting) this.#since = now;
+    this.#waiting = waiting;
+    return now - this.#since;
+  }
+}
+
+interface Watched {
+  readonly channel: ChannelKey;
+  readonly forwarder: Forwarder;
+  readonly stall: Stall;
+  /** The version of the channel at the last survey, if that found a backlog. */
+  waiting?: number | undefined;
+}
+
+export class ChannelDriver implements Reasons {
+  readonly #home: Home;
+  readonly #parts: ForwarderParts;
+  readonly #stopping = new AbortController();
+  readonly #router: Router;
+  readonly #heldStall = new Stall();
+  /** By the text of the channel's key. */
+  #watched = new Map<string, Watched>();
+  /** The channels that each look visits. */
+  #active = new Set<Watched>();
+  /** The others, by the peer of their link. */
+  readonly #resting = new Map<string, Set<Watched>>();
+  readonly #nextLook: Alarm;
+  readonly #following: Following;
+  readonly #unsubscribe: (() => void) | undefined;
+  #found: Survey = { states: [], losses: [] };
+  /** The time of the last survey, with the replica's progress and this validator's rank. */
+  #surveyed: { readonly at: number; readonly executed: number | undefined; readonly rank: number } | undefined;
+  /** The last survey has found something that health shows. */
+  #hasFindings = false;
+  #statuses: readonly ChannelStatus[] | undefined;
+
+  constructor(home: Home, carrier: Carrier) {
+    const { store } = home;
+    this.#home = home;
+    this.#parts = {
+      store,
+      carrier,
+      large: new Semaphore(largeAtOnce),
+      largeOfLinks: new Semaphore(largeOfLinksAtOnce),
+      signal: this.#stopping.signal,
+    };
+    this.#router = new Router(this.#parts);
+    this.#nextLook = new Alarm(store.clock, () => this.#following.read());
+    this.#unsubscribe = carrier.onLinkChange?.((peer) => this.#onLinkChange(peer));
+    this.#following = store.client.follow({
+      topics: [channelsTopic],
+      everyMs: restingLookMs,
+      read: (signal) => this.#look(signal),
+      onEvent: (event) => this.#onEvent(event),
+      // This validator's copy may still lack what the missed events were about.
+      onGap: () => this.#lookSoon(),
+      onError: reportUnless(store.onError, 'looking at the channels to other homes', isExpected),
+    });
+  }
+
+  stop(): void {
+    this.#following.stop();
+    this.#unsubscribe?.();
+    this.#nextLook.cancel();
+    this.#stopping.abort(stopped());
+  }
+
+  /** The channels as the last survey has found them. */
+  get statuses(): readonly ChannelStatus[] {
+    this.#statuses ??= statusesOf(this.#home.store, this.#found, this);
+    return this.#statuses;
+  }
+
+  whyWaiting(channel: ChannelKey): string | undefined {
+    if (this.linkTo(channel[0])?.isUp === false) return 'The link is down.';
+    return this.#watched.get(String(channel))?.forwarder.why;
+  }
+
+  whyHeld(): string | undefined {
+    return this.#router.oldest?.why;
+  }
+
+  linkTo(home: string): LinkState | undefined {
+    return this.#parts.carrier.linkTo?.(home);
+  }
+
+  #onEvent(event: Value): void {
+    this.#lookSoon();
+    if (this.#rank() > 0) return;
+    const news = parseReply(eventSchema, event);
+    if (typeof news === 'string') this.#router.onHeld(news);
+    else this.#activate(this.#watch(news));
+  }
+
+  #onLinkChange(peer: string): void {
+    const resting = this.#resting.get(peer);
+    if (resting === undefined) return;
+    this.#resting.delete(peer);
+    for (const watched of resting) this.#activate(watched);
+    this.#lookSoon();
+  }
+
+  #activate(watched: Watched): void {
+    this.#active.add(watched);
+    if (this.#rank() === 0 && this.linkTo(watched.channel[0])?.isUp !== false) watched.forwarder.wake();
+  }
+
+  #lookSoon(): void {
+    this.#nextLook.setBy(this.#home.store.clock.now() + lookMs);
+  }
+
+  async #look(signal: AbortSignal): Promise<void> {
+    const rank = this.#rank();
+    const isCurrent = await this.#surveyIfDue(rank, signal);
+    const probed = [...this.#active].filter(({ channel }) => this.linkTo(channel[0]) === undefined);
+    const idleMs = (rank + 1) * Math.max(probeMs, probed.length * probeMsPerChannel);
+    for (const watched of this.#active) this.#visit(watched, rank, idleMs, isCurrent);
+
+    const { held } = this.#found;
+    if (this.#router.oldest?.unit !== held?.unit) this.#router.oldest = held && { unit: held.unit };
+    const heldMs = this.#heldStall.lengthMs(held?.since, this.#home.store.clock.now());
+    if (held !== undefined && heldMs >= rank * standbyMs) void this.#router.sweep();
+
+    this.#statuses = undefined;
+    if (this.#active.size > 0 || this.#hasFindings) this.#lookSoon();
+  }
+
+  /** Resolves with whether `#found` is current. On average, a look reads at most one page, however many there are. */
+  async #surveyIfDue(rank: number, signal: AbortSignal): Promise<boolean> {
+    const { store, coordination } = this.#home;
+    const executed = coordination.status().replica?.executed;
+    const at = store.clock.now();
+    const last = this.#surveyed;
+    if (last?.rank === rank) {
+      if (executed !== undefined && executed === last.executed) return true;
+      if (at < last.at + Math.floor(this.#found.states.length / pageSize) * lookMs) return false;
+    }
+    const found = await survey(store, { signal, consistency: 'local' });
+    signal.throwIfAborted();
+    const { states, losses, held } = found;
+    this.#found = found;
+    this.#surveyed = { at, executed, rank };
+    this.#hasFindings = held !== undefined || losses.length > 0 || states.some((one) => one.backlog > 0 || one.refused);
+    this.#watched = new Map(states.map(({ channel }) => [String(channel), this.#watch(channel)]));
+    for (const { channel, version, backlog } of states)
+      this.#watch(channel).waiting = backlog > 0 ? version : undefined;
+    this.#active = new Set(this.#watched.values());
+    this.#resting.clear();
+    return true;
+  }
+
+  #visit(watched: Watched, rank: number, idleMs: number, isCurrent: boolean): void {
+    const { channel, forwarder, stall, waiting } = watched;
+    const link = this.linkTo(channel[0]);
+    const isDown = link?.isUp === false;
+    const now = this.#home.store.clock.now();
+    const stalledMs = stall.lengthMs(isDown ? undefined : waiting, now);
+    // Another validator has made progress since this one failed.
+    if (stalledMs === 0 && rank > 0) forwarder.why = undefined;
+    if (isDown) this.#rest(watched, link);
+    else if (waiting !== undefined && isCurrent) {
+      if (stalledMs >= rank * standbyMs) forwarder.wake();
+    } else if (link === undefined) {
+      if (now - forwarder.triedAt >= idleMs || (!isCurrent && forwarder.why !== undefined)) forwarder.wake();
+    } else if (rank > 0) this.#rest(watched, link);
+    else if (!forwarder.isRunning) {
+      const { retry } = forwarder;
+      if (!forwarder.isDoneWith(link) || (retry !== undefined && now >= retry.at)) forwarder.wake();
+      else if (retry === undefined) this.#rest(watched, link);
+    }
+  }
+
+  #rest(watched: Watched, { peer }: LinkState): void {
+    this.#active.delete(watched);
+    getOrInsert(this.#resting, peer, () => new Set()).add(watched);
+  }
+
+  #watch(channel: ChannelKey): Watched {
+    const make = (): Watched => ({ channel, forwarder: new Forwarder(this.#parts, channel), stall: new Stall() });
+    return getOrInsert(this.#watched, String(channel), make);
+  }
+
+  /** Returns how many validators before this one are present. */
+  #rank(): number {
+    const { validators, present } = this.#home.coordination.status();
+    const before = validators.slice(0, validators.indexOf(this.#home.store.self));
+    return before.filter((node) => present.includes(node)).length;
+  }
+}

@@ -1,0 +1,255 @@
+/**
+ * Forwards the rows of one channel. It sends a *window* of batches without waiting, and then tells its own group the
+ * receiver's cursor. The window grows while all is taken. After a failure it is one message, which spares a slow link
+ * or a full receiver, and lets all messages pass up to one that is at fault. Only an operator gives that one up.
+ *
+ * A forwarder keeps nothing that matters, so any validator can take over at any time.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import * as v from 'valibot';
+import { isOneOf } from '../../../base/catching.ts';
+import { getOrInsert } from '../../../base/collections/maps.ts';
+import { storedApart } from '../../../base/encoding/value-reference.ts';
+import { isQuorateError, messageOf, QuorateError } from '../../../base/errors.ts';
+import { refusals } from '../../../base/reporting/link-refusals.ts';
+import { Backoff, backoffDelay } from '../../../base/runtime/backoff.ts';
+import type { Semaphore } from '../../../base/runtime/semaphore.ts';
+import { referencesIn } from '../../../protocols/store/declare.ts';
+import { parseReply, type Sent, type Store } from '../../../protocols/store/store.ts';
+import type { Carrier, LinkState, Receiver } from './carrier.ts';
+import {
+  accepted,
+  type Batch,
+  batchSize,
+  type ChannelKey,
+  type ChannelState,
+  channelState,
+  type Mark,
+  type RowsPage,
+  rowsPage,
+} from './commands.ts';
+import { beginning, isSameMark, isSameRow } from './history.ts';
+
+/** The most batches in flight. That bounds the memory of a backlog, and is 1,600 messages for each round trip. */
+const maxBatches = 16;
+/** A window ends with the batch that brings it to this size, large values included. */
+const windowBytes = 4 << 20;
+/** A restore makes a cursor jump once. Further jumps lead to a pause, so that no peer can keep this group busy. */
+const maxJumps = 3;
+/** A deploy can open an action too. So refused messages are tried again, after pauses that double. Milliseconds. */
+const firstRetryMs = 60_000;
+const longestRetryMs = 86_400_000;
+
+const optionalState = v.optional(channelState);
+const optionalPage = v.optional(rowsPage);
+
+/** The large values of a window, by their references. */
+type Loads = Map<string, Promise<Uint8Array>>;
+
+export interface ForwarderParts {
+  readonly store: Store;
+  readonly carrier: Carrier;
+  /** A window with large values holds a slot while it is in memory. */
+  readonly large: Semaphore;
+  /** Links have their own slots, so that slow sites cannot hold up the homes. */
+  readonly largeOfLinks: Semaphore;
+  readonly signal: AbortSignal;
+}
+
+export class Forwarder {
+  /** Why the last attempt has failed. */
+  why: string | undefined;
+  /** When the last attempt ended. */
+  triedAt = Number.NEGATIVE_INFINITY;
+  isRunning = false;
+  /** While messages are set aside: how often they were tried under this grant, and when that is due again. */
+  retry: { readonly grant: unknown; readonly tries: number; readonly at: number } | undefined;
+  readonly #parts: ForwarderParts;
+  readonly #channel: ChannelKey;
+  readonly #backoff: Backoff;
+  /** How many messages may be in flight. */
+  #window = batchSize;
+  #pausedUntil = Number.NEGATIVE_INFINITY;
+  #isDue = false;
+  /** The `changes` of the channel's link when the last successful exchange began. */
+  #checkedAt: number | undefined;
+
+  constructor(parts: ForwarderParts, channel: ChannelKey) {
+    this.#parts = parts;
+    this.#channel = channel;
+    this.#backoff = new Backoff(parts.store.rng, 500, 8_000);
+  }
+
+  /** Forwards all that waits. If nothing does, it checks that the receiver still has what it has acknowledged. */
+  wake(): void {
+    this.#isDue = true;
+    if (!this.isRunning && this.#parts.store.clock.now() >= this.#pausedUntil) void this.#run();
+  }
+
+  /** Returns true if this forwarder has done all for which it was woken, since the last change of its link. */
+  isDoneWith({ changes }: LinkState): boolean {
+    return !this.#isDue && this.why === undefined && this.#checkedAt === changes;
+  }
+
+  get #link(): LinkState | undefined {
+    return this.#parts.carrier.linkTo?.(this.#channel[0]);
+  }
+
+  async #run(): Promise<void> {
+    const { store } = this.#parts;
+    this.isRunning = true;
+    try {
+      while (this.#isDue) {
+        this.#isDue = false;
+        await this.#forward();
+      }
+      this.#backoff.reset();
+    } catch (error) {
+      this.why = explain(error);
+      // Each refusal costs the receiver a commit. An absent one is tried at each look, so that its return is seen soon.
+      if (!isAbsent(error)) this.#pausedUntil = store.clock.now() + this.#backoff.next();
+      if (!isQuorateError(error)) store.onError(error, 'forwarding messages to another home');
+    }
+    this.triedAt = store.clock.now();
+    this.isRunning = false;
+  }
+
+  /** Goes on until nothing waits, or another validator has changed the channel first, and so goes on itself. */
+  async #forward(): Promise<void> {
+    const { store, carrier, signal } = this.#parts;
+    const [to] = this.#channel;
+    const answer = await store.client.query({ kind: 'channels.get', channel: this.#channel }, { signal });
+    let state = parseReply(optionalState, accepted(answer));
+    for (let jumps = 0; state !== undefined; ) {
+      const link = this.#link;
+      const before: ChannelState = state;
+      const receiver = await carrier.reach(to, state.origin, signal);
+      const origin = receiver?.origin;
+      if (receiver !== undefined && [undefined, origin, receiver.formerOrigin].includes(state.origin)) {
+        state = await this.#exchange(state, receiver, link);
+        if (state !== undefined && state.acknowledged <= before.acknowledged) jumps += 1;
+        else if (jumps === 0) this.#backoff.reset();
+      } else if (link && receiver) state = await this.#tell(state, { kind: 'channels.replace', origin });
+      else state = await this.#tell(state, { kind: 'channels.abandon' });
+      if (link && jumps > maxJumps) throw new QuorateError('CONFLICT', "The receiver's cursor keeps going back.");
+      this.why = undefined;
+    }
+  }
+
+  /** Resolves with the channel's next state if there is more to do. */
+  async #exchange(state: ChannelState, receiver: Receiver, link?: LinkState): Promise<ChannelState | undefined> {
+    const cursor = await (state.backlog === 0 ? this.#probe(receiver) : this.#send(state, receiver));
+    const { origin } = receiver;
+    const isKnown = isSameMark(cursor, state.cursor) && origin === state.origin;
+    const next = isKnown ? undefined : await this.#tell(state, { kind: 'channels.acknowledge', origin, cursor });
+    // Rows that still wait could pass the refused messages.
+    const isDrained = (next ?? state).acknowledged >= state.acknowledged + state.backlog;
+    const hasRetried = link !== undefined && isDrained && (await this.#retryIfDue(next ?? state, link));
+    this.#checkedAt = link?.changes;
+    // The next round reads the channel again, with the rows that this has added.
+    if (hasRetried) return undefined;
+    return next?.backlog === 0 && isSameMark(cursor, next.cursor) ? undefined : next;
+  }
+
+  async #retryIfDue({ refused }: ChannelState, { grant }: LinkState): Promise<boolean> {
+    const { store, signal } = this.#parts;
+    if (refused === undefined || !isDeepStrictEqual(grant, this.retry?.grant)) this.retry = undefined;
+    const now = store.clock.now();
+    const { tries = 0, at = now } = this.retry ?? {};
+    if (refused === undefined || now < at) return false;
+    const command = { kind: 'channels.retry', channel: this.#channel };
+    while (accepted(await store.client.submit(command, { signal })) === true) this.#isDue = true;
+    this.retry = { grant, tries: tries + 1, at: now + backoffDelay(tries, firstRetryMs, longestRetryMs) };
+    return true;
+  }
+
+  /** An empty batch tells a group of a channel that it has never heard of, or has forgotten in a restore. */
+  async #probe(receiver: Receiver): Promise<Mark> {
+    const [, lane] = this.#channel;
+    return (await receiver.cursor(lane)) ?? receiver.deliver(lane, { after: beginning, end: beginning, envelopes: [] });
+  }
+
+  /** Sends one window, and resolves with the cursor. Rejects only if the first batch fails. */
+  async #send(state: ChannelState, receiver: Receiver): Promise<Mark> {
+    const { signal } = this.#parts;
+    const large = this.#link === undefined ? this.#parts.large : this.#parts.largeOfLinks;
+    const batches = await this.#readWindow(state, receiver.batchBytes);
+    const hasLarge = referencesIn(batches).length > 0;
+    if (hasLarge) await large.acquire(signal);
+    const loads: Loads = new Map();
+    // No batch may overtake one whose values must first be loaded.
+    let loading: Promise<unknown> = Promise.resolve();
+    const deliveries = batches.map(async (batch) => {
+      if (hasLarge) loading = loading.then(() => this.#withValues(batch, loads));
+      return receiver.deliver(this.#channel[1], hasLarge ? ((await loading) as Batch) : batch);
+    });
+    const outcomes = await Promise.allSettled(deliveries);
+    if (hasLarge) large.release();
+
+    const cursors = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
+    const cursorAt = ({ end }: Batch): Mark | undefined => cursors.find((cursor) => isSameRow(cursor, end));
+    const taken = batches.findLast(cursorAt);
+    if (taken === undefined) {
+      this.#window = 1;
+      return deliveries[0] ?? state.cursor;
+    }
+    const grown = Math.min(this.#window * 4, maxBatches * batchSize);
+    this.#window = taken === batches.at(-1) ? grown : taken.end.number - state.acknowledged;
+    return cursorAt(taken) as Mark;
+  }
+
+  /** Reads the batches of a window from this validator's own copy, unless that is behind. */
+  async #readWindow(state: ChannelState, maxBytes: number | undefined): Promise<Batch[]> {
+    const { channel, version, cursor, acknowledged, backlog } = state;
+    const { store, signal } = this.#parts;
+    const until = acknowledged + Math.min(backlog, this.#window);
+    const read = async (after: number, consistency: 'local' | 'linearizable'): Promise<RowsPage | undefined> => {
+      const query = { kind: 'channels.read', channel, version, after, until, maxBytes };
+      return parseReply(optionalPage, accepted(await store.client.query(query, { signal, consistency })));
+    };
+    const batches: Batch[] = [];
+    let room = windowBytes;
+    for (let after = acknowledged; after < until && room > 0 && batches.length < maxBatches; ) {
+      const page: RowsPage | undefined = (await read(after, 'local')) ?? (await read(after, 'linearizable'));
+      if (page === undefined) break;
+      const { bytes, ...rows } = page;
+      batches.push({ ...rows, after: batches.at(-1)?.end ?? cursor });
+      room -= bytes;
+      after = page.end.number;
+    }
+    return batches;
+  }
+
+  /** Replaces each reference by its value, because the receiver has a store of its own. */
+  async #withValues(part: unknown, loads: Loads): Promise<unknown> {
+    if (referencesIn(part).length === 0) return part;
+    if (part instanceof Uint8Array) return getOrInsert(loads, part.join(), () => this.#load(part));
+    if (Array.isArray(part)) return Promise.all(part.map((item) => this.#withValues(item, loads)));
+    return Object.fromEntries((await this.#withValues(Object.entries(part as object), loads)) as [string, unknown][]);
+  }
+
+  async #load(reference: Uint8Array): Promise<Uint8Array> {
+    const { store, signal } = this.#parts;
+    const value = await store.client.load(reference, { signal });
+    // The batch has room only for the reference.
+    storedApart.add(value);
+    return value;
+  }
+
+  async #tell({ channel, version }: ChannelState, command: Sent): Promise<ChannelState | undefined> {
+    const { store, signal } = this.#parts;
+    const answer = await store.client.submit({ ...command, channel, version, from: store.home }, { signal });
+    return parseReply(optionalState, accepted(answer));
+  }
+}
+
+/** A large value that no validator supplies has the same code, although both groups answer. */
+const isAbsent = (error: unknown): boolean =>
+  isQuorateError(error) && isOneOf(error, 'NO_QUORUM', 'UNKNOWN_OUTCOME') && error.data['reason'] === undefined;
+
+/** The texts of these errors advise the caller of a command, and not the operator of a channel. */
+function explain(error: unknown): string {
+  if (isQuorateError(error) && error.data['reason'] === 'no-host') return refusals['no-host'].text;
+  if (isAbsent(error)) return "Too few validators of the receiver or the sender answer. 'quorate homes' shows which.";
+  return isQuorateError(error, 'LIMIT_EXCEEDED') ? `The receiver has no room. ${error.message}` : messageOf(error);
+}

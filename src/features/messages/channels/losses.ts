@@ -1,0 +1,51 @@
+/** What becomes of messages that cannot arrive. The journal tells waiting callers, and a row tells health of the rest. */
+import type { RowContext } from '../../../protocols/store/declare.ts';
+import { accepted, type Bounce, batchSize, type Loss } from './commands.ts';
+import { awaitedRows, losses, ofGroup, type Parcel, type RowKey, takeParcel } from './rows.ts';
+
+/** Deletes a parcel, and gives its message back to the journal. Returns the parcel if the journal has nobody to tell. */
+export function bounce({ rows, forward }: RowContext, id: number, why: Bounce): Parcel | undefined {
+  const parcel = takeParcel(rows, id);
+  if (parcel === undefined) return undefined;
+  const command = { kind: 'journal.bounce', message: parcel.message, ...why };
+  return accepted(forward(command, parcel.node)) === true ? undefined : parcel;
+}
+
+/** Losses of one kind add up in one row, until an operator dismisses them. */
+export function noteLoss({ rows }: RowContext, loss: Loss): void {
+  const key = [loss.to, loss.kind] as const;
+  const before = rows.get(losses, key) ?? { ...loss, count: 0 };
+  const since = Math.min(before.since, loss.since);
+  const until = Math.max(before.until, loss.until);
+  // The cursor of a peer may claim any number.
+  const count = Math.min(before.count + loss.count, Number.MAX_SAFE_INTEGER);
+  rows.put(losses, key, { ...before, count, since, until }, ofGroup);
+}
+
+/** Gives back a batch of the awaited messages that follow a row, as far as they are lost. Returns true if that was all. */
+export function bounceAwaited(
+  context: RowContext,
+  after: RowKey,
+  why: Bounce,
+  isLost: (number: number, date: number) => boolean,
+): boolean {
+  const [to, lane] = after;
+  const later = context.rows.range(awaitedRows, [to, lane], { after }).take(batchSize);
+  const lost = later.filter(([[, , number], [, date]]) => isLost(number, date)).toArray();
+  for (const [, [id]] of lost) bounce(context, id, { ...why, to });
+  return lost.length < batchSize;
+}
+
+/** This group lacks the results that the home `to` has sent up to a date. It is also the key of a deadline. */
+export interface Gap {
+  readonly from: string;
+  readonly to: string;
+  readonly until: number;
+}
+
+/** Nobody knows any more which results a gap had. So every call that is older than its end, and still waits, fails. */
+export function failCallsBefore(context: RowContext, gap: Gap): void {
+  const { from, to, until } = gap;
+  if (!bounceAwaited(context, [to, 'calls', 0], { reason: 'restored', from }, (_, date) => date <= until))
+    context.schedule({ at: context.time, key: JSON.stringify(gap), kind: 'retention' }, ofGroup);
+}

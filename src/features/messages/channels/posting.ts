@@ -1,0 +1,140 @@
+/** A message on its way into a channel. It may first wait for its date, and then for the home of its receiver. */
+import {
+  type Answer,
+  done,
+  endOfDelay,
+  type RowCommandContext,
+  type RowContext,
+  type RowReader,
+  type Rows,
+  timeOfDate,
+} from '../../../protocols/store/declare.ts';
+import { kindAbove } from '../../../work/host-rules.ts';
+import { isDropped, listByAgent } from './by-agent.ts';
+import { batchSize, type CommandOf, channelsTopic, type Envelope, refused } from './commands.ts';
+import { bounce } from './losses.ts';
+import { takeAside } from './refused.ts';
+import {
+  awaited,
+  held,
+  heldByAge,
+  heldCount,
+  isHeldBack,
+  ofGroup,
+  type Parcel,
+  parcels,
+  payerOf,
+  putParcel,
+  stopAwaiting,
+  takeParcel,
+  unitOfReceiver,
+  unlistDelayed,
+  unlistToSelf,
+  writeParcel,
+} from './rows.ts';
+import { append } from './sending.ts';
+
+export function post(context: RowCommandContext, command: Omit<CommandOf<'post'>, 'kind'>): void {
+  const { rows, date, client } = context;
+  const { lane, receiver, subject, message, to, delayMs = 0, awaited: key, sender } = command;
+  const parcel: Parcel = {
+    lane,
+    receiver,
+    message,
+    node: client,
+    ...(subject !== undefined && { subject }),
+    ...(key !== undefined && { awaited: key }),
+    ...(sender !== undefined && (delayMs > 0 || to === undefined) && { sender }),
+    ...(delayMs > 0 && { delay: [date, Math.min(date + delayMs, Number.MAX_SAFE_INTEGER)] }),
+  };
+  const id = putParcel(context, parcel);
+  if (context.features.delayIndex) listByAgent(rows, id, parcel);
+  if (key !== undefined) {
+    stopAwaiting(rows, key);
+    rows.put(awaited, [key], [id], payerOf(parcel));
+  }
+  if (delayMs > 0) checkDelay(context, id);
+  else if (to === undefined || (lane === 'calls' && isHeldBack(rows, receiver))) hold(context, id, parcel);
+  else append(context, to, id, parcel);
+}
+
+/** Sets the timer of a delayed parcel. One that is due is held back, because its receiver may have another home by now. */
+export function checkDelay(context: RowContext, id: number): void {
+  const parcel = context.rows.get(parcels, [id]);
+  if (parcel?.delay === undefined) return;
+  const at = timeOfDate(endOfDelay(...parcel.delay, context), context);
+  if (at <= context.time) hold(context, id, parcel);
+  else context.schedule({ at, key: id, kind: 'timer' }, payerOf(parcel));
+}
+
+export function amend(context: RowContext, { parcel: id, message }: CommandOf<'amend'>): void {
+  const { rows } = context;
+  const stored = rows.get(parcels, [id]) as Parcel;
+  const wasDelayed = unlistDelayed(rows, id, stored);
+  // A timer ignores a parcel without a delay.
+  const parcel = { ...stored, message, ...(wasDelayed && { delay: undefined }) };
+  writeParcel(rows, id, parcel);
+  if (wasDelayed) hold(context, id, parcel);
+}
+
+function hold({ rows, date, emit, nextToken }: RowContext, id: number, parcel: Parcel): void {
+  unlistDelayed(rows, id, parcel);
+  const unit = unitOfReceiver(parcel.receiver);
+  if (!isHeldBack(rows, unit)) emit(channelsTopic, unit);
+  const turn = nextToken();
+  rows.put(held, [unit, turn], id, payerOf(parcel));
+  rows.put(heldByAge, [turn], [unit, Math.floor(date)], payerOf(parcel));
+  countHeld(rows, 1);
+}
+
+function countHeld(rows: Rows, more: number): void {
+  const count = (rows.get(heldCount, []) ?? 0) + more;
+  if (count === 0) rows.delete(heldCount, []);
+  else rows.put(heldCount, [], count, ofGroup);
+}
+
+/** Returns the rows of a batch of the oldest parcels that are held back for a unit. */
+export const oldestHeld = (rows: RowReader, unit: string) => rows.range(held, [unit]).take(batchSize).toArray();
+
+/** Removes parcels from those that are held back, and returns their ids. */
+export function takeHeld(rows: Rows, unit: string, taken = oldestHeld(rows, unit)): number[] {
+  for (const [[, turn]] of taken) {
+    rows.delete(held, [unit, turn]);
+    rows.delete(heldByAge, [turn]);
+  }
+  countHeld(rows, -taken.length);
+  return taken.map(([, id]) => id);
+}
+
+export function route(context: RowCommandContext, { unit, from, to }: CommandOf<'route'>): Answer {
+  const { rows } = context;
+  // The node that has searched may not know the rule of the kind yet.
+  if (to === from && context.isElsewhere(unit))
+    return refused('NOT_PERMITTED', { reason: 'other-home', kind: kindAbove(unit) });
+  const local: Parcel[] = [];
+  for (const id of takeHeld(rows, unit)) {
+    const parcel = rows.get(parcels, [id]);
+    if (parcel === undefined || isDropped(rows, id, parcel)) continue;
+    if (to === from) {
+      takeParcel(rows, id);
+      local.push(parcel);
+    } else {
+      unlistToSelf(rows, id, parcel);
+      append(context, to, id, parcel);
+    }
+  }
+  const answer = handOver(context, from, local);
+  return answer.ok ? done(isHeldBack(rows, unit)) : answer;
+}
+
+export function discard(context: RowContext, { unit, from, to }: CommandOf<'discard'>): number {
+  const ids = to === undefined ? takeHeld(context.rows, unit) : takeAside(context.rows, to, unit);
+  for (const id of ids) bounce(context, id, { reason: 'discarded', from });
+  return ids.length;
+}
+
+/** Gives messages to this group's journal, which does not know the name of its home. */
+export function handOver({ forward, client }: RowCommandContext, home: string, envelopes: readonly Envelope[]): Answer {
+  const command = { kind: 'journal.receive', home, messages: envelopes.map(({ message }) => message) };
+  return envelopes.length === 0 ? done() : forward(command, client);
+}

@@ -1,0 +1,115 @@
+/** Answers the queries of forwarders and of health. */
+import { encodeValue } from '../../../base/encoding/codec.ts';
+import type { ValueReference } from '../../../base/encoding/value-reference.ts';
+import type { Value } from '../../../base/value.ts';
+import { type RowReader, referencesIn } from '../../../protocols/store/declare.ts';
+import { delayedOf } from './by-agent.ts';
+import {
+  batchBytes,
+  batchSize,
+  type ChannelKey,
+  type ChannelQuery,
+  type ChannelState,
+  type Envelope,
+  pageSize,
+  type RowsPage,
+} from './commands.ts';
+import { markOf } from './history.ts';
+import { refusalAhead, summaryOfAside } from './refused.ts';
+import { cursors, heads, held, heldByAge, heldCount, losses, noParcel, type Parcel, parcels, sent } from './rows.ts';
+import { lastPlace } from './sending.ts';
+import { overdueCalls } from './unknown-kinds.ts';
+
+const maxScanned = 1_000;
+
+export function answerTo(query: ChannelQuery, rows: RowReader): Value {
+  switch (query.kind) {
+    case 'channels.get':
+      return stateOf(rows, query.channel);
+    case 'channels.list':
+      return Array.from(rows.range(heads, [], query).take(pageSize), ([channel]) => stateOf(rows, channel));
+    case 'channels.read':
+      return read(rows, query);
+    case 'channels.cursor':
+      return rows.get(cursors, query.source);
+    case 'channels.held': {
+      const [unit, since] = rows.first(heldByAge, [])?.[1] ?? [];
+      return unit === undefined ? undefined : { backlog: rows.get(heldCount, []), unit, since };
+    }
+    case 'channels.delayed':
+      return pageOfDelayed(rows, query);
+    case 'channels.delayedOf':
+      return delayedOf(rows, query.agent);
+    case 'channels.overdue':
+      return overdueCalls(rows, query.unit, query.date).length > 0;
+    case 'channels.units':
+      return unitsAfter(rows, query.after).take(pageSize).toArray();
+    case 'channels.losses':
+      return Array.from(rows.range(losses, [], query).take(pageSize), ([, loss]) => loss);
+  }
+}
+
+export function stateOf(rows: RowReader, channel: ChannelKey): ChannelState | undefined {
+  const head = rows.get(heads, channel);
+  if (head === undefined) return undefined;
+  const { version, origin, cursor, acknowledged } = head;
+  const backlog = lastPlace(rows, channel, head).number - acknowledged;
+  const [id = noParcel, since] = rows.get(sent, [...channel, acknowledged + 1]) ?? [];
+  const receiver = rows.get(parcels, [id])?.receiver;
+  const refused = channel[1] === 'calls' ? summaryOfAside(rows, channel[0]) : undefined;
+  return { channel, version, origin, cursor, acknowledged, backlog, since, receiver, refused };
+}
+
+/**
+ * Returns as many rows as fit into a batch, or undefined if there are none in this version of the channel. Only the
+ * first message may bring large values. The others may share them, as the questions of a round do.
+ */
+function read(rows: RowReader, query: ChannelQuery & { kind: 'channels.read' }): RowsPage | undefined {
+  const { channel, version, after, until, maxBytes = batchBytes } = query;
+  const head = rows.get(heads, channel);
+  if (head?.version !== version) return undefined;
+  const envelopes: Envelope[] = [];
+  let page: RowsPage | undefined;
+  let large: readonly ValueReference[] | undefined;
+  let inlineBytes = 0;
+  const later = rows.range(sent, channel, { after: [...channel, after] }).take(batchSize);
+  for (const [[, , number], [id, date, digest, gapUntil]] of later) {
+    const parcel = rows.get(parcels, [id]);
+    const envelope = parcel && { ...envelopeOf(parcel, refusalAhead(rows, channel[0], id, parcel)), number };
+    const references = referencesIn(envelope);
+    large ??= references;
+    inlineBytes += encodeValue(envelope).length;
+    const fits = inlineBytes <= maxBytes && areAmong(references, large);
+    if (number > until || (page !== undefined && !fits)) break;
+    const bytes = large.reduce((sum, value) => sum + value.bytes, inlineBytes);
+    if (envelope !== undefined) envelopes.push(envelope);
+    page = { end: markOf(head, { number, date, digest }), envelopes, gapUntil, bytes };
+    if (gapUntil !== undefined) break;
+  }
+  return page;
+}
+
+const envelopeOf = ({ receiver, subject, message }: Parcel, withheld: Envelope['withheld']): Envelope =>
+  withheld === undefined ? { receiver, subject, message } : { receiver, message: null, withheld };
+
+function pageOfDelayed(rows: RowReader, { date, after = 0 }: ChannelQuery & { kind: 'channels.delayed' }): Value {
+  const messages: Value[] = [];
+  let room = batchBytes;
+  let next: number | undefined;
+  for (const [[id], { message, delay }] of rows.range(parcels, [], { after: [after] }).take(maxScanned)) {
+    next = id;
+    if (delay === undefined || delay[1] <= date) continue;
+    messages.push(message);
+    room -= encodeValue(message).length;
+    if (room <= 0) break;
+  }
+  return { messages, next };
+}
+
+const areAmong = (some: readonly ValueReference[], all: readonly ValueReference[]): boolean =>
+  some.every(({ hash }) => all.some((one) => one.hash === hash));
+
+function* unitsAfter(rows: RowReader, start = ''): Generator<string, undefined> {
+  const next = (after: string): string | undefined => rows.first(held, [], { after: [after] })?.[0][0];
+  for (let unit = next(start); unit !== undefined; unit = next(unit)) yield unit;
+}

@@ -1,0 +1,147 @@
+/**
+ * A *channel* carries messages from one group to another, once and in order. The sender numbers them in rows, and the
+ * receiver has a *cursor*, which never expires. The receiver only compares and sets that cursor. All conclusions from
+ * a cursor that is not the expected one are the sender's (`history.ts`).
+ *
+ * Invariants:
+ * - A batch is taken only if it begins at the cursor, and in the transaction that moves the cursor to its end.
+ * - A message leaves its sender only after it was acknowledged, given back to the journal, withdrawn or erased.
+ * - While a message to a unit is held back, no later call to that unit passes it.
+ * - `channels.post` never calls the journal, which is in the middle of a change.
+ */
+import {
+  type Answer,
+  done,
+  type QuotaClass,
+  type RowCommandContext,
+  type RowContext,
+  type RowDeadline,
+  type RowReader,
+  type RowReducer,
+  type Rows,
+  since,
+} from '../../../protocols/store/declare.ts';
+import { type Dropping, dropOwn, dropSome } from './by-agent.ts';
+import {
+  type ChannelCommand,
+  type ChannelQuery,
+  type CommandOf,
+  channelsTopic,
+  commands,
+  type Envelope,
+  queries,
+  refused,
+} from './commands.ts';
+import { admit, withCallers } from './from-link.ts';
+import { beginning, isSameMark } from './history.ts';
+import { failCallsBefore, type Gap } from './losses.ts';
+import { amend, checkDelay, discard, handOver, post, route } from './posting.ts';
+import { answerTo, stateOf } from './queries.ts';
+import { cursors, heads, losses, mustBeHeld, ofGroup } from './rows.ts';
+import { abandon, acknowledge, appendRefused, beginEpochs, type Kept, open, replace, skip, trim } from './sending.ts';
+import { returnOverdue } from './unknown-kinds.ts';
+
+export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery> {
+  readonly name = 'channels';
+  readonly commands = since(9, commands);
+  readonly queries = since(9, queries);
+
+  quotaClassOf(command: ChannelCommand): QuotaClass {
+    if (command.kind !== 'channels.deliver') return command.kind === 'channels.route' ? 'open' : 'end';
+    const [, lane] = command.source;
+    return lane === 'calls' && command.envelopes.length > 0 ? 'new' : 'open';
+  }
+
+  apply(command: ChannelCommand, context: RowCommandContext): Answer {
+    switch (command.kind) {
+      case 'channels.post':
+        post(context, command);
+        return done();
+      case 'channels.amend':
+        amend(context, command);
+        return done();
+      case 'channels.dropOwn':
+        dropOwn(context, command.agent);
+        return done();
+      case 'channels.deliver':
+        return deliver(command, context);
+      case 'channels.discard':
+        return done(discard(context, command));
+      case 'channels.skip':
+        return done(skip(context, command));
+      case 'channels.dismiss':
+        return done(dismiss(context.rows, command.to));
+      case 'channels.retry':
+        context.emit(channelsTopic, command.channel);
+        return done(appendRefused(context, command.channel));
+      default:
+        // These commands state what another group has said, which the reducer cannot check.
+        if (!context.validators.includes(context.client))
+          return refused('NOT_PERMITTED', { reason: 'not-a-validator' });
+        if (command.kind === 'channels.return') return done(returnOverdue(context, command));
+        return command.kind === 'channels.route' ? route(context, command) : advance(command, context);
+    }
+  }
+
+  query(query: ChannelQuery, rows: RowReader): Answer {
+    return done(answerTo(query, rows));
+  }
+
+  expire({ key }: RowDeadline, context: RowContext): void {
+    if (typeof key === 'number') checkDelay(context, key);
+    else {
+      const job = JSON.parse(key) as Kept | Gap | Dropping;
+      if ('digest' in job) trim(context, job);
+      else if ('until' in job) failCallsBefore(context, job);
+      else dropSome(context, job.dropsOf);
+    }
+  }
+
+  redate(deadline: RowDeadline, context: RowContext): void {
+    context.unschedule(deadline);
+    this.expire(deadline, context);
+  }
+
+  recovered(context: RowContext): void {
+    beginEpochs(context);
+  }
+}
+
+function deliver(command: CommandOf<'deliver'>, context: RowCommandContext): Answer {
+  const { source, to, after, end, gapUntil, link } = command;
+  const { rows } = context;
+  const cursor = rows.get(cursors, source) ?? beginning;
+  if (!isSameMark(cursor, after)) return done(cursor);
+  const refusal = link && admit(context, command, link);
+  if (refusal !== undefined) return refusal;
+  rows.put(cursors, source, end, ofGroup);
+  // Channels come in pairs. So a group whose backup is older than a channel still learns what it has forgotten.
+  const [from, lane] = source;
+  open(context, [from, lane]);
+
+  const local: Envelope[] = [];
+  for (const [index, envelope] of command.envelopes.entries()) {
+    const isHeld = lane === 'calls' && (link?.unsettled.includes(index) || mustBeHeld(context, envelope.receiver));
+    if (isHeld) post(context, { ...envelope, lane });
+    else local.push(envelope);
+  }
+  const answer = handOver(context, to, link === undefined ? local : withCallers(rows, local, [from, link.main]));
+  if (gapUntil !== undefined) failCallsBefore(context, { from: to, to: link?.main ?? from, until: gapUntil });
+  return answer.ok ? done(end) : answer;
+}
+
+function advance(command: CommandOf<'acknowledge' | 'replace' | 'abandon'>, context: RowContext): Answer {
+  const { channel, version } = command;
+  const head = context.rows.get(heads, channel);
+  if (head?.version !== version) return done();
+  if (command.kind === 'channels.acknowledge') acknowledge(context, head, command);
+  else if (command.kind === 'channels.replace') replace(context, head, command);
+  else abandon(context, head, command);
+  return done(stateOf(context.rows, channel));
+}
+
+function dismiss(rows: Rows, to: string): boolean {
+  const found = rows.range(losses, [to]).toArray();
+  for (const [key] of found) rows.delete(losses, key);
+  return found.length > 0;
+}

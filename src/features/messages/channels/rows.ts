@@ -1,0 +1,167 @@
+/** The tables of channels, and what other reducers may do with them. */
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { RefusalReason } from '../../../base/reporting/link-refusals.ts';
+import {
+  type Payer,
+  type RowContext,
+  type RowReader,
+  type Rows,
+  shareOf,
+  table,
+} from '../../../protocols/store/declare.ts';
+import { unitOf } from '../../../work/homes/names.ts';
+import type { ChannelKey, Envelope, Lane, Loss, Mark, Source } from './commands.ts';
+
+/** A message at its sender. Other rows name only its id, so it is stored once, and can be erased wherever it waits. */
+export interface Parcel extends Envelope {
+  readonly lane: Lane;
+  /** The node that pays for the rows. */
+  readonly node: NodeId;
+  readonly awaited?: string | undefined;
+  /** The agent that has sent it. */
+  readonly sender?: string | undefined;
+  /** The id that it had when it was first refused. It keeps that place however often it is set aside. */
+  readonly turn?: number | undefined;
+  /** The dates between which the message is delayed. */
+  readonly delay?: readonly [since: number, until: number] | undefined;
+}
+
+/** The rows that follow the one with the number `after` and this date. A restore of the sender begins a new epoch. */
+export interface Epoch {
+  readonly id: number;
+  readonly after: number;
+  readonly date: number;
+}
+
+export type Place = Omit<Mark, 'epoch'>;
+
+/** The sender's side of a channel. */
+export interface Head {
+  readonly version: number;
+  /** The receiver's origin, once that has answered. */
+  readonly origin?: string | undefined;
+  /** The receiver's cursor, as last seen. */
+  readonly cursor: Mark;
+  /** The row behind which sending goes on. It is the cursor's, except just after a restore of either side. */
+  readonly acknowledged: number;
+  /** How many refusals the receiver's cursors have named. */
+  readonly seenRefusals?: number | undefined;
+  /** The last row that is no longer kept. */
+  readonly base: Place;
+  /** The rows up to this one went to a receiver that has been replaced. */
+  readonly start?: number | undefined;
+  /** Sorted by `id` and by `after`, and never empty. */
+  readonly epochs: readonly Epoch[];
+}
+
+export type RowKey = readonly [...ChannelKey, number: number];
+
+/** A row that announces a gap has no parcel. */
+type SentRow = readonly [parcel: number, date: number, digest: string, gapUntil?: number];
+export const noParcel = 0;
+
+export const parcels = table<[id: number], Parcel>('channels.parcel');
+export const heads = table<ChannelKey, Head>('channels.head');
+export const sent = table<RowKey, SentRow>('channels.sent');
+export const cursors = table<Source, Mark>('channels.cursor');
+export const losses = table<readonly [to: string, kind: Loss['kind']], Loss>('channels.loss');
+
+/** How many cursors a peer has made this group keep. */
+export const cursorCounts = table<[peer: string, device: string], number>('channels.cursorCount');
+
+/** The one-way messages that a receiver has refused. */
+export const aside = table<
+  [to: string, unit: string, turn: number],
+  readonly [parcel: number, RefusalReason, action: string]
+>('channels.aside');
+/** Those of them whose action is closed to the link. Later messages for that action stay behind them. */
+export const asideByAction = table<[to: string, action: string, turn: number], RefusalReason>('channels.asideByAction');
+export const asideCounts = table<[to: string], number>('channels.asideCount');
+
+/** The parcels that wait for the home of their unit. */
+export const held = table<[unit: string, turn: number], number>('channels.held');
+export const heldByAge = table<[turn: number], readonly [unit: string, since: number]>('channels.heldByAge');
+export const heldCount = table<[], number>('channels.heldCount');
+
+/** The parcels that wait for their date, under their sender and under their receiver. */
+export const delayed = table<[agent: string, parcel: number]>('channels.delayed');
+/** The parcels that an agent has sent to itself, until they arrive. */
+export const toSelf = table<[agent: string, parcel: number]>('channels.toSelf');
+
+export const agentsOf = ({ sender, receiver }: Parcel): string[] => [...new Set([receiver, sender ?? receiver])];
+
+/** Returns whether the parcel was listed as delayed. */
+export function unlistDelayed(rows: Rows, id: number, parcel: Parcel): boolean {
+  if (parcel.delay === undefined || !rows.has(delayed, [parcel.receiver, id])) return false;
+  for (const agent of agentsOf(parcel)) rows.delete(delayed, [agent, id]);
+  return true;
+}
+
+export function unlistToSelf(rows: Rows, id: number, { sender, receiver }: Parcel): void {
+  if (sender === receiver) rows.delete(toSelf, [receiver, id]);
+}
+
+/** The parcels for which a sender waits. Such a parcel outlives its row, so that it can still come back. */
+export const awaited = table<[key: string], readonly [parcel: number, row?: RowKey]>('channels.awaited');
+export const awaitedRows = table<RowKey, readonly [parcel: number, date: number]>('channels.awaitedRow');
+
+export const payerOf = ({ node }: Pick<Parcel, 'node'>): Payer => ({ node, name: 'messages' });
+/** All senders depend on the head of a channel, so none of them pays. */
+export const ofGroup = payerOf({ node: '' as NodeId });
+
+/** A unit may be cut in the middle of a character, and a key must be well formed. */
+export const unitOfReceiver = (receiver: string): string => unitOf(receiver).toWellFormed();
+
+/** Returns true if earlier messages to this agent may wait for its home. A further one must then be posted behind them. */
+export const isHeldBack = (rows: RowReader, agent: string): boolean =>
+  rows.first(held, [unitOfReceiver(agent)]) !== undefined;
+
+/** Returns true if a message that was meant for this group must first wait for the home of its agent. */
+export const mustBeHeld = ({ rows, isElsewhere }: RowContext, agent: string): boolean =>
+  isHeldBack(rows, agent) || isElsewhere(agent);
+
+/** Notes that nobody waits any more for the message that was posted with this key, if there is one. */
+export function stopAwaiting(rows: Rows, key: string): void {
+  const [id, row] = rows.get(awaited, [key]) ?? [];
+  if (id === undefined) return;
+  rows.delete(awaited, [key]);
+  if (row === undefined) return;
+  rows.delete(awaitedRows, row);
+  if (!rows.has(sent, row)) rows.delete(parcels, [id]);
+}
+
+/** Takes back an awaited message that is still delayed or held back. One that may have left stays awaited. */
+export function withdraw(rows: Rows, key: string): boolean {
+  const [id, row] = rows.get(awaited, [key]) ?? [];
+  return id !== undefined && row === undefined && takeParcel(rows, id) !== undefined;
+}
+
+/** Stores a parcel, and returns its id. */
+export function putParcel({ rows, nextToken }: RowContext, parcel: Parcel): number {
+  const id = nextToken();
+  writeParcel(rows, id, parcel);
+  return id;
+}
+
+export function writeParcel(rows: Rows, id: number, parcel: Parcel): void {
+  rows.put(parcels, [id], parcel, { ...payerOf(parcel), share: shareOf(parcel.subject, 'message', String(id)) });
+}
+
+/** Deletes a parcel and returns it. The rows that still name it count as empty. */
+export function takeParcel(rows: Rows, id: number): Parcel | undefined {
+  const parcel = rows.get(parcels, [id]);
+  const key = parcel?.awaited;
+  // A later parcel may have taken over the key.
+  if (key !== undefined && rows.get(awaited, [key])?.[0] === id) stopAwaiting(rows, key);
+  rows.delete(parcels, [id]);
+  if (parcel !== undefined) {
+    unlistDelayed(rows, id, parcel);
+    unlistToSelf(rows, id, parcel);
+  }
+  return parcel;
+}
+
+/** Deletes the message that a share of the sort `message` names. If it has not been delivered, it never will be. */
+export function eraseMessage(rows: Rows, id: string): void {
+  takeParcel(rows, Number(id));
+}

@@ -1,0 +1,242 @@
+/**
+ * The messages of one execution. Each travels in an entry of the journal, so it leaves once, in the order of the code,
+ * and never before a result that the code has seen. A mistake throws at once, because nobody may await the promise.
+ */
+
+import * as v from 'valibot';
+import { checkCall, invalid, oneOf } from '../../../base/checks/arguments.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import { type Addressed, labelOf } from '../../../base/forwarding.ts';
+import { reviveThrown } from '../../../base/thrown.ts';
+import type { Value } from '../../../base/value.ts';
+import { handlerFailed } from '../../../protocols/messaging/outcome.ts';
+import { encodeInput, signalArguments } from '../../../protocols/store/store.ts';
+import { encodeFailure, waitedTooLong } from '../../../work/workflows/failures.ts';
+import { timeFrom, type Wait, type Waits } from '../../../work/workflows/flow/waits.ts';
+import type { Written } from '../../../work/workflows/journal/commands.ts';
+import {
+  bytesOfMessages,
+  type Committed,
+  isCallable,
+  maxMethodLength,
+  maxReleased,
+  maxStaged,
+  maxStreamName,
+  type Outgoing,
+  type Route,
+  topic as topicName,
+} from '../../../work/workflows/journal/rows/message.ts';
+import type { Way } from '../../../work/workflows/messages.ts';
+import type { Execution } from '../../../work/workflows/run/execution.ts';
+import { traced } from '../../../work/workflows/run/spans.ts';
+import { agentNamed } from './addressing.ts';
+
+/** The end of an action carries this many bytes of messages, beside its result and its state. */
+const maxEndBytes = 16 * 1024;
+const maxStageBytes = 32 * 1024;
+
+const subscribeOptions = v.object({ from: v.optional(oneOf('now', 'start'), 'now') });
+const sendOptions = v.object({ delayMs: v.optional(timeFrom(0)) });
+const callOptions = v.object({
+  ...sendOptions.entries,
+  ...signalArguments.entries,
+  timeoutMs: v.optional(timeFrom(1)),
+});
+
+export function checkMethod(method: string): void {
+  if (!isCallable(method))
+    throw invalid(`'${method}' cannot be called`, {
+      method: `must have 1 to ${maxMethodLength} characters, no dot, and no leading '_' or '$'`,
+    });
+}
+
+export class Messenger {
+  readonly #execution: Execution;
+  readonly #waits: Waits;
+  /** The messages that leave with the end. */
+  readonly #uncommitted: Committed[] = [];
+  /** The agents to which one of those goes without a delay. */
+  readonly #receivers = new Set<string>();
+  /** The latest call, and the index of the last outcome that the code had received before it. */
+  #latest: { readonly wait: Wait; readonly signal: AbortSignal | undefined; readonly after: number } | undefined;
+  /** Likewise, the latest `flow.send` that its schema has refused. */
+  #refused: { readonly misfit: Error; readonly after: number } | undefined;
+  /** Resolves when the messages that a pause has held back are written. */
+  #resumed: Promise<void> | undefined;
+
+  constructor(execution: Execution, waits: Waits) {
+    this.#execution = execution;
+    this.#waits = waits;
+    execution.completeEnd = (end) => this.#completeEnd(end);
+  }
+
+  /** A delayed call waits in its own run, so that no cancellation can arrive before it. */
+  call(addressed: Addressed): Promise<Value> {
+    const execution = this.#execution;
+    const { delayMs, timeoutMs, signal } = checkCall('flow.call', callOptions, addressed.options);
+    const message = this.#outgoing('flow.call', addressed);
+    this.#refuseOvertaking('flow.call', message);
+    const label = labelOf('flow.call', addressed);
+    const { misfit } = addressed;
+    const wait = this.#waits.begin({
+      label,
+      timeoutMs,
+      signal,
+      send: (call) => {
+        const write = (): void => {
+          // A timer that has rung would bring a parked run back at once.
+          execution.clock.cancel(call);
+          this.#write({ kind: 'waits', call, name: label, timeoutMs, message: traced(execution, 'call', message) });
+        };
+        // Later messages must not wait for a slow schema. If that refuses, the failure cancels the callee.
+        if (misfit instanceof Promise) void misfit.then((error) => error && this.#fail(call, label, error));
+        if (misfit instanceof Error) this.#fail(call, label, misfit);
+        else if (delayMs) execution.sleep(call, delayMs, label, write);
+        else write();
+      },
+      errorOf(failure, { tries, value }) {
+        if ((value ?? tries) === undefined) return waitedTooLong(execution.id, label, timeoutMs ?? 0);
+        const cause = reviveThrown(failure);
+        if (tries === undefined) return cause;
+        const failed = handlerFailed(message.agent, message.method, cause);
+        return new QuorateError(failed.code, failed.message, { ...failed.data, id: execution.id }, { cause });
+      },
+    });
+    this.#latest = { wait, signal, after: execution.state.lastOutcome };
+    return wait.outcome;
+  }
+
+  sendNow(addressed: Addressed): Promise<void> {
+    const { delayMs } = checkCall('flow.send', sendOptions, addressed.options);
+    const message = this.#outgoing('flow.send', addressed, delayMs);
+    this.#refuseOvertaking('flow.send', message);
+    const name = labelOf('flow.send', addressed);
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    const { misfit } = addressed;
+    if (misfit instanceof Error) this.#refused = { misfit, after: this.#execution.state.lastOutcome };
+    const begin = (call: number): void => {
+      if (misfit instanceof Error) this.#fail(call, name, misfit);
+      else this.#write({ kind: 'done', call, name, message: traced(this.#execution, 'send', message) });
+    };
+    this.#execution.register(name, {
+      begin,
+      resolve: () => resolve(),
+      reject,
+      errorOf: (failure) => reviveThrown(failure),
+    });
+    return promise;
+  }
+
+  sendAtEnd(addressed: Addressed): void {
+    const { delayMs } = checkCall('send', sendOptions, addressed.options);
+    const message = this.#outgoing('send', addressed, delayMs);
+    if (addressed.misfit instanceof Error) throw addressed.misfit;
+    this.#uncommitted.push(message);
+    if (!delayMs) this.#receivers.add(message.agent);
+  }
+
+  subscribe(topic: string, method: string, options: object = {}): void {
+    const { from } = checkCall('subscribe', subscribeOptions, options);
+    checkMethod(method);
+    this.#uncommitted.push({ kind: 'subscribe', topic, method, from, route: this.#routeToTopic('subscribe', topic) });
+  }
+
+  unsubscribe(topic: string): void {
+    this.#uncommitted.push({ kind: 'unsubscribe', topic, route: this.#routeToTopic('unsubscribe', topic) });
+  }
+
+  #routeToTopic(way: string, topic: string): Route {
+    this.#assertMaySend(way);
+    if (!v.is(topicName, topic) || !topic.isWellFormed())
+      throw invalid(`${way} needs the name of a topic`, { topic: `must be text of 1 to ${maxStreamName} characters` });
+    const { home, services } = this.#execution.run.store;
+    const link = services?.homes.linkOf(topic);
+    if (link !== undefined && way === 'subscribe') {
+      const text = `The topic '${topic}' is across a link, which subscriptions do not cross. Let an agent on its side subscribe, and send the items on.`;
+      throw new QuorateError('NOT_PERMITTED', text, { reason: 'across-link', link });
+    }
+    return { from: home, to: services?.homes.known(topic)?.name };
+  }
+
+  #assertMaySend(way: string): void {
+    const { id, state } = this.#execution;
+    this.#execution.assertOutsideOfSteps(way);
+    if (state.end !== undefined) {
+      const text = `Run '${id}' used ${way} after it had returned, so nothing was sent. Await the code that sends.`;
+      throw new QuorateError('NOT_PERMITTED', text, { id, reason: 'ended' });
+    }
+  }
+
+  #outgoing(way: Way, { kind, key, method, message, unlessGone, isFinal, isByKey }: Addressed, delayMs = 0): Outgoing {
+    const { run } = this.#execution;
+    this.#assertMaySend(way);
+    const { id: agent } = agentNamed(way, kind, key);
+    if (kind.includes('/')) throw invalid(`${way} needs a key and a kind`, { kind: 'must have no slash' });
+    checkMethod(method);
+    const input = encodeInput('A message', message);
+    const homes = run.store.services?.homes;
+    if (isByKey) homes?.expectAtSites(kind);
+    // A kind of which this node has not heard may have a home.
+    const to = homes?.linkOf(agent) !== undefined || homes?.isDeclared(kind) ? homes.known(agent)?.name : undefined;
+    const route = { from: run.store.home, to, ...(delayMs > 0 && { delayMs }) };
+    return { agent, method, input, route, ...(unlessGone && { unlessGone }), ...(isFinal && { isFinal }) };
+  }
+
+  /** A delay does not help a call, because the action cannot return before the result. */
+  #refuseOvertaking(way: Way, { agent, method, route }: Outgoing): void {
+    if (route.delayMs !== undefined || !this.#receivers.has(agent)) return;
+    const text = `${way} of '${method}' would reach '${agent}' before an earlier send(), which leaves only when the action returns. Write 'await flow.send(…)' for the earlier message, or send it after this one.`;
+    throw new QuorateError('NOT_PERMITTED', text, { id: this.#execution.id, agent, reason: 'overtakes' });
+  }
+
+  /** A schema may judge otherwise in a replay, so its refusal is recorded. */
+  #fail(call: number, name: string, error: Error): void {
+    this.#write({ kind: 'failed', call, name, value: encodeFailure(error) });
+  }
+
+  /** A paused run begins no step, and so it sends nothing either. */
+  #write(entry: Written): void {
+    const write = (): void => void this.#execution.write(entry);
+    this.#resumed = this.#execution.pass('attempt')?.then(write);
+    if (this.#resumed === undefined) write();
+  }
+
+  /** Returns the last entry with the uncommitted messages, or with their number after it has staged them. */
+  async #completeEnd(end: Written): Promise<Written> {
+    this.#refuseUnawaited();
+    await this.#resumed;
+    const sends = this.#uncommitted.map((one) => ('agent' in one ? traced(this.#execution, 'send', one) : one));
+    if (sends.length === 0 || (end.kind !== 'ended' && end.kind !== 'continued')) return end;
+    if (sends.length <= maxReleased && bytesOfMessages(sends) <= maxEndBytes) return { ...end, sends };
+    this.#execution.tell({ type: 'effect' });
+    for (const entry of stagingOf(sends)) void this.#execution.write(entry);
+    return { ...end, sends: sends.length };
+  }
+
+  /** The end cancels the open calls. That is what the loser of a race needs, but a forgotten `await` would lose work. */
+  #refuseUnawaited(): void {
+    const { id, state } = this.#execution;
+    if (this.#refused?.after === state.lastOutcome) throw this.#refused.misfit;
+    if (this.#latest?.after !== state.lastOutcome) return;
+    const { wait, signal } = this.#latest;
+    if (wait.withdrawal !== undefined || signal?.aborted) return;
+    const text = `Run '${id}' returned without waiting for its ${wait.label}, which is now cancelled. Await it; for a list, use flow.map instead of forEach. If the result does not matter, use send or flow.send.`;
+    throw new QuorateError('INVALID_ARGUMENT', text, { id, reason: 'not-awaited' });
+  }
+}
+
+/** Yields the entries that stage these messages. Each fits into a command. */
+function* stagingOf(all: readonly Committed[]): Generator<Written, void> {
+  let from = 0;
+  let bytes = 0;
+  for (const [index, one] of all.entries()) {
+    const size = bytesOfMessages([one]);
+    if (index > from && (bytes + size > maxStageBytes || index - from === maxStaged)) {
+      yield { kind: 'stages', from, messages: all.slice(from, index) };
+      from = index;
+      bytes = 0;
+    }
+    bytes += size;
+  }
+  yield { kind: 'stages', from, messages: all.slice(from) };
+}

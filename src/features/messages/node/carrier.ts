@@ -1,0 +1,114 @@
+/** Carries the channels of a group through the mesh: this node acts as a client of each receiving group. */
+import * as v from 'valibot';
+import { originOf } from '../../../agents/shared/homes/enrolment.ts';
+import type { KnownHomes } from '../../../agents/shared/homes/known-homes.ts';
+import { backlogSchema } from '../../../agents/shared/states/commands.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import type { Answer } from '../../../protocols/store/declare.ts';
+import { parseReply, unwrap } from '../../../protocols/store/store.ts';
+import type { Home } from '../../../work/homes/homes.ts';
+import { rootName, zoneIn } from '../../../work/homes/names.ts';
+import { kindAbove } from '../../../work/host-rules.ts';
+import type { Carrier, Receiver, SendingGroup } from '../channels/carrier.ts';
+import { accepted, type Lane, mark } from '../channels/commands.ts';
+
+/** A whole window of batches must cross a slow link in this time. Milliseconds. */
+const deliverMs = 20_000;
+
+const optionalMark = v.optional(mark);
+
+/** Nobody can forget the root. So one that is founded anew counts as restored, and gets what the senders still keep. */
+const identityOf = (home: Home): string | undefined => (home.name === rootName ? 'root' : originOf(home));
+
+export class MeshCarrier implements Carrier {
+  readonly #homes: KnownHomes;
+  readonly #from: SendingGroup;
+
+  constructor(homes: KnownHomes, from: SendingGroup) {
+    this.#homes = homes;
+    this.#from = from;
+  }
+
+  async homeOf(unit: string, signal: AbortSignal): Promise<string> {
+    const homes = this.#homes;
+    const kind = kindAbove(unit);
+    if (homes.linkOf(unit) === undefined && !homes.isDeclared(kind)) throw undeclared(kind);
+    // The channel to a forgotten home gives its messages back.
+    if (homes.ruleOf(kind) === 'zone' && homes.isForgotten(zoneIn(unit))) return zoneIn(unit);
+    return (await homes.settle(unit, { signal })).name;
+  }
+
+  async isUnknown(unit: string, signal: AbortSignal): Promise<boolean> {
+    const homes = this.#homes;
+    const kind = kindAbove(unit);
+    const stored = unwrap(await homes.root.store.client.query({ kind: 'states.backlog', of: kind }, { signal }));
+    if (parseReply(backlogSchema, stored).description !== undefined) return false;
+    await homes.directory.loadHomes({ signal });
+    await homes.whenRouted({ signal });
+    return homes.linkOf(unit) === undefined && !homes.isDeclared(kind) && !homes.directory.hosts.has(kind);
+  }
+
+  async reach(name: string, former: string | undefined, signal: AbortSignal): Promise<Receiver | undefined> {
+    const homes = this.#homes;
+    const obstacle = this.#from.name === homes.own?.name ? homes.enrolment?.obstacle : undefined;
+    if (obstacle !== undefined) throw new QuorateError('NO_VALIDATORS', `This home sends nothing: ${obstacle}.`);
+    // A hub that has not read its links yet would follow a group for each of its sites.
+    if (name !== rootName && !homes.policies.facts.of('home').has(name)) await homes.whenRouted({ signal });
+    // A new group may have taken the name since this node read the list.
+    if (homes.isForgotten(name)) await homes.directory.loadHomes({ signal });
+    if (homes.isForgotten(name)) return undefined;
+
+    const home = homes.at(name);
+    const { client } = home.store;
+    if (!(await client.supports('messages', { signal, timeoutMs: client.timeoutOf(undefined) }))) throw outdated(name);
+    const expected = homes.directory.homes.get(name)?.origin ?? former;
+    // A node learns which group runs under a name when it asks that group.
+    const known = identityOf(home);
+    if (known === undefined || known !== (expected ?? known)) await client.query({ kind: 'channels.held' }, { signal });
+    const origin = identityOf(home);
+    if (origin === undefined || origin !== (expected ?? origin)) throw otherGroup(name);
+    return this.#receiver(home, origin, signal);
+  }
+
+  #receiver(home: Home, origin: string, signal: AbortSignal): Receiver {
+    const { client } = home.store;
+    const sourceOf = (lane: Lane) => [this.#from.name, lane, this.#from.origin()];
+    const valueIn = (answer: Answer): unknown => {
+      if (identityOf(home) !== origin) throw otherGroup(home.name);
+      return accepted(answer);
+    };
+    return {
+      origin,
+      async cursor(lane) {
+        const answer = await client.query({ kind: 'channels.cursor', source: sourceOf(lane) }, { signal });
+        return parseReply(optionalMark, valueIn(answer));
+      },
+      async deliver(lane, batch) {
+        const command = { kind: 'channels.deliver', source: sourceOf(lane), to: home.name, ...batch };
+        const need = lane === 'calls' ? 'new' : 'open';
+        // Only a batch of one message can be too long for a command.
+        const hasManyValues = batch.envelopes.length === 1;
+        // The commands of one lane keep their order, while their values are uploaded side by side.
+        const options = { signal, timeoutMs: deliverMs, need, hasManyValues, lane: String(command.source) } as const;
+        const answer = await client.submit(command, options);
+        return parseReply(mark, valueIn(answer));
+      },
+    };
+  }
+}
+
+function undeclared(kind: string): QuorateError {
+  const text = `This node sees no host of the kind '${kind}', so it cannot tell where those agents live. Start one, or connect to it.`;
+  return new QuorateError('NOT_FOUND', text, { kind });
+}
+
+function outdated(home: string): QuorateError {
+  const text =
+    "The receiver takes messages once all its validators run this release. 'quorate doctor' there names the others.";
+  return new QuorateError('WRONG_VERSION', text, { home, reason: 'not-upgraded' });
+}
+
+function otherGroup(home: string): QuorateError {
+  const text = `The home '${home}' was founded anew, without the state of its former validators. Restore that, or give it up with 'quorate homes forget ${home}'.`;
+  return new QuorateError('NO_VALIDATORS', text, { home });
+}

@@ -1,0 +1,44 @@
+/** `mesh.homes.at(name).channels`. */
+import * as v from 'valibot';
+import { checkCall } from '../../../base/checks/arguments.ts';
+import type { HomeChannels } from '../../../node/health/mesh-homes.ts';
+import { givenName, orderingArguments, orderingOptions, type Sent } from '../../../protocols/store/store.ts';
+import type { Home } from '../../../work/homes/homes.ts';
+import { accepted, batchSize } from '../channels/commands.ts';
+import { unitOfReceiver } from '../channels/rows.ts';
+import { type Reasons, statusesOf, survey } from '../channels/survey.ts';
+
+const acknowledgeArguments = v.object({ to: v.string('must be the name of a home'), ...orderingOptions });
+const discardArguments = v.object({ receiver: givenName, ...orderingOptions });
+
+/** `drivers` has the homes that this node validates. */
+export const channelsOf = (home: Home, drivers: ReadonlyMap<string, Reasons>): HomeChannels => ({
+  async list(options) {
+    checkCall('list', orderingArguments, options);
+    return statusesOf(home.store, await survey(home.store, options), drivers.get(home.name));
+  },
+
+  async acknowledge(to, options) {
+    checkCall('acknowledge', acknowledgeArguments, options, { to });
+    return accepted(await home.store.client.submit({ kind: 'channels.dismiss', to }, options)) === true;
+  },
+
+  async discard(receiver, options) {
+    checkCall('discard', discardArguments, options, { receiver });
+    const { store, name: from } = home;
+    const countOf = async (command: Sent): Promise<number> =>
+      Number(accepted(await store.client.submit(command, options)));
+    const discardAll = async (to?: string): Promise<number> => {
+      const count = await countOf({ kind: 'channels.discard', unit: unitOfReceiver(receiver), from, to });
+      return count < batchSize ? count : count + (await discardAll(to));
+    };
+    const { states } = await survey(store, options);
+    let total = 0;
+    for (const { channel } of states.filter(({ refused }) => refused)) total += await discardAll(channel[0]);
+    if (total > 0) return total;
+    for (const { channel, version } of states.filter((state) => state.receiver === receiver))
+      total += await countOf({ kind: 'channels.skip', channel, version, from, receiver });
+    // The messages behind one that has blocked its channel must stay.
+    return total > 0 ? total : discardAll();
+  },
+});

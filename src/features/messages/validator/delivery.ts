@@ -1,0 +1,103 @@
+/** Delivers the letters of a change: to a run of this group at once, or else to a channel. */
+
+import { encodeValue } from '../../../base/encoding/codec.ts';
+import { isSameStored } from '../../../base/encoding/same-value.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { runTopic } from '../../../work/workflows/journal/commands.ts';
+import { cancel, doDeferredWork, newBudget } from '../../../work/workflows/journal/deferred-work.ts';
+import { isDropped, tellEntry } from '../../../work/workflows/journal/owners.ts';
+import type { Change } from '../../../work/workflows/journal/rows/change.ts';
+import { add, entryAt, watchTimeouts } from '../../../work/workflows/journal/rows/entries.ts';
+import type { Message, MessageOf } from '../../../work/workflows/journal/rows/message.ts';
+import { calls, type Letter, part } from '../../../work/workflows/journal/rows/tables.ts';
+import { receiveAnswer } from '../../rounds/validator/results.ts';
+import { mustBeHeld, stopAwaiting } from '../channels/rows.ts';
+import { receiveInquiry, waive } from './dependents.ts';
+import { forgetCallee } from './post.ts';
+import { type Arrival, receiveCall } from './receive.ts';
+import { deliverOfTopic, needsNoChannel, receiveOfTopic } from './subscribing.ts';
+
+/** A letter may cause further ones. All share one budget, and deadlines do what exceeds it. */
+export function deliverLetters(change: Change): void {
+  const budget = newBudget();
+  while (change.letters.length > 0) {
+    for (const letter of change.letters.splice(0)) deliver(change, letter);
+    doDeferredWork(change, budget);
+  }
+}
+
+function deliver(change: Change, { message, route, node }: Letter): void {
+  if ('topic' in message) {
+    deliverOfTopic(change, message, route, node);
+    return;
+  }
+  const { from: home, to, delayMs } = route;
+  // Only what is for an agent has to keep its place among the calls. The rest travels like a result.
+  const isResult = !('agent' in message);
+  const receiver = receiverOf(message);
+  if (to === home && delayMs === undefined && (isResult || !mustBeHeld(change.context, receiver))) {
+    receive(change, message, { node, home });
+    return;
+  }
+  const command = {
+    kind: 'channels.post',
+    lane: isResult ? 'results' : 'calls',
+    receiver,
+    to: to === home ? undefined : to,
+    delayMs,
+    message,
+    ...('subject' in message && { subject: message.subject }),
+    ...(message.kind === 'call' && { awaited: message.sender.call && message.id }),
+    ...(message.kind === 'call' && change.context.features.delayIndex && { sender: senderOf(change, message) }),
+  };
+  if (!change.context.forward(command, node).ok) throw new Error('The channels have refused a message.');
+}
+
+/** A workflow that an agent has started sends for that agent. */
+const senderOf = ({ runs }: Change, { sender }: MessageOf<'call'>): string | undefined =>
+  sender.agent ?? runs.find(sender.run)?.forAgent;
+
+function receiverOf(message: Message): string {
+  if ('agent' in message) return message.agent;
+  if (message.kind === 'inquiry') return message.dependent.run;
+  return message.kind === 'result' ? message.caller : message.id;
+}
+
+export function receive(change: Change, message: Message, arrival: Arrival): void {
+  if (message.kind === 'call') receiveCall(change, message, arrival);
+  else if (message.kind === 'result') receiveResult(change, message, arrival.node);
+  else if (message.kind === 'cancel') receiveCancel(change, message, arrival.node);
+  else if (message.kind === 'inquiry') receiveInquiry(change, message, arrival.node);
+  else if (message.kind === 'waiver') waive(change, message);
+  else if (!needsNoChannel(change.rows, message)) receiveOfTopic(change, message, arrival);
+}
+
+function receiveCancel(change: Change, { id }: MessageOf<'cancel'>, node: NodeId): void {
+  const run = change.runs.find(id);
+  if (run?.sender?.call === undefined || isDropped(change.rows, run)) return;
+  if ((run.ended ?? run.undoing) === undefined) cancel(change, run, node);
+}
+
+/** Ends the wait of a caller. One that is being undone takes the result too, because its undos wait for that. */
+function receiveResult(change: Change, result: MessageOf<'result'>, node: NodeId): void {
+  const { rows, context, date: at } = change;
+  const { id, state } = result;
+  const [number, call] = result.call;
+  if (receiveAnswer(change, result)) return;
+  stopAwaiting(rows, id);
+  const run = change.runs.get(number);
+  const wait = rows.get(calls, [number, part.call, call]);
+  if (run === undefined || run.ended !== undefined || wait === undefined || wait === true) return;
+  const [index, name] = wait;
+  // After a restore, another run may have the caller's number.
+  const called = entryAt(rows, run, index).value;
+  if (called === undefined || !isSameStored(called, encodeValue(id))) return;
+  const value = state === 'done' || state === 'failed' ? result.value : encodeValue({ callee: id, state });
+  // `tries` tells the callee's failure from that of the wait.
+  const entry = { kind: state === 'done' ? 'done' : 'failed', at, node, call, name, value, tries: 1 } as const;
+  add(rows, run, entry);
+  forgetCallee(change, run, call);
+  watchTimeouts(change, run);
+  tellEntry(change, run, entry);
+  context.emit(runTopic(run.id), true);
+}

@@ -1,0 +1,82 @@
+/**
+ * Posting a message, and the messages that the end of a run or a wait causes. A change only collects its letters, and
+ * delivers them last (`journal/delivery.ts`). So a long chain of cancellations needs no recursion, and is done in portions.
+ *
+ * Invariants:
+ * - A called run posts one result, however it ends. A sealed answer posts its commitment before that.
+ * - A call has a row in `callees` until it has its result, or its callee has been sent a cancellation.
+ */
+
+import type { Change } from '../../../work/workflows/journal/rows/change.ts';
+import { entryAt } from '../../../work/workflows/journal/rows/entries.ts';
+import { type Route, replyTo } from '../../../work/workflows/journal/rows/message.ts';
+import { payerWith, type Run } from '../../../work/workflows/journal/rows/run.ts';
+import { callees, type Letter, releases, staged } from '../../../work/workflows/journal/rows/tables.ts';
+import { withdraw } from '../channels/rows.ts';
+import { attested } from './signed-answers.ts';
+import { finishItem } from './subscriptions.ts';
+
+export const releasePrefix = 'release ';
+
+/** Returns a letter for which `run` pays. It may outlast that run. */
+export const letterOf = (run: Run, message: Letter['message'], route: Route): Letter => ({
+  message,
+  route,
+  node: run.starter,
+  name: run.workflow,
+});
+
+/** Posts a message of a run, behind those that its agent has committed and that are still being released. */
+export function post({ rows, context, letters }: Change, run: Run, message: Letter['message'], route: Route): void {
+  const letter = letterOf(run, message, route);
+  if (run.agent === undefined || rows.first(releases, [run.agent]) === undefined) letters.push(letter);
+  else {
+    const batch = context.nextToken();
+    rows.put(staged, [batch, 0], letter, payerWith(run));
+    rows.put(releases, [run.agent, batch], [batch, 1], payerWith(run));
+  }
+}
+
+/** Has the first `count` messages that an action has staged released, and the others dropped. */
+export function releaseStaged({ rows, context, time }: Change, run: Run, count: number): void {
+  const agent = run.agent as string;
+  if (rows.first(releases, [agent]) === undefined)
+    context.schedule({ at: time, key: releasePrefix + agent, kind: 'timer' }, payerWith(run));
+  rows.put(releases, [agent, context.nextToken()], [run.number, count], payerWith(run));
+  run.hasStaged = false;
+}
+
+/** Tells the caller of a run, if it has one, how the run has ended. Only a deleted run ends without an entry. */
+export function postResult(change: Change, run: Run): void {
+  const { rows, letters } = change;
+  const { id, sender, ended = 'cancelled' } = run;
+  if (sender?.topic !== undefined) finishItem(change, run, sender.topic);
+  if (sender?.call === undefined) return;
+  const { kind, value } = entryAt(rows, run, run.length - 1);
+  const outcome = kind === 'ended' ? { state: ended, value, subject: run.subject } : { state: 'deleted' as const };
+  const route = { from: run.home ?? sender.home, to: sender.home };
+  const result = { ...replyTo(id, sender), ...outcome } as const;
+  letters.push(letterOf(run, sender.pledge ? attested(change, run, sender.pledge, result) : result, route));
+}
+
+/** Posts a sealed answer that its site has kept back for the round's duration. */
+export function postReveal(change: Change, number: number): void {
+  const run = change.runs.get(number);
+  if (run !== undefined && !run.isForgotten) postResult(change, run);
+}
+
+/** Cancels what a call has called, or takes it back if it has not left. The cancellation follows the call's route. */
+export function cancelCallee(change: Change, run: Run, call: number): void {
+  const callee = change.rows.get(callees, [run.number, call]);
+  if (callee === undefined) return;
+  forgetCallee(change, run, call);
+  const { id, agent, route } = callee;
+  if (withdraw(change.rows, id)) {
+    const result = { kind: 'result', id, caller: run.id, call: [run.number, call], state: 'cancelled' } as const;
+    change.letters.push(letterOf(run, result, { from: route.from, to: route.from }));
+  } else post(change, run, { kind: 'cancel', id, agent }, route);
+}
+
+export function forgetCallee({ rows }: Change, run: Run, call: number): void {
+  if (rows.delete(callees, [run.number, call])) run.callees -= 1;
+}

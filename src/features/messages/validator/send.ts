@@ -1,0 +1,134 @@
+/**
+ * Turns what the owner of a run has written into calls of agents.
+ *
+ * The messages of an action leave with its end. If they do not fit into that command, the owner *stages* them first. The
+ * end then only names their number, and deadlines *release* them in portions.
+ */
+
+import { encodeValue } from '../../../base/encoding/codec.ts';
+import type { WholeEntry, Written } from '../../../work/workflows/journal/commands.ts';
+import { isDropped } from '../../../work/workflows/journal/owners.ts';
+import type { Change } from '../../../work/workflows/journal/rows/change.ts';
+import { add, entryAt } from '../../../work/workflows/journal/rows/entries.ts';
+import {
+  type Committed,
+  type MessageOf,
+  maxReleased,
+  messageIdOf,
+  type Outgoing,
+  type Sends,
+} from '../../../work/workflows/journal/rows/message.ts';
+import { payerOf, payerWith, type Run } from '../../../work/workflows/journal/rows/run.ts';
+import { callees, type Letter, releases, spent, staged } from '../../../work/workflows/journal/rows/tables.ts';
+import { letterOf, post, releasePrefix, releaseStaged } from './post.ts';
+
+/** `place` tells the messages of one run apart. `call` is set if the run waits for the result. */
+export function callOf(
+  { rows }: Change,
+  run: Run,
+  outgoing: Outgoing,
+  place: string,
+  call?: number,
+): MessageOf<'call'> {
+  const { agent, method, input, route, unlessGone, isFinal, trace = entryAt(rows, run, 0).name } = outgoing;
+  // The id of a message is never used for other work. Its run has another number if it arrives again after a restore.
+  const life = run.sender === undefined || run.rerunOf !== undefined ? run.number : run.continued;
+  const id = messageIdOf(agent, method, [route.from, run.id, life, place], route.from);
+  const waiting = call === undefined ? undefined : ([run.number, call] as const);
+  const since = run.sender?.since ?? Math.floor(run.startedAt);
+  const ofSubject = run.subject !== undefined && { node: run.owner ?? run.starter, since };
+  const sender = {
+    home: route.from,
+    run: run.id,
+    agent: run.agent,
+    call: waiting,
+    ...ofSubject,
+    ...(isFinal && { isFinal }),
+  };
+  return {
+    kind: 'call',
+    id,
+    agent,
+    method,
+    input,
+    subject: run.subject,
+    trace,
+    sender,
+    ...(unlessGone && { unlessGone }),
+  };
+}
+
+/** Appends the wait of `flow.call`, or the outcome of `flow.send`. The entry's value is the id of the called run. */
+export function sendNow(change: Change, run: Run, entry: WholeEntry, outgoing: Outgoing): void {
+  const { agent, route } = outgoing;
+  const call = entry.kind === 'waits' ? entry.call : undefined;
+  const message = callOf(change, run, outgoing, `call ${entry.call}`, call);
+  add(change.rows, run, { ...entry, value: encodeValue(message.id) });
+  post(change, run, message, route);
+  if (call === undefined) return;
+  change.rows.put(callees, [run.number, call], { id: message.id, agent, route }, payerOf(run));
+  run.callees += 1;
+}
+
+/** A head links to so many of the messages that left with its end. */
+const maxSentShown = 16;
+
+const idsShown = (letters: IteratorObject<Pick<Letter, 'message'>>): string[] =>
+  [...letters.take(maxSentShown)].flatMap(({ message }) => ('id' in message ? message.id : []));
+
+function endingWith(change: Change, run: Run, one: Committed, index: number): Letter['message'] {
+  return 'topic' in one
+    ? { ...one, agent: run.agent as string, run: run.id }
+    : callOf(change, run, one, `end ${index}`);
+}
+
+export function sendAtEnd(change: Change, run: Run, sends: Sends): void {
+  if (run.agent === undefined) return;
+  if (typeof sends !== 'number') {
+    const letters = sends.map((one, index) => ({
+      message: endingWith(change, run, one, index),
+      route: one.route,
+    }));
+    run.sent = idsShown(letters.values());
+    for (const { message, route } of letters) post(change, run, message, route);
+  } else if (run.hasStaged) {
+    const letters = change.rows.range(staged, [run.number]).take(sends);
+    run.sent = idsShown(letters.map(([, letter]) => letter));
+    releaseStaged(change, run, sends);
+  }
+}
+
+/** Each owner stages all messages anew, over those of the owner before it. */
+export function stage(change: Change, run: Run, { from, messages }: Written & { kind: 'stages' }): void {
+  for (const [at, one] of messages.entries()) {
+    const letter = letterOf(run, endingWith(change, run, one, from + at), one.route);
+    change.rows.put(staged, [run.number, from + at], letter, payerWith(run));
+  }
+  run.hasStaged = true;
+}
+
+/** Posts a portion of the staged messages of an agent, the oldest first. */
+export function releaseSome(change: Change, agent: string): void {
+  const { rows, context, time, letters } = change;
+  let left = maxReleased;
+  for (const [release, [batch, count]] of rows.range(releases, [agent])) {
+    for (const [key, letter] of rows.range(staged, [batch])) {
+      if (left === 0) {
+        const payer = { node: letter.node, name: letter.name };
+        context.schedule({ at: time, key: releasePrefix + agent, kind: 'timer' }, payer);
+        return;
+      }
+      left -= 1;
+      rows.delete(staged, key);
+      if (key[1] < count && !isToDeletedSelf(change, letter)) letters.push(letter);
+    }
+    rows.delete(releases, release);
+  }
+}
+
+/** Returns whether an agent has sent this letter to itself, and was deleted since. */
+function isToDeletedSelf({ rows, runs, context }: Change, { message }: Letter): boolean {
+  if (!context.features.delayIndex || message.kind !== 'call' || message.agent !== message.sender.agent) return false;
+  const run = runs.find(message.sender.run);
+  return run === undefined ? rows.has(spent, [message.sender.run]) : isDropped(rows, run);
+}

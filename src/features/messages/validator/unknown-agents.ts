@@ -1,0 +1,33 @@
+/** Gives up a call with `unlessGone` whose agent is of a kind that no node has ever hosted. */
+import { isOfKnownKind, unknownGraceMs } from '../../../work/gone.ts';
+import { forgetOrphan } from '../../../work/holds.ts';
+import { rootName } from '../../../work/homes/names.ts';
+import { kindAbove } from '../../../work/host-rules.ts';
+import { dropRun } from '../../../work/workflows/journal/agent-changes.ts';
+import { saveQueues, turnsOf } from '../../../work/workflows/journal/owners.ts';
+import type { Change } from '../../../work/workflows/journal/rows/change.ts';
+import { replyTo } from '../../../work/workflows/journal/rows/message.ts';
+import { payerWith, type Run } from '../../../work/workflows/journal/rows/run.ts';
+import { letterOf } from './post.ts';
+
+export const unknownPrefix = 'unknown ';
+
+/** Only the rule of a known kind leads a message to another home than the root. */
+export function watchUnknown({ rows, context, time }: Change, run: Run, home: string): void {
+  if (home !== rootName || run.ended !== undefined || isOfKnownKind(rows, run.agent as string)) return;
+  context.schedule({ at: time + unknownGraceMs, key: unknownPrefix + run.number, kind: 'timer' }, payerWith(run));
+}
+
+export function giveUpIfUnknown(change: Change, number: number): void {
+  const run = change.runs.get(number);
+  if (run?.agent === undefined || run.sender?.call === undefined || run.ended !== undefined) return;
+  const { id, agent, sender } = run;
+  if (run.token !== 0 || isOfKnownKind(change.rows, agent)) return;
+  const result = { ...replyTo(id, sender), state: 'unknown' } as const;
+  change.letters.push(letterOf(run, result, { from: rootName, to: sender.home }));
+  // The caller has had its one result.
+  run.sender = { ...sender, call: undefined };
+  dropRun(change, run);
+  saveQueues(change);
+  if (turnsOf(change, agent).length === 0) forgetOrphan(kindAbove(agent), agent, change.context);
+}

@@ -1,0 +1,34 @@
+/** The rules for rounds. A client answers as its subject, and sees only the rounds that ask it or that it manages. */
+import type { Need, Principal } from '../../../base/access/access.ts';
+import { notGranted } from '../../../control/access/guard.ts';
+import { allNames, needs } from '../../../control/operation.ts';
+import type { RoundStatus } from '../../../control/overview/rounds.ts';
+import type { Mesh } from '../../../node/mesh.ts';
+
+const manages = (client: Principal, name: string): boolean => client.may({ verb: 'manage', resource: 'rounds', name });
+
+function asItself<Input extends { readonly as?: string }>(input: Input, { subject }: Principal): Input {
+  if (input.as === undefined || input.as === subject) return { ...input, as: subject };
+  throw notGranted(`This token speaks only for its subject, '${subject}'. Leave out 'as'.`);
+}
+
+export const answering = { ...needs('answer', 'rounds', 'id'), confine: asItself };
+
+export const listingRounds = {
+  help: '`read` on `rounds` for those that wait for the subject, or `manage` on all, or on all of `run`',
+  confine: <Input extends { readonly as?: string; readonly run?: string }>(input: Input, client: Principal): Input =>
+    manages(client, input.run === undefined ? allNames : `${input.run}/`) ? input : asItself(input, client),
+  needs: (): [Need] => [{ verb: 'read', resource: 'rounds', name: undefined }],
+};
+
+/** A linked site takes part through its agents. */
+export async function maySee(client: Principal, { id, participants }: RoundStatus, { homes }: Mesh): Promise<boolean> {
+  if (manages(client, id)) return true;
+  const site = client.peer;
+  if (site === undefined) return participants.some(({ subject }) => subject === client.subject);
+  for (const { agent = '' } of participants) {
+    // An agent of the hub may have a site's name as its key.
+    if (agent.split('/')[1] === site && (await homes.of(agent)) === site) return true;
+  }
+  return false;
+}

@@ -1,0 +1,49 @@
+/** Tells the validators where the participants of a round live, and which of them sign their answers. */
+import { invalid } from '../../../base/checks/arguments.ts';
+import { nodeIdFromPublicKey } from '../../../base/identity/node-id.ts';
+import { zoneIn } from '../../../work/homes/names.ts';
+import { kindAbove } from '../../../work/host-rules.ts';
+import type { FlowServices } from '../../../work/workflows/flow-services.ts';
+import { rosterOf } from '../../../work/workflows/journal/rows/signatures.ts';
+import type { Participant } from '../validator/commands.ts';
+import type { Asking } from '../validator/opening.ts';
+import type { RoundTerms } from './ask-arguments.ts';
+
+/** Returns true if this node's copy of the links may lack a key: it has just started, or a site has just linked. */
+export function mayLackKeys({ participants, sealed }: RoundTerms, { links }: FlowServices): boolean {
+  if (links.site !== undefined) return false;
+  const isOnlyInvited = (site = ''): boolean => links.has(site) && links.peer(site) === undefined;
+  return sealed || !links.isReady || participants.some((one) => 'agent' in one && isOnlyInvited(zoneIn(one.agent)));
+}
+
+export function seatingOf(terms: RoundTerms, mesh: FlowServices | undefined): Pick<Asking, 'participants' | 'signing'> {
+  const participants = terms.participants.map((one) => (mesh === undefined ? one : located(one, mesh)));
+  const keys = participants.flatMap((one) => keyOf(one) ?? []);
+  const keyless = terms.sealed ? participants.find((one) => keyOf(one) === undefined) : undefined;
+  if (keyless !== undefined) {
+    const who = 'agent' in keyless ? keyless.agent : keyless.subject;
+    throw invalid(`The round '${terms.name}' cannot be opened`, {
+      sealed: `needs every participant to be an agent at a site that has linked to this hub, and '${who}' is not. Invite its site and let that connect once, or leave the option out`,
+    });
+  }
+  const hub = mesh?.links.origin;
+  if (hub === undefined || keys.length === 0) return { participants };
+  return { participants, signing: { hub, roster: rosterOf(participants), ...(terms.sealed && { keys }) } };
+}
+
+const keyOf = (participant: Participant) => ('agent' in participant ? participant.key : undefined);
+
+function located(participant: Participant, { homes, links }: FlowServices): Participant {
+  if (!('agent' in participant)) return participant;
+  const { agent } = participant;
+  // A kind of which this node has not heard may have a home, which may be the site that the agent's key names.
+  const link = homes.linkOf(agent);
+  const isDeclared = link !== undefined || homes.isDeclared(kindAbove(agent));
+  const site = isDeclared ? link : zoneIn(agent);
+  const peer = site === undefined || links.site !== undefined ? undefined : links.peer(site);
+  return {
+    ...participant,
+    ...(isDeclared && { to: homes.known(agent)?.name }),
+    ...(peer && { key: nodeIdFromPublicKey(peer.publicKey) }),
+  };
+}

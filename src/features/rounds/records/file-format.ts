@@ -1,0 +1,64 @@
+/** The file of an exported round. `docs/protocol/round-files.md` describes it. Files are kept for years, so it is frozen. */
+import * as v from 'valibot';
+import { decodeLarge } from '../../../base/encoding/codec.ts';
+import { proofSchema } from '../../../work/homes/proof.ts';
+import { roundEndSchema, signedSeat } from '../validator/replies.ts';
+
+export const fileFormat = 'quorate/round/1';
+
+const valueSchema = v.strictObject({
+  /** The value for people to read. */
+  json: v.unknown(),
+  /** The stored bytes in base64, which the digest covers. */
+  cbor: v.string(),
+  /** The digest is the root of the value's chunks. */
+  chunked: v.optional(v.literal(true)),
+});
+export type FileValue = v.InferOutput<typeof valueSchema>;
+
+export const fileSchema = v.strictObject({
+  format: v.literal(fileFormat),
+  id: v.string(),
+  name: v.string(),
+  end: roundEndSchema,
+  openedAt: v.number(),
+  deadlineAt: v.number(),
+  endedAt: v.number(),
+  hub: v.optional(v.string()),
+  sealed: v.optional(v.literal(true)),
+  question: valueSchema,
+  schema: v.optional(valueSchema),
+  seats: v.array(
+    v.strictObject({
+      agent: v.optional(v.string()),
+      subject: v.optional(v.string()),
+      weight: v.number(),
+      state: v.picklist(['answered', 'abstained', 'failed', 'gone', 'late']),
+      why: v.optional(v.string()),
+      value: v.optional(valueSchema),
+      ...signedSeat,
+    }),
+  ),
+  verdict: v.optional(valueSchema),
+  decisions: v.array(valueSchema),
+  proof: proofSchema,
+});
+export type RoundFile = v.InferOutput<typeof fileSchema>;
+
+export function fileValueOf(bytes: Uint8Array, isChunked: boolean): FileValue {
+  const read = decodeLarge(bytes);
+  return { json: read.ok ? plainJson(read.value) : null, cbor: base64Of(bytes), ...(isChunked && { chunked: true }) };
+}
+
+/** Returns the nearest value that JSON has. */
+export const plainJson = (value: unknown): unknown => JSON.parse(JSON.stringify(value ?? null, replaceUnsupported));
+
+function replaceUnsupported(_: string, value: unknown): unknown {
+  if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value))) return String(value);
+  if (value instanceof Uint8Array) return base64Of(value);
+  if (value instanceof Map) return [...value];
+  return value instanceof Error ? value.message : value;
+}
+
+const base64Of = (bytes: Uint8Array): string =>
+  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64');

@@ -1,0 +1,52 @@
+/** Checks what the sites have signed in an exported round. None of this relies on the hub's validators. */
+
+import { isSignedBy } from '../../../base/identity/foreign-signature.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { unproved } from '../../../work/homes/proof.ts';
+import {
+  digestOfSet,
+  digestOfTerms,
+  isGenuine,
+  rosterOf,
+  sealText,
+} from '../../../work/workflows/journal/rows/signatures.ts';
+import type { SeatView } from '../validator/replies.ts';
+import type { RoundFile } from './file-format.ts';
+
+const hasAnswer = ({ state }: SeatView): boolean => state === 'answered' || state === 'abstained';
+
+/** Throws unless each answer and commitment is signed by the key that the file names for it. */
+export function requireSignatures(file: RoundFile, question: Uint8Array, seats: readonly SeatView[]): void {
+  const keys = file.sealed && seats.map(({ key }) => key as NodeId);
+  const terms = digestOfTerms({ ...file, hub: file.hub ?? '', question, roster: rosterOf(seats), keys });
+  const closed = file.sealed && digestOfSet(seats);
+  for (const [index, seat] of seats.entries()) {
+    const { key, commitment, seal } = seat;
+    if (key === undefined && !file.sealed) continue;
+    const place = { terms, seat: index };
+    if (commitment !== undefined && !isSignedBy(key, sealText(place, commitment), seal))
+      throw unproved('forged', `the commitment of seat ${index} is not signed by its site for these terms`);
+    if (hasAnswer(seat) && !isGenuine(place, seat, closed))
+      throw unproved('forged', `the answer of seat ${index} is not signed by its site for this round`);
+  }
+}
+
+/**
+ * Returns for each seat whether the verifier knows its site's key. Throws if the file names another key. The name of
+ * the agent tells the site, because a forger would simply leave the key out.
+ */
+export function confirmKeys(seats: readonly SeatView[], keys: ReadonlyMap<string, string>): boolean[] {
+  const unasked = new Set(keys.keys());
+  const confirmed = seats.map((seat) => {
+    const site = seat.agent?.split('/')[1] ?? '';
+    const key = keys.get(site);
+    if (key === undefined) return false;
+    unasked.delete(site);
+    if (seat.key === undefined && hasAnswer(seat)) throw unproved('forged', `an answer of '${site}' is not signed`);
+    if (seat.key !== undefined && seat.key !== key) throw unproved('other-key', `it has another key for '${site}'`);
+    return true;
+  });
+  const [site] = unasked;
+  if (site !== undefined) throw unproved('not-asked', `its round has no participant at '${site}', whose key was given`);
+  return confirmed;
+}

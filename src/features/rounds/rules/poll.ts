@@ -1,0 +1,108 @@
+/** Sorts the answers of a round into what a rule counts. Only a valid answer is a ballot, so a failure is never a "no". */
+import { isPlain } from '../../../base/thrown-fields.ts';
+import type { RoundAnswer } from '../api/round.ts';
+import { isChoice, type Reading, shown } from './ballots.ts';
+import { ascending, DecimalScale, max, min, sum } from './decimal-scale.ts';
+import type { Settings } from './options.ts';
+import type { RoundChoice, SpoiledAnswer } from './rules.ts';
+
+export interface Ballot<Vote> {
+  readonly vote: Vote;
+  readonly weight: bigint;
+}
+
+/** All weights are in the units of `scale`. */
+export interface Poll<Vote = unknown> {
+  readonly answers: readonly RoundAnswer[];
+  readonly settings: Settings;
+  readonly scale: DecimalScale;
+  /** In the order that breaks ties. */
+  readonly candidates: readonly RoundChoice[];
+  readonly ballots: readonly Ballot<Vote>[];
+  readonly spoiled: readonly SpoiledAnswer[];
+  /** The weight of the ballots. */
+  readonly cast: bigint;
+  /** The weight of each participant that has not responded. */
+  readonly late: readonly bigint[];
+  readonly quorum: bigint;
+}
+
+export function pollOf<Vote>(
+  answers: readonly RoundAnswer[],
+  settings: Settings,
+  read: (value: unknown) => Reading<Vote>,
+): Poll<Vote> {
+  const { quorum = 0, field } = settings;
+  const weights = answers.map(({ weight }) => weight);
+  const scale = new DecimalScale(typeof quorum === 'number' ? [...weights, quorum] : weights);
+  const allowed = settings.candidates && new Set(settings.candidates);
+  const named = new Set<RoundChoice>();
+  const ballots: Ballot<Vote>[] = [];
+  const spoiled: SpoiledAnswer[] = [];
+  for (const answer of answers) {
+    if (answer.state !== 'answered') continue;
+    const { state: _, value, ...seat } = answer;
+    const reading = checkNames(field === undefined ? read(value) : readField(value, field, read), allowed);
+    if ('cause' in reading) {
+      spoiled.push({ ...seat, cause: reading.cause });
+      continue;
+    }
+    ballots.push({ vote: reading.vote, weight: scale.toUnits(seat.weight) });
+    for (const name of reading.named) named.add(name as RoundChoice);
+  }
+  const total = sum(weights.map((weight) => scale.toUnits(weight)));
+  return {
+    answers,
+    settings,
+    scale,
+    candidates: settings.candidates ?? [...named].sort((a, b) => ascending(typeof a, typeof b) || ascending(a, b)),
+    ballots,
+    spoiled,
+    cast: sum(ballots.map(({ weight }) => weight)),
+    late: answers.filter(({ state }) => state === 'late').map(({ weight }) => scale.toUnits(weight)),
+    quorum: typeof quorum === 'number' ? scale.toUnits(quorum) : percentOf(total, Number.parseFloat(quorum)),
+  };
+}
+
+function readField<Vote>(value: unknown, field: string, read: (value: unknown) => Reading<Vote>): Reading<Vote> {
+  if (isPlain(value) && Object.hasOwn(value, field)) return read(value[field]);
+  return { cause: `it has no field ${shown(field)}` };
+}
+
+function checkNames<Vote>(reading: Reading<Vote>, allowed: ReadonlySet<RoundChoice> | undefined): Reading<Vote> {
+  if ('cause' in reading) return reading;
+  const seen = new Set<RoundChoice>();
+  for (const name of reading.named) {
+    if (!isChoice(name) || allowed?.has(name) === false) return { cause: `${shown(name)} is not a candidate` };
+    if (seen.has(name)) return { cause: `it names ${shown(name)} twice` };
+    seen.add(name);
+  }
+  return reading;
+}
+
+/** Rounds up. */
+function percentOf(total: bigint, percent: number): bigint {
+  const scale = new DecimalScale([percent]);
+  const hundred = scale.toUnits(100);
+  return (total * scale.toUnits(percent) + hundred - 1n) / hundred;
+}
+
+/**
+ * Returns the weight that must respond before a lead exceeds all late weight, or 0 if it does. A response closes the
+ * gap from both sides: it may add its weight to the lead, and is no longer late.
+ */
+export function toSecure({ late }: Poll, lead: bigint): bigint {
+  const gap = sum(late) - lead;
+  return gap < 0n ? 0n : max(gap / 2n, 1n);
+}
+
+/** Returns `RoundRule.needs`, given the weight that the rule would need without a quorum. */
+export function needsOf(poll: Poll, toSettle: bigint): number {
+  const late = sum(poll.late);
+  const toReachQuorum = poll.quorum - poll.cast;
+  const toMissQuorum = late - toReachQuorum;
+  if (late === 0n || toMissQuorum < 0n) return 0;
+  if (toSettle === 0n && toReachQuorum <= 0n) return 0;
+  const needed = min(max(toSettle, toReachQuorum), min(toMissQuorum, late));
+  return poll.scale.toNumber(max(needed, poll.late.reduce(min)));
+}

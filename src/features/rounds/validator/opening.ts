@@ -1,0 +1,42 @@
+/** Splits the opening of a round into entries that each fit into a command. */
+
+import { storedApart } from '../../../base/encoding/value-reference.ts';
+import { maxValueBytes } from '../../../protocols/store/declare.ts';
+import type { Written } from '../../../work/workflows/journal/commands.ts';
+import { bytesOfSeat, maxSeatsAtOnce, type Opening, type Participant } from './commands.ts';
+
+/** An entry has room for this beside its value. */
+const maxSeatBytes = maxValueBytes / 2;
+/** The run of each answer has a copy of the question, unless one copy and all together exceed these sizes. */
+const maxCopyBytes = 1024;
+const maxCopiedBytes = 256 * 1024;
+
+export interface Asking extends Omit<Opening, 'from' | 'seats'> {
+  readonly call: number;
+  readonly label: string;
+  readonly deadlineMs: number;
+  readonly question: Uint8Array;
+  readonly schema?: Uint8Array | undefined;
+  readonly participants: readonly Participant[];
+}
+
+/** Returns the entries to write, in order. The last is the wait. */
+export function entriesToOpen(asking: Asking): Written[] {
+  const { call, label, deadlineMs, question, schema, participants, ...terms } = asking;
+  if (question.length > Math.max(maxCopyBytes, maxCopiedBytes / participants.length)) storedApart.add(question);
+  const entries: Written[] = [];
+  if (schema !== undefined) entries.push({ kind: 'round', act: 'prepares', call, from: 0, seats: [], value: schema });
+  let from = 0;
+  let bytes = 0;
+  for (const [index, participant] of participants.entries()) {
+    const size = bytesOfSeat(participant);
+    if (bytes + size > maxSeatBytes || index - from === maxSeatsAtOnce) {
+      entries.push({ kind: 'round', act: 'prepares', call, from, seats: participants.slice(from, index) });
+      from = index;
+      bytes = 0;
+    }
+    bytes += size;
+  }
+  const round = { ...terms, from, seats: participants.slice(from) };
+  return [...entries, { kind: 'waits', call, name: label, timeoutMs: deadlineMs, value: question, round }];
+}

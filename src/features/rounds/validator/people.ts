@@ -1,0 +1,68 @@
+/** The commands that concern a person's seat in a round. */
+
+import { isSameStored } from '../../../base/encoding/same-value.ts';
+import { type Answer, done } from '../../../protocols/store/declare.ts';
+import { refused } from '../../../work/workflows/journal/refusals.ts';
+import type { Change } from '../../../work/workflows/journal/rows/change.ts';
+import type { PersonCommand } from './commands.ts';
+import { respond, responseWith } from './progress.ts';
+import {
+  decisionDigests,
+  decisions,
+  findRound,
+  type OpenedRound,
+  roundValues,
+  saveSeat,
+  seatAt,
+  seatOfPerson,
+  stopAsking,
+} from './rows.ts';
+import { sweep } from './sweep.ts';
+
+/** Stands for the subject of an erased person. */
+const nobody = '(erased)';
+
+export function answerRound(change: Change, command: PersonCommand & { kind: 'journal.answer' }): Answer {
+  const { rows } = change;
+  const { id, subject } = command;
+  const round = findRound(rows, id);
+  const index = round && rows.get(seatOfPerson, [round.number, 'person', subject]);
+  if (round === undefined || index === undefined) return refused('NOT_FOUND', { id });
+  const { state, value } = seatAt(rows, round, index);
+  const response = responseWith(command.value);
+  if (state !== 'missing') {
+    const isRepeat = value && response.value ? isSameStored(value, response.value) : state === response.state;
+    return isRepeat ? done() : refused('NOT_PERMITTED', { id, reason: 'answered' });
+  }
+  if (round.ended !== undefined) return refused('NOT_PERMITTED', { id, reason: 'ended', end: round.ended.end });
+  respond(change, round, index, response);
+  return done();
+}
+
+/** Leaves only the weight of a person's seat. An open round stops waiting for them. */
+export function vacateSeat(change: Change, { id, subject }: PersonCommand): Answer {
+  const { rows } = change;
+  const round = findRound(rows, id);
+  const index = round && rows.get(seatOfPerson, [round.number, 'person', subject]);
+  if (round === undefined || index === undefined) return done();
+  const seat = seatAt(rows, round, index);
+  const erased = { state: 'gone', why: 'erased' } as const;
+  stopAsking(rows, round, seat);
+  rows.delete(seatOfPerson, [round.number, 'person', subject]);
+  saveSeat(rows, round, index, { subject: nobody, weight: seat.weight, ...erased });
+  if (round.ended !== undefined) redact(change, round);
+  else if (seat.state === 'missing') respond(change, round, index, erased);
+  return done();
+}
+
+/**
+ * Deletes the verdict and the decisions, which could quote the person. A sender that could edit them instead could
+ * change the answers of others. The chain begins anew, because the old one would let anybody test a guess of the answer.
+ */
+function redact(change: Change, round: OpenedRound): void {
+  const { rows } = change;
+  rows.delete(roundValues, [round.number, 'verdict']);
+  for (const [key] of rows.range(decisions, [round.number, 'decision'])) rows.delete(decisions, key);
+  for (const [key] of rows.range(decisionDigests, [round.number, 'digest'])) rows.delete(decisionDigests, key);
+  sweep(change, { ...round, isRedacted: true, decisions: 0, cursor: 0, chain: '' });
+}

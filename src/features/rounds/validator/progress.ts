@@ -1,0 +1,157 @@
+/**
+ * How an open round moves on: responses fill its seats until it ends, and its asker is told.
+ *
+ * Invariants:
+ * - A seat takes one response, and none after the end. Only the erasure of a person changes it again.
+ * - A round ends once, and is open only while its wait is.
+ * - A sealed round closes its set of commitments once, and takes no answer before that.
+ * - The asker's journal has no answer before the end.
+ */
+
+import { sameBytes } from '../../../base/encoding/byte-fields.ts';
+import { encodeValue } from '../../../base/encoding/codec.ts';
+import { valueBytes } from '../../../base/encoding/value-reference.ts';
+import { maxToldBytes, runTopic } from '../../../work/workflows/journal/commands.ts';
+import { tellEntry } from '../../../work/workflows/journal/owners.ts';
+import type { Change } from '../../../work/workflows/journal/rows/change.ts';
+import { add, watchTimeouts } from '../../../work/workflows/journal/rows/entries.ts';
+import { payerOf, type Run } from '../../../work/workflows/journal/rows/run.ts';
+import { digestOfSet } from '../../../work/workflows/journal/rows/signatures.ts';
+import { calls, part, timeouts } from '../../../work/workflows/journal/rows/tables.ts';
+import type { RoundNews } from './replies.ts';
+import {
+  allSeats,
+  endOfReveals,
+  finalSeat,
+  idOf,
+  isOpen,
+  type OpenedRound,
+  openRounds,
+  roundAt,
+  roundOfCall,
+  type Seat,
+  saveRound,
+  saveSeat,
+  seatAt,
+  stopAsking,
+  withoutRoute,
+} from './rows.ts';
+import { sweep } from './sweep.ts';
+
+export type Response = Pick<Seat, 'state' | 'value' | 'why' | 'commitment' | 'seal' | 'salt' | 'signature'>;
+
+const nothing = encodeValue(undefined);
+/** The owner adds the weights in another order. Telling it too early costs only a read. */
+const tolerance = 1 - 1e-9;
+
+export const responseWith = (value: Uint8Array | undefined): Response =>
+  value === undefined || sameBytes(value, nothing) ? { state: 'abstained' } : { state: 'answered', value };
+
+/** Fills a missing seat of an open round. */
+export function respond(change: Change, round: OpenedRound, index: number, response: Response): void {
+  const { rows } = change;
+  const seat = seatAt(rows, round, index);
+  stopAsking(rows, round, seat);
+  saveSeat(rows, round, index, { ...withoutRoute(seat), ...response });
+  round.responded += 1;
+  round.weight += seat.weight;
+  round.bytes += response.value === undefined ? 0 : valueBytes(response.value);
+  moveOn(change, round);
+}
+
+export function commit(change: Change, round: OpenedRound, index: number, commitment: Response): void {
+  saveSeat(change.rows, round, index, { ...seatAt(change.rows, round, index), ...commitment });
+  moveOn(change, round);
+}
+
+/** Called when a round waits for one seat fewer. */
+function moveOn(change: Change, round: OpenedRound): void {
+  if (round.sealing !== undefined) round.sealing = { ...round.sealing, awaited: round.sealing.awaited - 1 };
+  if (round.responded === round.participants) endRound(change, round, 'complete');
+  else if (round.sealing?.awaited === 0) stopWaiting(change, round);
+  else checkThreshold(change, round);
+}
+
+/** Ends a round, unless it has sealed answers. It then closes their set, and gets its duration again to collect them. */
+function stopWaiting(change: Change, round: OpenedRound): void {
+  const seats = round.sealing !== undefined && round.sealing.closed === undefined ? allSeats(change.rows, round) : [];
+  const awaited = seats.filter(({ commitment }) => commitment !== undefined).length;
+  if (awaited === 0) {
+    endRound(change, round, 'deadline');
+    return;
+  }
+  round.sealing = { awaited, closed: digestOfSet(seats) };
+  round.cursor = 0;
+  moveTimeout(change, round, endOfReveals(round));
+  sweep(change, round);
+}
+
+/** Sets the date at which the wait of a round is up, or removes it. */
+function moveTimeout(change: Change, { asker: { number, call } }: OpenedRound, until?: number): void {
+  const { rows, runs } = change;
+  const run = runs.get(number) as Run;
+  const wait = rows.get(calls, [number, part.call, call]);
+  if (typeof wait === 'object') {
+    const [index, label, former = 0] = wait;
+    rows.delete(timeouts, [number, part.timeout, former, index]);
+    if (until !== undefined) {
+      rows.put(calls, [number, part.call, call], [index, label, until], payerOf(run));
+      rows.put(timeouts, [number, part.timeout, until, index], true, payerOf(run));
+    }
+  }
+  watchTimeouts(change, run);
+}
+
+/** Tells the owner once that the weight which it awaits has responded. Saves the head. */
+export function checkThreshold(change: Change, round: OpenedRound): void {
+  if (round.threshold !== undefined && round.weight >= round.threshold * tolerance) {
+    round.threshold = undefined;
+    tell(change, round, 'began', { id: idOf(round), isChecked: round.terms.isChecked });
+  }
+  saveRound(change.rows, round);
+}
+
+/** Returns false if the wait whose time is up is not that of a round. */
+export function endAtDeadline(change: Change, run: Run, call: number): boolean {
+  const round = roundAt(change.rows, run.number, call);
+  if (!isOpen(round)) return false;
+  stopWaiting(change, round);
+  return true;
+}
+
+export function endRound(change: Change, round: OpenedRound, end: NonNullable<RoundNews['end']>): void {
+  const { rows, context, date } = change;
+  const run = change.runs.get(round.asker.number) as Run;
+  // The rounds of a run that has stopped are withdrawn in portions, so this one may not have had its turn yet.
+  round.ended = { end: hasStopped(run) ? 'withdrawn' : end, at: date };
+  round.cursor = 0;
+  rows.delete(openRounds, [round.number]);
+  if (round.ended.end !== 'withdrawn') tellEnd(change, round, { id: idOf(round), end });
+  moveTimeout(change, round);
+  context.emit(runTopic(run.id), true);
+  sweep(change, round);
+}
+
+export const hasStopped = ({ ended, undoing }: Run): boolean => (ended ?? undoing) !== undefined;
+
+/** Small answers come with the news. Unless the owner checks them, they also end the wait, which saves a commit. */
+function tellEnd(change: Change, round: OpenedRound, news: RoundNews): void {
+  const { rows } = change;
+  const { asker, terms, bytes } = round;
+  const isSmall = bytes <= maxToldBytes;
+  const endsWait = isSmall && !terms.isChecked;
+  const all = isSmall && { seats: allSeats(rows, round).map(finalSeat) };
+  tell(change, round, endsWait ? 'done' : 'began', { ...news, ...all, isChecked: terms.isChecked });
+  if (endsWait) rows.delete(roundOfCall, [asker.number, asker.call]);
+}
+
+function tell(change: Change, { asker }: OpenedRound, kind: 'began' | 'done', news: RoundNews): void {
+  const { rows, runs, date } = change;
+  const { number, call, starter } = asker;
+  const run = runs.get(number) as Run;
+  const wait = rows.get(calls, [number, part.call, call]);
+  if (hasStopped(run) || typeof wait !== 'object') return;
+  const entry = { kind, at: date, node: starter, call, name: wait[1], value: encodeValue(news) };
+  add(rows, run, entry);
+  tellEntry(change, run, entry);
+}

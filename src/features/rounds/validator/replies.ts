@@ -1,0 +1,84 @@
+/** What the validators say about rounds, as their clients check it. All bytes may refer to a large value. */
+
+import * as v from 'valibot';
+import { bytes, integer } from '../../../protocols/store/declare.ts';
+
+const flag = v.optional(v.literal(true));
+
+export const roundEndSchema = v.picklist(['complete', 'deadline', 'settled', 'withdrawn']);
+
+/** The fields of a seat at a site. `seal` signs the commitment, and `signature` the answer. */
+export const signedSeat = {
+  key: v.optional(v.string()),
+  commitment: v.optional(v.string()),
+  seal: v.optional(v.string()),
+  salt: v.optional(v.string()),
+  signature: v.optional(v.string()),
+};
+
+const seatSchema = v.object({
+  agent: v.optional(v.string()),
+  subject: v.optional(v.string()),
+  weight: v.number(),
+  /** Only an open round has the first two. `sealed` stands for any response that the reader may not see yet. */
+  state: v.picklist(['missing', 'sealed', 'answered', 'abstained', 'failed', 'gone', 'late']),
+  /** The answer, or the failure with which its run has ended. */
+  value: v.optional(bytes()),
+  /** Why it is gone: the `state` of a result, `erased` or `unrevealed`. */
+  why: v.optional(v.string()),
+  /** For a missing agent that has been asked: the id of the run that answers. */
+  run: v.optional(v.string()),
+  ...signedSeat,
+});
+export type SeatView = v.InferOutput<typeof seatSchema>;
+
+const summary = {
+  id: v.string(),
+  name: v.string(),
+  run: v.string(),
+  /** The subject for which that run works. */
+  subject: v.optional(v.string()),
+  openedAt: v.number(),
+  deadlineAt: v.number(),
+  end: v.optional(roundEndSchema),
+  endedAt: v.optional(v.number()),
+  // These are counts.
+  participants: integer,
+  responded: integer,
+  decisions: integer,
+};
+
+/** The answer to `rounds.get`. */
+export const roundSchema = v.object({
+  ...summary,
+  question: bytes(),
+  schema: v.optional(bytes()),
+  isChecked: flag,
+  verdict: v.optional(bytes()),
+  /** The round has ended and its verdict is known, so it has a statement. */
+  isFinal: v.boolean(),
+});
+export type RoundView = v.InferOutput<typeof roundSchema>;
+
+export const roundsSchema = v.object({ rounds: v.array(v.object(summary)), next: v.optional(integer) });
+export type RoundSummaryView = v.InferOutput<typeof roundsSchema>['rounds'][number];
+
+/** The round may end between two pages. `end` says whether it had when this one was read. */
+export const seatsSchema = v.object({
+  seats: v.array(seatSchema),
+  end: v.optional(roundEndSchema),
+  next: v.optional(integer),
+});
+export const decisionsSchema = v.object({ decisions: v.array(bytes()), next: v.optional(integer) });
+
+/**
+ * The value of the entries that the validators add to the wait of a round. Without `end`, the threshold is reached.
+ * `seats` comes with the end if they are small, and then refers to no large value.
+ */
+export const roundNewsSchema = v.object({
+  id: v.string(),
+  end: v.optional(roundEndSchema),
+  isChecked: flag,
+  seats: v.optional(v.array(seatSchema)),
+});
+export type RoundNews = v.InferOutput<typeof roundNewsSchema>;

@@ -1,0 +1,151 @@
+/** The rows of rounds. Each response rewrites only its seat and the round's head, so the head holds no values. */
+
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Value } from '../../../base/value.ts';
+import { type Payer, type RowReader, type Rows, shareOf, table } from '../../../protocols/store/declare.ts';
+import type { Signing } from '../../../work/workflows/journal/rows/attestation.ts';
+import { parseRoundId, roundIdOf } from './commands.ts';
+import type { RoundNews, SeatView } from './replies.ts';
+
+/** The head of a round. Without `terms` it is a *draft*, whose participants are still being written. */
+export interface RoundHead {
+  readonly number: number;
+  /** What the round needs of its run, which it may outlast. */
+  readonly asker: {
+    readonly id: string;
+    readonly number: number;
+    readonly call: number;
+    readonly token: number;
+    readonly roundKey: number;
+    readonly starter: NodeId;
+    readonly workflow: string;
+    readonly subject: string | undefined;
+  };
+  terms?: Terms;
+  participants: number;
+  responded: number;
+  /** The weight of those who have responded, and the weight at which the owner is told. */
+  weight: number;
+  threshold?: number | undefined;
+  /** An upper bound of the size of all seats, with their values. */
+  bytes: number;
+  decisions: number;
+  /** A sealed round awaits this many commitments, or once their set is `closed` with this digest, this many answers. */
+  sealing?: { readonly awaited: number; readonly closed?: string };
+  ended?: { readonly end: NonNullable<RoundNews['end']>; readonly at: number };
+  /** A person was erased after the end. The round then keeps neither a verdict nor decisions. */
+  isRedacted?: true;
+  /** The next seat to ask, or after the end, to close (`sweep.ts`). */
+  cursor: number;
+  /** The hash chain over the closed seats. */
+  chain: string;
+  /** Set once its run has passed it on (`retention.ts`). */
+  expiry?: { readonly at: number; readonly kind: 'spare' | 'retention' };
+  /** No command or query finds the round any more. Its rows are being deleted. */
+  isDropped?: true;
+}
+
+interface Terms {
+  readonly name: string;
+  readonly home: string;
+  readonly trace: string | undefined;
+  readonly isChecked: true | undefined;
+  readonly openedAt: number;
+  readonly deadlineAt: number;
+  /** These two are set if sites take part, which sign the digest. */
+  readonly signing?: Signing;
+  readonly digest?: string;
+}
+
+export type OpenedRound = RoundHead & { readonly terms: Terms };
+
+/** A seat is never stored as `late`: it stays `missing`, so the end of a round takes one write. */
+export type Seat = SeatView & { readonly to?: string | undefined };
+
+export const roundHeads = table<[round: number], RoundHead>('rounds.head');
+
+const ofRounds = 'rounds.part';
+export const roundParts = table<[round: number], Value>(ofRounds);
+export const seats = table<[round: number, 'seat', index: number], Seat>(ofRounds);
+export const seatOfPerson = table<[round: number, 'person', subject: string], number>(ofRounds);
+export const roundValues = table<[round: number, 'question' | 'schema' | 'verdict'], Uint8Array>(ofRounds);
+export const decisions = table<[round: number, 'decision', index: number], Uint8Array>(ofRounds);
+export const decisionDigests = table<[round: number, 'digest', digest: string]>(ofRounds);
+
+export const openRounds = table<[round: number]>('rounds.open');
+/** The round of each call, from its draft to the end of its wait. */
+export const roundOfCall = table<[run: number, call: number], number>('rounds.call');
+/** The rounds that go when a run is forgotten. */
+export const keptRounds = table<[roundKey: number, round: number]>('rounds.kept');
+/** The missing participants that have been asked: an agent by the run that answers, and a person by their subject. */
+export const askedRuns = table<[id: string], readonly [round: number, seat: number]>('rounds.askedRun');
+export const askedPeople = table<[subject: string, round: number]>('rounds.askedPerson');
+
+export const idOf = ({ asker, number }: RoundHead): string => roundIdOf(asker.id, number);
+
+export const isOpened = (round: RoundHead | undefined): round is OpenedRound => round?.terms !== undefined;
+
+export const isOpen = (round: RoundHead | undefined): round is OpenedRound =>
+  isOpened(round) && round.ended === undefined;
+
+export function findRound(rows: RowReader, id: string): OpenedRound | undefined {
+  const parsed = parseRoundId(id);
+  const round = parsed && rows.get(roundHeads, [parsed.number]);
+  return isOpened(round) && round.asker.id === parsed?.run && !round.isDropped ? round : undefined;
+}
+
+export function roundAt(rows: RowReader, run: number, call: number): RoundHead | undefined {
+  const number = rows.get(roundOfCall, [run, call]);
+  return number === undefined ? undefined : rows.get(roundHeads, [number]);
+}
+
+export const awaitsVerdict = (rows: RowReader, { asker, terms }: OpenedRound): boolean =>
+  terms.isChecked === true && rows.has(roundOfCall, [asker.number, asker.call]);
+
+/** The asker's run pays for a round. The rows that name a person are that person's share, so that erasure finds them. */
+export const payerOfRound = (round: RoundHead, person?: string): Payer => ({
+  node: round.asker.starter,
+  name: round.asker.workflow,
+  share: shareOf(person, 'seat', idOf(round)) ?? shareOf(round.asker.subject, 'run', round.asker.id),
+});
+
+export function saveRound(rows: Rows, round: RoundHead): void {
+  rows.put(roundHeads, [round.number], round, payerOfRound(round));
+}
+
+export const seatAt = (rows: RowReader, { number }: RoundHead, index: number): Seat =>
+  rows.get(seats, [number, 'seat', index]) as Seat;
+
+export const allSeats = (rows: RowReader, { number }: RoundHead): Seat[] =>
+  Array.from(rows.range(seats, [number, 'seat']), ([, seat]) => seat);
+
+/** Until its close, a sealed round waits for the seats without a commitment. Then it waits for those with one. */
+export const isAwaited = ({ sealing }: RoundHead, { state, commitment }: Seat): boolean =>
+  state === 'missing' && (commitment === undefined) === (sealing?.closed === undefined);
+
+export const endOfReveals = ({ terms: { openedAt, deadlineAt } }: OpenedRound): number =>
+  Math.min(Number.MAX_SAFE_INTEGER, deadlineAt + (deadlineAt - openedAt));
+
+export function saveSeat(rows: Rows, round: RoundHead, index: number, seat: Seat): void {
+  const person = seat.why === 'erased' ? undefined : seat.subject;
+  rows.put(seats, [round.number, 'seat', index], seat, payerOfRound(round, person));
+}
+
+/** Takes a seat out of the indexes of those who have been asked. */
+export function stopAsking(rows: Rows, { number }: RoundHead, { run, subject }: Seat): void {
+  if (run !== undefined) rows.delete(askedRuns, [run]);
+  if (subject !== undefined) rows.delete(askedPeople, [subject, number]);
+}
+
+export const participantOf = ({ agent, subject, weight }: Seat): Pick<Seat, 'agent' | 'subject' | 'weight'> =>
+  agent === undefined ? { subject, weight } : { agent, weight };
+
+/** Returns a seat without what is needed only to ask it. */
+export const withoutRoute = ({ run: _, to: __, ...seat }: Seat): SeatView => seat;
+
+/** Returns a seat as it is once its round has ended. */
+export function finalSeat(seat: Seat): SeatView {
+  if (seat.state !== 'missing') return seat;
+  if (seat.commitment === undefined) return { ...withoutRoute(seat), state: 'late' };
+  return { ...withoutRoute(seat), state: 'gone', why: 'unrevealed' };
+}

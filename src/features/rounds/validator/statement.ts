@@ -1,0 +1,40 @@
+/** What the validators certify of a round. Exported files are checked against these digests, so they must never change. */
+
+import { hash } from 'node:crypto';
+import * as v from 'valibot';
+import { referenceIn } from '../../../base/encoding/value-reference.ts';
+import { roundEndSchema, type SeatView } from './replies.ts';
+
+export const roundStatementSchema = v.object({
+  id: v.string(),
+  name: v.string(),
+  end: roundEndSchema,
+  openedAt: v.number(),
+  deadlineAt: v.number(),
+  endedAt: v.number(),
+  /** Set if sites take part: the id under which they know the hub. */
+  hub: v.optional(v.string()),
+  sealed: v.optional(v.literal(true)),
+  /** The last digest of the chain over all seats. */
+  seats: v.string(),
+  // The rest are digests of values.
+  question: v.string(),
+  schema: v.optional(v.string()),
+  verdict: v.optional(v.string()),
+  decisions: v.array(v.string()),
+});
+export type RoundStatement = v.InferOutput<typeof roundStatementSchema>;
+
+/** Returns the SHA-256 of an encoded value. Of a large one, the validators know only the root of its chunks. */
+export function digestOfValue(stored: Uint8Array): string {
+  const reference = referenceIn(stored);
+  return reference === undefined ? hash('sha256', stored, 'hex') : `tree:${reference.hash}`;
+}
+
+/** Adds a seat to a hash chain, which begins with the empty text. `valueDigest` is set if the seat has a value. */
+export function chainSeat(chain: string, seat: Omit<SeatView, 'value'>, valueDigest: string | undefined): string {
+  const { agent, subject, weight, state, why, key, commitment, seal, salt, signature } = seat;
+  const signed = [key, commitment, seal, salt, signature];
+  const ofSite = signed.some((field) => field !== undefined) ? signed : [];
+  return hash('sha256', JSON.stringify([chain, agent, subject, weight, state, why, valueDigest, ...ofSite]), 'hex');
+}

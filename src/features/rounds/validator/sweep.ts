@@ -1,0 +1,134 @@
+/**
+ * The work on a round that grows with its participants: asking them, closing their seats after the end, and deleting
+ * the rows. A change does a portion, and leaves the rest to a deadline. The head says what is left to do.
+ */
+
+import { encodeValue } from '../../../base/encoding/codec.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { RowReader } from '../../../protocols/store/declare.ts';
+import type { Change } from '../../../work/workflows/journal/rows/change.ts';
+import type { Sender } from '../../../work/workflows/journal/rows/message.ts';
+import type { Run } from '../../../work/workflows/journal/rows/run.ts';
+import { stopAwaiting, withdraw } from '../../messages/channels/rows.ts';
+import { letterOf } from '../../messages/validator/post.ts';
+import { callOf } from '../../messages/validator/send.ts';
+import {
+  allSeats,
+  askedPeople,
+  askedRuns,
+  finalSeat,
+  idOf,
+  isAwaited,
+  isOpened,
+  type OpenedRound,
+  payerOfRound,
+  type RoundHead,
+  roundHeads,
+  roundParts,
+  roundValues,
+  type Seat,
+  saveRound,
+  saveSeat,
+  seatAt,
+  stopAsking,
+} from './rows.ts';
+import { chainSeat, digestOfValue } from './statement.ts';
+
+export const sweepPrefix = 'sweep ';
+
+/** What one change may spend on all its rounds. A row costs 1. */
+const budget = 288;
+const messageCost = 8;
+
+/** Does a portion of the work, and saves the head. */
+export function sweep(change: Change, round: RoundHead): void {
+  const { rows, context, time } = change;
+  const isDone = (!isOpened(round) || visitSome(change, round)) && (!round.isDropped || deleteSome(change, round));
+  if (isDone && round.isDropped) rows.delete(roundHeads, [round.number]);
+  else saveRound(rows, round);
+  if (!isDone) context.schedule({ at: time, key: sweepPrefix + round.number, kind: 'timer' }, payerOfRound(round));
+}
+
+export function sweepOn(change: Change, number: number): void {
+  const round = change.rows.get(roundHeads, [number]);
+  if (round !== undefined) sweep(change, round);
+}
+
+/** Returns true if no seat is left. */
+function visitSome(change: Change, round: OpenedRound): boolean {
+  for (; round.cursor < round.participants; round.cursor += 1) {
+    if (change.swept >= budget) return false;
+    change.swept += 1;
+    const seat = seatAt(change.rows, round, round.cursor);
+    if (round.ended !== undefined) close(change, round, seat);
+    else if (isAwaited(round, seat)) ask(change, round, seat);
+  }
+  return true;
+}
+
+function ask(change: Change, round: OpenedRound, seat: Seat): void {
+  const { rows, runs, letters } = change;
+  const { number, asker, terms, cursor: index } = round;
+  const { agent, subject, to } = seat;
+  if (agent === undefined) {
+    rows.put(askedPeople, [subject as string, number], true, payerOfRound(round, subject));
+    return;
+  }
+  change.swept += messageCost;
+  const run = runs.get(asker.number) as Run;
+  const route = { from: terms.home, to };
+  const asking = askingOf(rows, round, seat);
+  const input = asking.closed ? encodeValue(undefined) : (rows.get(roundValues, [number, 'question']) as Uint8Array);
+  const outgoing = { agent, method: slugOf(terms.name), input, trace: terms.trace, route, unlessGone: true } as const;
+  // A restored asker opens its round with other terms, for which a site's earlier signature does not count.
+  const place = `round ${seat.key === undefined ? asker.call : terms.digest} ${index}`;
+  const call = callOf(change, run, outgoing, place, asker.call);
+  const sender = { ...call.sender, round: asking };
+  letters.push(letterOf(run, { ...call, method: terms.name, sender }, route));
+  saveSeat(rows, round, index, { ...seat, run: call.id });
+  rows.put(askedRuns, [call.id], [number, index], payerOfRound(round));
+}
+
+/** Returns what the seat at the cursor is told about its round. */
+function askingOf(rows: RowReader, round: OpenedRound, { key }: Seat): NonNullable<Sender['round']> {
+  const { signing, openedAt, deadlineAt } = round.terms;
+  const asking = { id: idOf(round), deadlineAt };
+  if (signing === undefined || key === undefined) return asking;
+  if (round.sealing?.closed === undefined)
+    return { ...asking, terms: { ...signing, openedAt, seat: round.cursor, key: key as NodeId } };
+  const seats = allSeats(rows, round);
+  return {
+    ...asking,
+    closed: seats.map(({ commitment, seal }) => (commitment && seal ? { commitment, signature: seal } : null)),
+  };
+}
+
+/** The id of a run keeps only a short and plain method readable. */
+const slugOf = (name: string): string => `answers.${name.replace(/[^\w.@-]+/g, '-')}`.slice(0, 40);
+
+/** Adds a seat to the chain, and cancels the answer of a late agent. */
+function close(change: Change, round: OpenedRound, seat: Seat): void {
+  const { rows, letters } = change;
+  const { agent, run: id, to, value } = seat;
+  round.chain = chainSeat(round.chain, finalSeat(seat), value && digestOfValue(value));
+  if (seat.state !== 'missing') return;
+  const isAsked = agent !== undefined && id !== undefined && rows.has(askedRuns, [id]);
+  stopAsking(rows, round, seat);
+  if (!isAsked) return;
+  change.swept += messageCost;
+  if (withdraw(rows, id)) return;
+  // A site whose result was dropped sends no other.
+  if (seat.key !== undefined) stopAwaiting(rows, id);
+  const { node, name } = payerOfRound(round);
+  letters.push({ message: { kind: 'cancel', id, agent }, route: { from: round.terms.home, to }, node, name });
+}
+
+/** Returns true if only the head is left. */
+function deleteSome(change: Change, { number }: RoundHead): boolean {
+  for (const [key] of change.rows.range(roundParts, [number])) {
+    if (change.swept >= budget) return false;
+    change.swept += 1;
+    change.rows.delete(roundParts, key);
+  }
+  return true;
+}

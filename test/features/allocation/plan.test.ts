@@ -1,0 +1,94 @@
+import { describe, expect, test } from 'vitest';
+import { realClock, seededRng } from '../../../src/base/runtime/clock.ts';
+import { type Market, type Offer, roomOf } from '../../../src/features/allocation/planning/assignment.ts';
+import { plan } from '../../../src/features/allocation/planning/plan.ts';
+import type { Solve } from '../../../src/features/allocation/solver/program.ts';
+import { solverFor } from '../../../src/features/allocation/solver/solver.ts';
+
+const unlimited = Number.POSITIVE_INFINITY;
+const solver = { solve: solverFor(realClock), solveMs: 600_000 };
+const times = <T>(length: number, make: (at: number) => T): T[] => Array.from({ length }, (_, at) => make(at));
+const totalOf = (wins: readonly Offer[]): number => wins.reduce((sum, { price }) => sum + price, 0);
+
+/** Prices are exact in floating point, at any scale, and some are a billion times the others. */
+function drawMarket(seed: number): Market {
+  const rng = seededRng(seed);
+  const scale = 2 ** [-30, -2, 10][rng.below(3)]!;
+  const orNone = (limit: number): number => (rng.below(3) === 0 ? unlimited : limit);
+  const price = (): number => scale * (rng.below(12) === 0 ? 2 ** 30 : rng.below(9));
+  const supply = times(1 + rng.below(4), () => 1 + rng.below(2));
+  const rooms = times(1 + rng.below(3), () => roomOf(orNone(rng.below(4)), orNone(scale * rng.below(16))));
+  const offers = supply.flatMap((_, lot) => rooms.map((_, bidder) => ({ lot, bidder, price: price() })));
+  return { goal: seed % 2 ? 'lowestCost' : 'highestBid', supply, rooms, offers: offers.filter(() => rng.below(5) > 0) };
+}
+
+const fits = ({ supply, rooms }: Market, wins: readonly Offer[]): boolean =>
+  supply.every((units, at) => wins.filter(({ lot }) => lot === at).length <= units) &&
+  rooms.every(({ capacity, budget }, at) => {
+    const own = wins.filter(({ bidder }) => bidder === at);
+    return own.length <= capacity && totalOf(own) <= budget;
+  });
+
+function* everyPlan(market: Market, wins: readonly Offer[] = [], from = 0): Generator<readonly Offer[]> {
+  if (!fits(market, wins)) return;
+  yield wins;
+  for (let at = from; at < market.offers.length; at++) yield* everyPlan(market, [...wins, market.offers[at]!], at);
+}
+
+const scoreOf = ({ goal }: Market, wins: readonly Offer[]): [number, number] =>
+  goal === 'lowestCost' ? [wins.length, -totalOf(wins)] : [0, totalOf(wins)];
+
+test('a plan is as good as the best that brute force finds', async () => {
+  for (let seed = 0; seed < 300; seed++) {
+    const market = drawMarket(seed);
+    const { wins, unproven } = await plan(market, solver);
+    const scores = Array.from(everyPlan(market), (one) => scoreOf(market, one));
+    const [best] = scores.sort((a, b) => b[0] - a[0] || b[1] - a[1]);
+    expect([fits(market, wins), scoreOf(market, wins), unproven], `seed ${seed}`).toEqual([true, best, undefined]);
+  }
+});
+
+test('a plan keeps every limit and wastes no room, whatever the solver returns', async () => {
+  for (let seed = 0; seed < 300; seed++) {
+    const market = drawMarket(seed);
+    const rng = seededRng(seed);
+    const solve: Solve = async ({ costs }) => ({ values: costs.map(() => 4 * rng.float() - 1) });
+    const { wins } = await plan(market, { ...solver, solve });
+    const further = market.offers.filter((offer) => fits(market, [...wins, offer]));
+    expect([fits(market, wins), further], `seed ${seed}`).toEqual([true, []]);
+  }
+});
+
+test('0.1 and 0.2 fit into a budget of 0.3', async () => {
+  const offers = [0.1, 0.2].map((price, lot) => ({ lot, bidder: 0, price }));
+  const { wins } = await plan({ goal: 'highestBid', supply: [1, 1], rooms: [roomOf(2, 0.3)], offers }, solver);
+  expect(wins).toHaveLength(2);
+});
+
+describe('a market that is too hard to solve', () => {
+  const rng = seededRng(1);
+  const hard: Market = {
+    goal: 'highestBid',
+    supply: times(100, () => 1),
+    rooms: times(20, () => roomOf(unlimited, 5)),
+    offers: times(2_000, (at) => ({ lot: at % 100, bidder: Math.floor(at / 100), price: 1 + rng.float() })),
+  };
+
+  test('gets a plan that says so', async () => {
+    const { wins, unproven } = await plan(hard, { ...solver, solveMs: 1 });
+    expect(unproven).toBe('the solver ran out of time');
+    expect(fits(hard, wins)).toBe(true);
+    expect(totalOf(wins)).toBeGreaterThan(80);
+  });
+
+  test('leaves the event loop free, and an abort frees the solver', async () => {
+    const stop = new AbortController();
+    const solve: Solve = (program, limitMs) => {
+      if (program.incumbent) setImmediate(() => stop.abort(new Error('cancelled')));
+      return solverFor(realClock, stop.signal)(program, limitMs);
+    };
+    await expect(plan(hard, { ...solver, solve })).rejects.toThrow('cancelled');
+    const next = await plan({ ...hard, rooms: times(20, () => roomOf(1, unlimited)) }, solver);
+    expect([next.wins.length, next.unproven]).toEqual([20, undefined]);
+  });
+});
