@@ -17,7 +17,6 @@ export interface RunScope {
       readonly store: {
         readonly home: string;
         readonly load?: LoadControl | undefined;
-        readonly client: { isKnownToSupport(feature: 'messages'): boolean };
       };
     };
     readonly isOfAgent: boolean;
@@ -43,10 +42,10 @@ export function causeFor(subject: string | undefined): string | undefined {
   return place?.step?.isUndo ? undefined : place?.tenure.run.id;
 }
 
-/** Returns the calling code as a dependent, unless it is in no run, or its validators could not report its end. */
+/** Returns the calling code as a dependent, unless it is in no run. */
 export function currentDependent(): Dependent | undefined {
   const { tenure, step } = runScope.getStore() ?? {};
-  if (!tenure?.run.store.client.isKnownToSupport('messages')) return undefined;
+  if (tenure === undefined) return undefined;
   const { id, token, store } = tenure.run;
   return { home: store.home, run: id, token, call: step?.isUndo ? undefined : step?.call };
 }

@@ -101,7 +101,7 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    *
    * In return, `revoke`, `ban` and `rotateSigningKey` resolve only when that home has the change. While it is absent,
    * they take effect everywhere else, and reject with `NO_QUORUM` and `data.absent`. That lasts until nine days after
-   * the home's last node with this option, or until it is forgotten. Set it only when no node runs 0.3.0 any more.
+   * the home's last node with this option, or until it is forgotten.
    * @defaultValue `false`: after 30 s without the root, the node accepts only the tokens that its home has signed
    */
   readonly mirrorAccess?: boolean;

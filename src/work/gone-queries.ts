@@ -19,7 +19,7 @@ export async function agentsThatAre(
   after?: number,
 ): Promise<AgentId[]> {
   const found: AgentId[] = [];
-  if (agents.length === 0 || !(await client.supports('gone', options))) return found;
+  if (agents.length === 0) return found;
   const isDated = after !== undefined && (await client.supports('earlierDeletions', options));
   for (let at = 0; at < agents.length; at += maxProbedIds) {
     const query = { kind: `states.${what}`, ids: agents.slice(at, at + maxProbedIds), ...(isDated && { after }) };

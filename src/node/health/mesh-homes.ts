@@ -26,7 +26,7 @@ export interface MeshHomes {
   of(id: string, options?: OrderingOptions & { readonly settle?: boolean | undefined }): Promise<string>;
   /**
    * Closes a shard, or with `''` the root, to new `spread` keys. The keys that it has go on as before. Rejects with
-   * `NOT_FOUND` for any other name, and with `WRONG_VERSION` while a validator of the root runs 0.3.0.
+   * `NOT_FOUND` for any other name.
    */
   close(name: string, options?: OrderingOptions): Promise<void>;
   /** Lets a closed home take new keys again. Rejects as `close` does. */

@@ -5,7 +5,7 @@ import { reportUnless } from '../../base/catching.ts';
 import { getOrInsert } from '../../base/collections/maps.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { pause, type Timer } from '../../base/runtime/clock.ts';
+import type { Timer } from '../../base/runtime/clock.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import { declareFormats } from '../../migrate/declaration.ts';
 import { validatorsBehind } from '../../migrate/format-machine.ts';
@@ -51,9 +51,6 @@ import type { Assembly } from '../parts.ts';
 import { type Directory, stateMachines, storeFor, verifyWith, watchDeclaration } from '../wiring/store.ts';
 import { lastingSplitMs, reportEquivocation, reportGroupEvent, reportLastingSplit } from './group-events.ts';
 import { GroupTenure } from './group-tenure.ts';
-
-/** How often a restored validator looks whether its state has the newest format yet. Milliseconds. */
-const conversionMs = 20;
 
 export interface ClusterCoordinationParts {
   readonly membership: Membership & Pick<MeshMembership, 'ensureConnected' | 'whenJoined' | 'diagnostics'>;
@@ -190,11 +187,9 @@ export class FollowedGroup<Custom> {
 
   /** A lone validator keeps its group in a restore, so its reducers learn of that from a command. */
   async #tellOfRestore(): Promise<void> {
-    const { client, clock } = this.#store;
+    const { client } = this.#store;
     const { signal } = this.#stopping;
     const persistence = { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
-    while (!(await client.retry((options) => client.supports('reclaims', options), persistence)))
-      await pause(clock, conversionMs, signal);
     const answer = await client.repeat({ kind: 'restored' }, persistence);
     if (!answer.ok)
       this.#assembly.options.logger.warn(

@@ -28,11 +28,11 @@ const hasReason =
   (error: unknown): boolean =>
     isQuorateError(error, 'NOT_PERMITTED') && reasons.includes(`${error.data['reason']}`);
 
-/** Cancels the calls that wait in the queues of these agents, and have never begun. */
-function withdrawCalls(inventory: Inventory, isMeant: (agent: string) => boolean): Promise<void> {
+/** Cancels the actions of `defineAgent` that wait in a queue, and have never begun. */
+function withdrawCalls(inventory: Inventory): Promise<void> {
   return inPortions(inventory.things('openRun'), async ([id]) => {
     const agent = agentOfRun(id);
-    if (agent === undefined || !isMeant(agent)) return;
+    if (agent === undefined || !inventory.parts.definitions?.isStrict(agent)) return;
     const answer = await inventory.home.store.client.repeat({ kind: 'journal.withdraw', id }, inventory.options);
     if (!answer.ok && answer.code !== 'NOT_FOUND') unwrap(answer);
   });
@@ -43,11 +43,9 @@ function withdrawCalls(inventory: Inventory, isMeant: (agent: string) => boolean
  * any other durable method, workflow or queue were promised that what is stored will run.
  */
 export async function cancelWork(inventory: Inventory, scope: Scope): Promise<void> {
-  const { parts, home, options } = inventory;
-  const { client } = home.store;
-  if (await client.supports('endings', options)) await endInOrder(inventory, await knownScope(client, scope, options));
-  else if (scope !== 'unstored') await cancelEach(inventory);
-  if (scope === 'unstored') await withdrawCalls(inventory, (agent) => parts.definitions?.isStrict(agent) === true);
+  const { home, options } = inventory;
+  await endInOrder(inventory, await knownScope(home.store.client, scope, options));
+  if (scope === 'unstored') await withdrawCalls(inventory);
 }
 
 async function endInOrder(inventory: Inventory, scope: Scope): Promise<void> {
@@ -59,15 +57,6 @@ async function endInOrder(inventory: Inventory, scope: Scope): Promise<void> {
     if (isDone) return;
     await pause(parts.clock, progressMs, options.signal);
   }
-}
-
-/** Serves a group that lacks the feature `endings`. It finds only what is stored. */
-async function cancelEach(inventory: Inventory): Promise<void> {
-  const { home, options } = inventory;
-  // Otherwise the end of a running call would begin the next.
-  await withdrawCalls(inventory, () => true);
-  await inPortions(inventory.things('openRun'), ([id]) => cancelRun(inventory, id));
-  await inPortions(inventory.things('openTask'), ([queue, key]) => home.coordination.tasks(queue).cancel(key, options));
 }
 
 const cancelRun = ({ parts, home, options }: Inventory, id: string): Promise<unknown> =>

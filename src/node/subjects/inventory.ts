@@ -54,15 +54,11 @@ export class Inventory {
   /** Resolves with the inventories of the subject's aliases (`aliasesOf`), and then this one. */
   async withAliases(): Promise<Inventory[]> {
     const { parts, home, subject, options } = this;
-    if (!(await this.#mayHaveAliases())) return [this];
+    if (parts.links.origin === undefined) return [this];
     const pages = await Array.fromAsync(this.#pages({ kind: 'subjects.aliases', of: subject }, subjectsSchema));
     const same = { ...options, kinds: this.#kinds, user: subject };
     const aliases = pages.flatMap((page) => page.subjects).filter((one) => linkIn(parts.links, one) !== undefined);
     return [...aliases.map((one) => new Inventory(parts, home, one, same)), this];
-  }
-
-  async #mayHaveAliases(): Promise<boolean> {
-    return this.parts.links.origin !== undefined && this.home.store.client.supports('links', this.options);
   }
 
   /** Yields the things in which the subject has a share. */
@@ -92,7 +88,6 @@ export class Inventory {
       for (const { id } of page.runs) runs.add(id);
     for (const name of runs) if (await this.#isOwnRun(name)) yield { item: { type: 'run', name }, isOwn: true };
     for await (const [name, key] of this.things('task')) yield { item: { type: 'task', name, key }, isOwn: true };
-    if (!(await this.home.store.client.supports('messages', this.options))) return;
     for await (const [key] of this.things('message')) {
       const found = await this.message(key);
       if (found !== undefined) yield { item: { type: 'message', name: found.name, key }, isOwn: true };
@@ -129,8 +124,7 @@ export class Inventory {
     }
     for (const type of ['counter', 'signal'] as const)
       for await (const [name] of this.things(type)) yield { item: { type, name }, isOwn: false };
-    if (await this.home.store.client.supports('rounds', this.options))
-      for await (const [name] of this.things('seat')) yield { item: { type: 'round', name }, isOwn: true };
+    for await (const [name] of this.things('seat')) yield { item: { type: 'round', name }, isOwn: true };
   }
 
   /** A share outlasts its run while others use one of its large values, and the id may then go to another run. */
@@ -172,7 +166,7 @@ export class Inventory {
   async #isShared(...items: readonly SubjectItem[]): Promise<boolean> {
     for (const { type: sort, name } of items) {
       if (!(await this.ask({ kind: 'subjects.shared', of: this.subject, sort, name }, v.boolean()))) continue;
-      if (!(await this.#mayHaveAliases())) return true;
+      if (this.parts.links.origin === undefined) return true;
       for await (const { subjects } of this.#pages({ kind: 'subjects.sharers', sort, name }, subjectsSchema))
         if (subjects.some((one) => this.#isOtherUser(one))) return true;
     }

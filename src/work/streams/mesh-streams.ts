@@ -100,7 +100,6 @@ export class MeshStreams {
 
   async *subscriptions(prefix: string, options: OrderingOptions): AsyncGenerator<TopicSubscription, void> {
     const { client } = this.#shared.store;
-    if (!(await client.supports('messages', options))) return;
     const query = { kind: 'streams.subscribers', prefix };
     for await (const page of client.pages(query, subscriptionsPage, ({ next }) => next, options))
       yield* page.subscriptions;
@@ -123,6 +122,5 @@ export class MeshStreams {
 /** Reads from a validator's own copy whether a subscriber has recently missed items. */
 export async function firstGapIn({ client }: Pick<Store, 'client'>): Promise<Gap | undefined> {
   const options = { consistency: 'local' } as const;
-  if (!(await client.supports('messages', options))) return undefined;
   return parseReply(foundGap, accepted(await client.query({ kind: 'streams.gap' }, options)));
 }

@@ -134,8 +134,6 @@ export class MeshWorkflows implements Workflows {
     // A parent keeps its children, and a stand-in that is gone is replaced (`stand-in-reconciler.ts`).
     const isKeyed = !isGenerated && parent === undefined && workflow !== standInWorkflow;
     const dependent = isKeyed ? currentDependent() : undefined;
-    // This start may be the first request to that home, which would not know its features yet.
-    if (dependent !== undefined && dependent.home !== this.#store.home) await client.supports('messages', waiting);
     const onAnswer = this.worker.claim(started);
     const command = {
       kind: 'journal.start',
@@ -143,7 +141,7 @@ export class MeshWorkflows implements Workflows {
       workflow,
       input,
       ...(parent !== undefined && { parent }),
-      ...(parent === undefined ? startFields(client, subject) : subjectField(subject)),
+      ...(parent === undefined ? startFields(subject) : subjectField(subject)),
       ...(isGenerated && { generated: true }),
       ...(dependent !== undefined && dependentField(this.#store, dependent)),
       ...(isUndoable && { undoable: true }),

@@ -17,8 +17,6 @@ import type { WorkflowWorker } from './worker/workflow-worker.ts';
 
 /** A process defines its workflows a moment after its node has started. Milliseconds. */
 const settleMs = 1_000;
-/** How soon a node asks again whether a shard admits outsiders. Milliseconds. */
-const againMs = 5_000;
 
 const entrySchema = v.object({ home: v.string(), defines: v.array(v.string()) });
 
@@ -94,15 +92,12 @@ export class ShardWork {
     for (const [name, outsider] of this.#outsiders) this.#review(name, outsider).catch(report);
     for (const { name, isEdge } of homes.listed()) {
       if (isEdge || this.#outsiders.has(name) || this.#lackedBy(name).length === 0) continue;
-      this.#updateIn(againMs);
-      this.#join(homes.at(name)).catch(report);
+      this.#join(homes.at(name));
     }
   }
 
-  async #join(shard: Home): Promise<void> {
+  #join(shard: Home): void {
     const { worker, storeOf } = this.#parts;
-    const takesOutsiders = await shard.store.client.supports('outsideWorkers');
-    if (!takesOutsiders || this.#isStopped || this.#outsiders.has(shard.name)) return;
     const outsider = { kinds: () => this.#spreadKinds(), served: () => this.#lackedBy(shard.name) };
     this.#outsiders.set(shard.name, new MeshWorkflows(storeOf(shard), undefined, { beside: worker, outsider }).worker);
   }

@@ -302,14 +302,13 @@ export class AgentRunner {
   #prepare(assignment: Assignment, after: Commit | undefined, untilReady?: () => Promise<void>): Begun {
     const { worker, owned, context, config, handler, memory, habits, record, policy } = this.#parts;
     const { workflow, isMessage, round } = assignment;
-    const { clock, client } = worker.store;
+    const { clock } = worker.store;
     const method = this.#methodOf(workflow);
     const found = findMethod(handler, round === undefined ? method : answersMethod);
     const traits = found as Traits | undefined;
     const code = durableCodeOf(found);
     const draft = newDraft(memory, () => execution, after);
     const rested = Promise.withResolvers<Written | undefined>();
-    const hasBriefCalls = client.isKnownToSupport('briefCalls');
     const versioned = assignment.version === 0 ? { ...assignment, version: config.stateVersion } : assignment;
     const execution: Execution = worker.executionOf(versioned, owned, {
       terms: isMessage && termsOf(config),
@@ -337,7 +336,7 @@ export class AgentRunner {
       },
       onFirstRest: (end) => {
         if (round !== undefined) return;
-        const isBrief = hasBriefCalls && end !== undefined && (end.value?.length ?? 0) <= maxValueBytes;
+        const isBrief = end !== undefined && (end.value?.length ?? 0) <= maxValueBytes;
         if (habits.get(workflow) !== 'needsToken') habits.set(workflow, isBrief ? 'brief' : 'long');
         if (isBrief) this.#ending.add(execution);
         rested.resolve(isBrief ? end : undefined);
@@ -348,7 +347,7 @@ export class AgentRunner {
       },
       changes: () => changesIn(draft),
       sendEnd: (command) => this.#sendEnd(begun, command),
-      onNext: hasBriefCalls && round === undefined ? this.#onNext : undefined,
+      onNext: round === undefined ? this.#onNext : undefined,
     });
     const begun: Begun = { execution, draft, rested: rested.promise };
     this.#executions.add(execution);

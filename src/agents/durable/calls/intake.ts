@@ -49,12 +49,11 @@ export function startOf(
     ...(isKeyless && { generated: true }),
     ...(config.keepMs !== undefined && { keepMs: Math.min(config.keepMs, forEver) }),
     ...(hasBegun && { hasBegun }),
-    ...(subject !== undefined &&
-      store.client.isKnownToSupport('endings') && {
-        cause,
-        waitedMs: Math.floor(store.clock.now() - beganAt),
-        isRevocable: config.isStrict || undefined,
-      }),
+    ...(subject !== undefined && {
+      cause,
+      waitedMs: Math.floor(store.clock.now() - beganAt),
+      isRevocable: config.isStrict || undefined,
+    }),
     ...(subject !== undefined && config.order === 'turns' && { takesTurns: true }),
     ...(dependent !== undefined && dependentField(store, dependent)),
     ...(attends !== undefined && { attends }),

@@ -119,7 +119,7 @@ export function invitationFor(
   return fetch(homes.at(home).store, id).then((invitation) => runFor(invitation, call, own));
 }
 
-async function runFor(invitation: Invitation, { agent, method }: DurableCall, own: Store): Promise<InvitedRun> {
+function runFor(invitation: Invitation, { agent, method }: DurableCall, own: Store): InvitedRun {
   const { key, of, content, attends, longestMs } = invitation;
   // The hash is short enough for the id of a run.
   const id = runIdOf(agent, method, hash('sha256', of.home + key, 'hex').slice(0, 32));
@@ -128,10 +128,9 @@ async function runFor(invitation: Invitation, { agent, method }: DurableCall, ow
     const text = `Agent '${agent}' cannot take part in '${of.id}', which is over or does not name it. Invite it to another.`;
     throw new QuorateError('NOT_PERMITTED', text, { id: of.id, agent });
   }
-  const isInvitee = await own.client.supports('invitees');
   return {
     id,
-    input: { content, elsewhere: [of.home, longestMs], isInvitee },
-    attends: isInvitee ? { kind: 'invitees.add', id, of } : undefined,
+    input: { content, elsewhere: [of.home, longestMs], isInvitee: true },
+    attends: { kind: 'invitees.add', id, of },
   };
 }

@@ -105,7 +105,6 @@ export class FirstCall {
     return (
       this.#phase === 'kept' &&
       firstCalls.includes(this.#copy.method) &&
-      store.client.isKnownToSupport('firstCalls') &&
       hasQuorum(this.#parts.homes.at(store.home).coordination.status()) &&
       // This admits the call too, which is not refused once its copy is stored.
       store.load?.retryAfterMs(0) === undefined &&

@@ -103,8 +103,7 @@ class MeshAlarms {
     const recalls = this.#isCallable(owner.id);
     const origin = currentOrigin();
     const stored = await storedForm(subject, definition, this.#store.clock.wallNow(), { warn: this.#warn, lastThrow });
-    const setter = this.#store.client.isKnownToSupport('endings') && origin;
-    await this.#send(owner, name, { kind: 'schedules.set', ...stored, ...setter, delayMs }, recalls, options);
+    await this.#send(owner, name, { kind: 'schedules.set', ...stored, ...origin, delayMs }, recalls, options);
   }
 
   async #delete(owner: Owner, name: string, options: OrderingOptions | undefined): Promise<boolean> {

@@ -44,11 +44,9 @@ export class Enrolment {
 
   /** Returns why the home's group will never serve again, and what to do. */
   get dissolution(): string | undefined {
-    const { root, own, directory } = this.#parts;
+    const { own, directory } = this.#parts;
     const listing = directory.homes.get(own.name);
-    // A root without `dissolvedHomes` takes a site back.
-    const isFinal = listing?.isForgotten && (listing.isShard || root.store.client.isKnownToSupport('dissolvedHomes'));
-    const forgotten = this.#forgotten ?? (isFinal ? listing.origin : undefined);
+    const forgotten = this.#forgotten ?? (listing?.isForgotten ? listing.origin : undefined);
     if (forgotten === undefined || forgotten !== originOf(own)) return undefined;
     return `the home '${own.name}' has been forgotten, so others may have its keys and locks. Copy what you need of its data, and start all its nodes with empty directories`;
   }
@@ -89,16 +87,14 @@ export class Enrolment {
   /** The home's own row tells the nodes that cannot reach the root, also after a restart. */
   async #dissolveIfForgotten(signal: AbortSignal): Promise<void> {
     const { root, own, directory, onDissolved } = this.#parts;
-    const canDissolve = ({ store }: Home): Promise<boolean> => store.client.supports('dissolvedHomes', { signal });
     const confirms = async (group: Home, query: Sent): Promise<boolean> =>
-      (await canDissolve(group)) &&
       parseReply(v.boolean(), accepted(await group.store.client.query(query, { signal })));
     const origin = originOf(own);
     if (this.#forgotten !== origin) this.#forgotten = undefined;
     const isReplaced = { kind: 'homes.isReplaced', origin };
     if (!this.dissolution && this.#otherGroup() && (await confirms(root, isReplaced))) this.#forgotten = origin;
     if (!(await confirms(own, { kind: 'homes.isDissolved' }))) {
-      if (!(await canDissolve(own)) || this.dissolution === undefined) return;
+      if (this.dissolution === undefined) return;
       // Only validators are heard. The event of the dissolution leads here again.
       await own.store.client.repeat({ kind: 'homes.dissolve', home: own.name }, { signal });
       return;
@@ -107,7 +103,7 @@ export class Enrolment {
     onDissolved();
     // A restored root may list the home again, and would wait for it.
     const listing = directory.homes.get(own.name);
-    if (listing?.isForgotten === false && listing.origin === this.#forgotten && (await canDissolve(root)))
+    if (listing?.isForgotten === false && listing.origin === this.#forgotten)
       accepted(
         await root.store.client.repeat({ kind: 'homes.forget', home: own.name, origin: listing.origin }, { signal }),
       );

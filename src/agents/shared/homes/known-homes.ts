@@ -400,8 +400,7 @@ export class KnownHomes implements Homes {
       }
     }
     const { client } = this.root.store;
-    const which = (await client.supports('dissolvedHomes', options)) && { origin: listed };
-    accepted(await client.repeat({ kind: 'homes.forget', home: name, ...which }, options), { NOT_FOUND });
+    accepted(await client.repeat({ kind: 'homes.forget', home: name, origin: listed }, options), { NOT_FOUND });
     await this.directory.loadHomes(options);
   }
 

@@ -34,7 +34,6 @@ export async function survey({ client }: Store, options?: ReadOptions): Promise<
     const next = (page: Item[]): Value => (page.length === pageSize ? keyOf(page.at(-1) as Item) : undefined);
     return (await Array.fromAsync(client.pages({ kind }, v.array(item), next, options))).flat();
   }
-  if (!(await client.supports('messages', options))) return { states: [], losses: [] };
   return {
     states: await all('channels.list', channelState, ({ channel }) => channel),
     losses: await all('channels.losses', loss, ({ to, kind }) => [to, kind]),

@@ -60,7 +60,6 @@ export class MeshCarrier implements Carrier {
 
     const home = homes.at(name);
     const { client } = home.store;
-    if (!(await client.supports('messages', { signal, timeoutMs: client.timeoutOf(undefined) }))) throw outdated(name);
     const expected = homes.directory.homes.get(name)?.origin ?? former;
     // A node learns which group runs under a name when it asks that group.
     const known = identityOf(home);
@@ -100,12 +99,6 @@ export class MeshCarrier implements Carrier {
 function undeclared(kind: string): QuorateError {
   const text = `This node sees no host of the kind '${kind}', so it cannot tell where those agents live. Start one, or connect to it.`;
   return new QuorateError('NOT_FOUND', text, { kind });
-}
-
-function outdated(home: string): QuorateError {
-  const text =
-    "The receiver takes messages once all its validators run this release. 'quorate doctor' there names the others.";
-  return new QuorateError('WRONG_VERSION', text, { home, reason: 'not-upgraded' });
 }
 
 function otherGroup(home: string): QuorateError {

@@ -23,8 +23,8 @@ interface KeptFor {
 }
 
 /** Returns the field of `journal.start` that names a dependent. Work in the run's own home needs none. */
-export function dependentField({ home, client }: Store, dependent: Dependent): { readonly keptFor?: KeptFor } {
-  return dependent.home !== home && client.isKnownToSupport('messages') ? { keptFor: { dependent, home } } : {};
+export function dependentField({ home }: Store, dependent: Dependent): { readonly keptFor?: KeptFor } {
+  return dependent.home === home ? {} : { keptFor: { dependent, home } };
 }
 
 /** A key belongs to one step, so a run has only the dependent that has sent it last. */

@@ -62,7 +62,6 @@ export class HomeRounds implements Rounds {
       });
     const query = { kind: 'rounds.list', run, subject, open: state && state === 'open' };
     const roundsOf = async function* ({ store }: Home): AsyncGenerator<RoundSummaryView, void> {
-      if (!(await store.client.supports('rounds', within))) return;
       for await (const { rounds } of store.client.pages(query, roundsSchema, ({ next }) => next, within)) yield* rounds;
     };
     const homes = run === undefined ? this.#homes.all() : [await this.#homes.find(run, within)];
@@ -115,8 +114,7 @@ export class HomeRounds implements Rounds {
     const run = parseRoundId(id)?.run;
     if (run === undefined) return undefined;
     await storeOwnDecisions();
-    const { client } = (await this.#homes.find(run, within)).store;
-    return (await client.supports('rounds', within)) ? client : undefined;
+    return (await this.#homes.find(run, within)).store.client;
   }
 }
 

@@ -7,7 +7,6 @@ import { digestOfStored } from '../../../base/encoding/same-value.ts';
 import { digests } from '../../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { causeFor, isInRunOf } from '../../../base/run-scope.ts';
-import type { Feature } from '../machine/formats.ts';
 import { maxNameLength, maxValueBytes } from '../machine/limits.ts';
 
 const above0 = (text: string) => v.optional(v.pipe(v.number(text), v.gtValue(0, text)));
@@ -50,12 +49,9 @@ export const workFields = (
   isInRunOf(subject) ? { ...subjectField(subject), hasBegun: true } : subjectField(subject);
 
 /** Like `workFields`, for a command that starts a run or a task. */
-export function startFields(
-  client: { isKnownToSupport(feature: Feature): boolean },
-  subject: string | undefined,
-): ReturnType<typeof workFields> & { readonly cause?: string } {
+export function startFields(subject: string | undefined): ReturnType<typeof workFields> & { readonly cause?: string } {
   const cause = causeFor(subject);
-  return { ...workFields(subject), ...(cause !== undefined && client.isKnownToSupport('endings') && { cause }) };
+  return { ...workFields(subject), ...(cause !== undefined && { cause }) };
 }
 
 const names = v.record(v.string(), givenName);

@@ -142,7 +142,6 @@ export class Sweep {
   async #nextPage(of: 'lock' | 'run'): Promise<Stored[]> {
     const { client, home } = this.#store;
     const local = { consistency: 'local' } as const;
-    if (!(await client.supports('deadlocks', local))) return [];
     const answer = await client.query({ kind: 'journal.contended', of, after: this.#cursors.get(of) }, local);
     const { ids, next } = parseReply(contendedPage, unwrap(answer));
     this.#cursors.set(of, next);

@@ -208,9 +208,8 @@ export class WaitGraph {
     return rows;
   }
 
-  async #pagesIn(home: string, { of, id }: Stored, options: ReadOptions): Promise<Rows | undefined> {
+  async #pagesIn(home: string, { of, id }: Stored, options: ReadOptions): Promise<Rows> {
     const { client } = this.#homes.at(home).store;
-    if (!(await client.supports('deadlocks', options))) return undefined;
     const vertexOf = ({ call, ...target }: Target): Stored | FlowCall =>
       call === undefined
         ? stored({ ...target, home: target.home ?? home })

@@ -178,8 +178,7 @@ export class Coordinator implements Coordinating {
     const claim: Claim = {
       command: () => {
         const agent = this.standsInFor;
-        const isNamed = agent !== undefined && this.store.client.isKnownToSupport('deadlocks');
-        return { kind: 'grant.hold', id, ...what, waits, ...(isNamed && { agent }) };
+        return { kind: 'grant.hold', id, ...what, waits, ...(agent !== undefined && { agent }) };
       },
       errorOf: (refusal) => lockError(name, refusal, this.store.nameOf),
     };

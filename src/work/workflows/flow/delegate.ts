@@ -42,7 +42,6 @@ interface Delegated {
 
 /** A root may be restored after a stand-in has answered, and before its run has read the outcome. */
 async function isMissingAfterRestore({ client }: Store, id: string, signal: AbortSignal): Promise<boolean> {
-  if (!(await client.supports('reclaims', { signal }))) return false;
   const answer = await client.query({ kind: 'standIns.states', ids: [id] }, { signal });
   const { term, standings } = parseReply(standingsReply, unwrap(answer));
   return term > 0 && standings[0] === 'missing';
@@ -64,11 +63,11 @@ export function delegate(
   const command = (call: number) => ({
     kind: 'standIns.hold',
     id: idAt(call),
-    ...(client.isKnownToSupport('reclaims') && { request: encodeLarge(`The ${label}`, input), lock }),
+    request: encodeLarge(`The ${label}`, input),
+    lock,
   });
   const standIn = async (signal: AbortSignal): Promise<string> => {
     const holding = idAt(wait.call);
-    if (!(await client.supports('reclaims', { signal }))) return holding;
     return parseReply(delegationReply, unwrap(await client.query({ kind: 'standIns.get', holding }, { signal })))
       .standIn;
   };

@@ -54,9 +54,8 @@ export class RunReader {
 
   async #details(options: ReadOptions | undefined): Promise<Partial<Record<'details' | 'links' | 'uses', true>>> {
     const { client } = this.#store;
-    if (client.isKnownToSupport('debts') || (await client.supports('debts', options)))
-      return { details: true, links: true, uses: true };
-    return client.isKnownToSupport('messages') ? { details: true, links: true } : { details: true };
+    const hasUses = client.isKnownToSupport('debts') || (await client.supports('debts', options));
+    return { details: true, links: true, ...(hasUses && { uses: true }) };
   }
 
   async statusOf(found: Found, largeValues: boolean, options: OrderingOptions | undefined): Promise<WorkflowStatus> {
@@ -74,7 +73,7 @@ export class RunReader {
       ...(agent !== undefined && { agent }),
       ...(subject !== undefined && { subject }),
       ...(seenBy !== undefined && { seenBy }),
-      ...(skipsAnswers && (await this.#store.client.supports('rounds', options)) && { skipsAnswers }),
+      ...(skipsAnswers && { skipsAnswers }),
       ...(open !== undefined && { open }),
       ...(owed !== undefined && { owed }),
       ...(await this.#details(options)),
@@ -99,7 +98,7 @@ export class RunReader {
 
   async owedMessages(state: 'failed' | 'cancelled', options: ReadOptions): Promise<FailedMessages> {
     const { client } = this.#store;
-    if (!(await client.supports(state === 'failed' ? 'messages' : 'debts', options))) return undefined;
+    if (state === 'cancelled' && !(await client.supports('debts', options))) return undefined;
     const query = { kind: 'journal.failedMessages', ...(state === 'cancelled' && { cancelled: true }) };
     return parseReply(failedMessagesSchema, accepted(await client.query(query, options)));
   }

@@ -54,7 +54,6 @@ export class BarrierWatch {
 
   async #list(signal: AbortSignal): Promise<void> {
     const { client } = this.#store;
-    if (!(await client.supports('gone', { signal }))) return;
     const next = (page: readonly string[]): string | undefined => page[watchedPerPage - 1];
     for await (const page of client.pages({ kind: 'barrier.watched' }, pageSchema, next, { signal })) {
       signal.throwIfAborted();

@@ -48,7 +48,6 @@ export class InviteeDriver {
 
   async #list(signal: AbortSignal): Promise<void> {
     const { client } = this.#home.store;
-    if (!(await client.supports('invitees', { signal }))) return;
     const next = (page: readonly Invitee[]): string | undefined => page[inviteesPerPage - 1]?.id;
     for await (const page of client.pages({ kind: 'invitees.list' }, pageSchema, next, { signal })) {
       signal.throwIfAborted();

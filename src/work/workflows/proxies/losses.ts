@@ -10,7 +10,6 @@ export async function reportLoss(
   agent: AgentId,
   signal: AbortSignal,
 ): Promise<boolean> {
-  if (!(await client.supports('gone', { signal }))) return false;
   const answer = await client.repeat({ kind: 'invitees.lose', id, opening, agent }, { signal });
   if (!answer.ok && answer.code === 'NOT_PERMITTED') return false;
   if (!answer.ok && answer.code !== 'NOT_FOUND') unwrap(answer);

@@ -92,7 +92,7 @@ export class StandInReconciler {
     const { root } = this.#homes;
     const { client } = root.store;
     const signs = this.#signs;
-    if (signs === this.#settledAt || !(await client.supports('reclaims', { signal }))) return;
+    if (signs === this.#settledAt) return;
     const { replica } = root.coordination.status();
     const query = { kind: 'standIns.awaited' };
     const pages = await Array.fromAsync(
@@ -113,18 +113,13 @@ export class StandInReconciler {
   async #report(name: string, signal: AbortSignal): Promise<void> {
     const { term } = await this.#standingsOf([], signal);
     const home = this.#homes.at(name);
-    // Validators of 0.3.0 cannot say what their runs hold.
-    const isReady =
-      home.link !== undefined ||
-      !(await home.store.client.supports('reclaims', { signal })) ||
-      (await this.#compare(home, signal, term));
+    const isReady = home.link !== undefined || (await this.#compare(home, signal, term));
     if (isReady)
       unwrap(await this.#homes.root.store.client.repeat({ kind: 'standIns.report', home: name, term }, { signal }));
   }
 
   /** A member that has become a linked site loses what its runs have held in the root, and can take nothing more. */
   async #giveUpAll({ store: { client } }: Home, signal: AbortSignal): Promise<void> {
-    if (!(await client.supports('reclaims', { signal }))) return;
     let isDone = true;
     for await (const { beliefs } of beliefsIn(client, signal)) {
       for (const { id, state } of beliefs) {
@@ -139,8 +134,7 @@ export class StandInReconciler {
   }
 
   async #reconcile(own: Home, signal: AbortSignal): Promise<void> {
-    if (!this.#homes.isForgotten(own.name) && (await own.store.client.supports('reclaims', { signal })))
-      await this.#compare(own, signal);
+    if (!this.#homes.isForgotten(own.name)) await this.#compare(own, signal);
   }
 
   /** Resolves with true if the home is fenced for the term `awaitedIn`, and the root has every lock that its runs act on. */
@@ -151,7 +145,6 @@ export class StandInReconciler {
     for await (const { fence, isInGrace, beliefs } of beliefsIn(client, signal)) {
       // A stand-in may still be acting on what it has read in the home's former group.
       if (isInGrace || (beliefs.length === 0 && awaitedIn === undefined)) return false;
-      if (!(await root.supports('reclaims', { signal }))) return false;
       // The oldest runs get their stand-ins, and so their places in a queue, first.
       const sorted = beliefs.toSorted((a, b) => a.run - b.run);
       const { term, isInGrace: mayReclaim, standings } = await this.#standingsOf(sorted, signal);

@@ -159,7 +159,6 @@ export class OwnJournal {
   async wasRevoked(): Promise<boolean> {
     const { store, id } = this.#tenure.run;
     const ask = async (within: OrderingOptions): Promise<unknown> =>
-      (await store.client.supports('endings', within)) &&
       accepted(await store.client.query({ kind: 'endings.revoked', id }, within));
     return (await this.#persist(ask)) === true;
   }

@@ -49,9 +49,8 @@ export class RunClock {
     const now = this.#store.clock.now();
     const aheadMs = this.#nodeEstimate() - now - this.#offsetMs;
     if (!this.#isLive) return this.#nodeEstimate();
-    const hasDates = this.#store.client.isKnownToSupport('dates');
     // The node hears from the validators more often, so its estimate is the better one if the two agree.
-    if (aheadMs > 0 && (aheadMs < toleranceMs || !hasDates)) this.#offsetMs += aheadMs;
+    if (aheadMs > 0 && aheadMs < toleranceMs) this.#offsetMs += aheadMs;
     return Math.round(now + this.#offsetMs);
   }
 
@@ -121,7 +120,7 @@ export class RunClock {
   async #ask(): Promise<void> {
     const { clock, client, onError } = this.#store;
     const attempt = async (): Promise<void> => {
-      if (this.#delays?.size === 0 || !(await client.supports('dates'))) return;
+      if (this.#delays?.size === 0) return;
       const sentAt = clock.now();
       this.hear(parseReply(v.number(), accepted(await client.submit({ kind: 'date' }))), sentAt);
     };

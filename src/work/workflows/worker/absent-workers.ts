@@ -39,7 +39,6 @@ export class AbsentWorkers {
     const { client } = this.#store;
     const { signal } = this.#over;
     const ownCopy = { signal, consistency: 'local' } as const;
-    if (!(await client.supports('restingWorkers', ownCopy))) return;
     const answer = await client.query({ kind: 'journal.resting' }, ownCopy);
     for (const node of parseReply(v.array(v.string()), unwrap(answer)) as NodeId[]) {
       if (isAbsent(this.#membership.get(node)))

@@ -73,7 +73,6 @@ export class Room {
 
   #look(): void {
     const { store, park } = this.#parts;
-    if (!store.client.isKnownToSupport('backlogs')) return;
     const isTurn = this.#stays.size >= this.limit && store.clock.now() >= this.#enteredAt + turnMs;
     const resting: Execution[] = [];
     const yielding: Execution[] = [];

@@ -98,8 +98,6 @@ export class WorkerRegistration {
     try {
       const lease = await client.retry(
         async (within) => {
-          // A first announcement without limits would bring the whole backlog.
-          if (!client.isKnownToSupport('backlogs')) await client.supports('backlogs', within);
           const beginning = leaseFromNow(clock, leaseMs);
           await this.#attend(within);
           return beginning;
@@ -126,11 +124,11 @@ export class WorkerRegistration {
   }
 
   #onRenewed(answer: Answer): undefined {
-    const { store, wasIdle } = this.#parts;
+    const { wasIdle } = this.#parts;
     this.#onAnswer(answer);
     // The last offer of slots stands for the whole rest.
     this.#idleRenewals = wasIdle() && !this.#offered.includes(0) ? this.#idleRenewals + 1 : 0;
-    if (this.#idleRenewals >= renewalsBeforeRest && store.client.isKnownToSupport('restingWorkers')) void this.#rest();
+    if (this.#idleRenewals >= renewalsBeforeRest) void this.#rest();
   }
 
   /** Gives up the lease, and acquires another when the rest is over or has failed. */
@@ -179,7 +177,7 @@ export class WorkerRegistration {
   }
 
   #heartbeat(): Sent {
-    const { nameOf, self, load, client } = this.#parts.store;
+    const { nameOf, self, load } = this.#parts.store;
     const served = this.#parts.served();
     this.#offered = served.map(({ slots }) => (load?.isBusy ? 0 : slots.spare));
     const named = served.flatMap(({ namedKeys }, index) => (namedKeys ? [index] : []));
@@ -193,7 +191,7 @@ export class WorkerRegistration {
       name: nameOf(self).slice(0, maxNodeName),
       spare: this.#offered,
       ...(this.#parts.kinds && { kinds: this.#parts.kinds() }),
-      ...(client.isKnownToSupport('backlogs') && { limits: served.map(this.#parts.limitOf) }),
+      limits: served.map(this.#parts.limitOf),
       ...(named.length > 0 && { namedKeys: named }),
     };
   }

@@ -77,7 +77,7 @@ export class Directory {
   async #read(options?: OrderingOptions): Promise<void> {
     const { client, clock } = this.#store;
     const beganAt = clock.now();
-    for (let hasMore = await client.supports('links', options); hasMore; ) {
+    for (let hasMore = true; hasMore; ) {
       const answer = await client.query({ kind: 'links.changes', after: this.#cursor }, options);
       hasMore = this.#apply(parseReply(changesAnswer, unwrap(answer)));
     }

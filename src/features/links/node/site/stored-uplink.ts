@@ -37,9 +37,8 @@ export class StoredUplink {
 
   async read(options?: OrderingOptions): Promise<Uplink | undefined> {
     const { client } = this.#store;
-    const hasLinks = await client.supports('links', options);
     const number = ++this.#reads;
-    const answer = hasLinks ? unwrap(await client.query({ kind: 'links.uplink' }, options)) : { isBanned: false };
+    const answer = unwrap(await client.query({ kind: 'links.uplink' }, options));
     const { uplink, isBanned } = parseReply(uplinkAnswer, answer);
     if (number < this.#applied) return uplink;
     const hasChanged = isBanned !== this.isBanned || !isSame(uplink?.enrolment, this.row?.enrolment);

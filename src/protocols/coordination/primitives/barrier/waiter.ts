@@ -192,7 +192,7 @@ export class BarrierWaiter {
     const before = this.#mayBeRecorded;
     this.#mayBeRecorded = true;
     try {
-      const ofStep = step && (await store.client.supports('gone', options)) && { step };
+      const ofStep = step && { step };
       return await group.arrive({ ...this.#current, as, zone: store.zone, nonce: this.#nonce, ...ofStep }, options);
     } catch (error) {
       const mayHaveRun = isQuorateError(error, 'UNKNOWN_OUTCOME') || this.#over.signal.aborted;

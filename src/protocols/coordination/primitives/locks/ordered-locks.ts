@@ -72,7 +72,7 @@ export class OrderedLocks implements Grants {
   async inspect(name: string, options: ReadOptions = {}): Promise<GrantInspection | undefined> {
     checkCall('inspect', readArguments, options);
     checkNames({ name });
-    const answer = await this.#store.client.query({ kind: 'grant.inspect', name, ...this.#shown }, options);
+    const answer = await this.#store.client.query({ kind: 'grant.inspect', name, runs: true, agents: true }, options);
     if (!answer.ok) throw lockError(name, answer, this.#store.nameOf);
     if (answer.value === undefined) return undefined;
     return withAgents(parseReply(inspection, answer.value));
@@ -82,16 +82,17 @@ export class OrderedLocks implements Grants {
     checkCall('held', heldArguments, options);
     const { limit = 100, ...reading } = options;
     const found: GrantInspection[] = [];
-    const pages = this.#store.client.pagesWithin(prefix, { kind: 'grant.list', ...this.#shown }, locksPage, reading);
+    const pages = this.#store.client.pagesWithin(
+      prefix,
+      { kind: 'grant.list', runs: true, agents: true },
+      locksPage,
+      reading,
+    );
     for await (const { grants: locks } of pages) {
       found.push(...locks.filter(({ name }) => name.startsWith(prefix)));
       if (found.length >= limit) break;
     }
     return found.slice(0, limit).map(withAgents);
-  }
-
-  get #shown(): { readonly runs: true; readonly agents?: true } {
-    return this.#store.client.isKnownToSupport('deadlocks') ? { runs: true, agents: true } : { runs: true };
   }
 
   /** Rejects all waits with `STOPPED`, and releases locks and queue places, so others need not wait for expiry. */

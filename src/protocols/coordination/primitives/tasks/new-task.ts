@@ -76,7 +76,7 @@ export function newTaskCommand(store: Store, task: NewTask<unknown>): NewTaskCom
     backoffMs,
     ...(task.maxLosses !== undefined && { maxLosses: task.maxLosses }),
     ...(task.group !== undefined && { group: task.group }),
-    ...startFields(store.client, task.subject),
+    ...startFields(task.subject),
     ...(task.delayMs !== undefined && { delayMs: Math.ceil(task.delayMs) }),
     ...(task.replace && { replace: true, addId: newAddId(store) }),
     input: encodeInput('The input of a task', input),
