@@ -7,27 +7,26 @@ import { guarded } from './access/guard.ts';
 import { withoutInternals } from './internal-names.ts';
 import { checkInput, type Operation, type OperationContext } from './operation.ts';
 
-/** Loads operations by the first word of their names. */
-const loaders = new Map<string | undefined, () => Promise<readonly Operation[]>>([
+type Loader = () => Promise<readonly Operation[]>;
+
+/** Loads the core's operations by the first word of their names. Any other name is looked up among the features. */
+const loaders = new Map<string | undefined, Loader>([
   ['agents', async () => (await import('./operations/call.ts')).calls],
-  ['rounds', async () => (await import('../features/rounds/control/operations.ts')).rounds],
   ['tasks', async () => (await import('./operations/tasks.ts')).tasks],
   ['workflows', async () => (await import('./operations/workflows.ts')).workflows],
 ]);
+const ofFeatures: Loader = async () =>
+  (await import('../features/operations.ts')).featureGroups.flatMap(({ operations }) => operations);
 
 /** Each file is imported once, so that requests start in the order of their arrival. */
-const loaded = new Map<unknown, Promise<readonly Operation[]>>();
-
-function load(word: string | undefined): Promise<readonly Operation[]> | undefined {
-  const loader = loaders.get(word);
-  return loader && getOrInsert(loaded, word, loader);
-}
+const loaded = new Map<Loader, ReturnType<Loader>>();
+const load = (loader: Loader = ofFeatures): ReturnType<Loader> => getOrInsert(loaded, loader, loader);
 
 /** An import takes real time, so a simulation loads all files beforehand. */
-export const loadAllOperations = (): Promise<unknown> => Promise.all(loaders.keys().map(load));
+export const loadAllOperations = (): Promise<unknown> => Promise.all([...loaders.values(), ofFeatures].map(load));
 
 async function operationNamed(name: string): Promise<Operation> {
-  const found = (await load(name.split(' ', 1)[0]))?.find((one) => one.name === name);
+  const found = (await load(loaders.get(name.split(' ', 1)[0]))).find((one) => one.name === name);
   if (found?.acrossLinks === undefined) {
     const text = `'${name}' does not cross a link. Call an agent on the other side that does it there.`;
     throw new QuorateError('NOT_PERMITTED', text, { reason: 'across-link' });

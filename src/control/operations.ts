@@ -4,9 +4,9 @@
  */
 
 import { QuorateError } from '../base/errors.ts';
-import { links } from '../features/links/control/operations.ts';
-import { rounds } from '../features/rounds/control/operations.ts';
+import { featureGroups } from '../features/operations.ts';
 import type { Mesh } from '../node/mesh.ts';
+import type { CommandGroup } from './command-group.ts';
 import { checkInput, type Operation, type OperationContext } from './operation.ts';
 import { access } from './operations/access.ts';
 import { agents, agentsList } from './operations/agents.ts';
@@ -17,7 +17,6 @@ import { barrier } from './operations/barrier.ts';
 import { barriers } from './operations/barriers.ts';
 import { breakers } from './operations/breakers.ts';
 import { call, calls } from './operations/call.ts';
-import { channels } from './operations/channels.ts';
 import { claims } from './operations/claims.ts';
 import { doctor } from './operations/doctor.ts';
 import { documents } from './operations/documents.ts';
@@ -49,6 +48,9 @@ import { votes } from './operations/votes.ts';
 import { watch } from './operations/watch.ts';
 import { workflows } from './operations/workflows.ts';
 
+const ofFeatures = (section: CommandGroup['section']): Operation[] =>
+  featureGroups.flatMap((group) => (group.section === section ? group.operations : []));
+
 /** The operations, grouped and ordered as in `quorate --help`. */
 export const operationsByHeading: Readonly<Record<string, readonly Operation[]>> = {
   'Projects and nodes:': [status, doctor, drain, outbox],
@@ -57,8 +59,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     members,
     endMember,
     ...homes,
-    ...channels,
-    ...links,
+    ...ofFeatures('mesh'),
     ...access,
     ...forGranted(operationNamed),
     agents,
@@ -85,7 +86,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     ...leases,
     ...[...atoms, barrier, ...barriers, ...proposals, ...votes, ...auctions].map(scoped),
     ...workflows,
-    ...rounds,
+    ...ofFeatures('work'),
     ...schedules,
     ...streams,
     ...documents,
@@ -98,8 +99,6 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
 export const groups: Readonly<Record<string, string>> = {
   access: 'grant and revoke access, and rotate keys',
   homes: 'show the sites, regions and shards in which agents live',
-  channels: 'show the messages that wait between homes',
-  links: 'show and manage the sites that are linked to a hub',
   tasks: 'add, inspect and manage tasks and their queues',
   validators: 'show and change the validators',
   map: 'read and write shared key-value maps',
@@ -107,7 +106,6 @@ export const groups: Readonly<Record<string, string>> = {
   barriers: 'barriers, for clients',
   auction: 'run auctions among agents',
   workflows: 'start, inspect, approve and manage workflow runs',
-  rounds: 'show, answer and export the rounds that runs ask',
   schedules: 'start work at set times, like cron',
   streams: 'list, read and delete durable streams',
   documents: 'Yjs documents, for clients',
@@ -116,6 +114,7 @@ export const groups: Readonly<Record<string, string>> = {
   variables: 'show and change shared variables',
   breakers: 'list, reset and trip circuit breakers',
   limits: 'list and resume rate limits',
+  ...Object.fromEntries(featureGroups.map(({ name, summary }) => [name, summary])),
 };
 
 const operations: ReadonlyMap<string, Operation> = new Map(

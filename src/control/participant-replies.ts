@@ -1,4 +1,4 @@
-/** The shapes of the replies of votes, auctions, barriers and rounds. See `replies.ts`. */
+/** The shapes of the replies of votes, auctions and barriers. See `replies.ts`. */
 import * as v from 'valibot';
 import { list, named, text, time, value, whole, yes } from './replies.ts';
 
@@ -86,40 +86,6 @@ export const auctionState = named(
 export const auctionSummary = named(
   'AuctionSummary',
   v.object({ id: text, mechanism, phase: v.picklist(['bidding', 'revealing']), endsAt: time, named: yes }),
-);
-
-const seat = { agent: maybe(text), subject: maybe(text), weight: v.number() };
-const seats = list(named('RoundSeat', v.object(seat)));
-const answer = named(
-  'RoundAnswer',
-  v.object({
-    ...seat,
-    state: v.picklist(['answered', 'abstained', 'failed', 'gone', 'late']),
-    value,
-    cause: maybe(text),
-    refused: value,
-  }),
-);
-const roundHead = {
-  id: text,
-  name: text,
-  run: text,
-  openedAt: time,
-  deadlineAt: time,
-  end: maybe(v.picklist(['complete', 'deadline', 'settled', 'withdrawn'])),
-};
-export const roundSummary = named('RoundSummary', v.object({ ...roundHead, asked: whole, awaited: whole }));
-export const round = named(
-  'RoundStatus',
-  v.object({
-    ...roundHead,
-    question: value,
-    schema: value,
-    participants: seats,
-    missing: seats,
-    answers: maybe(list(answer)),
-    decisions: list(named('RoundDecision', v.object({ rule: text, options: value, outcome: v.record(text, v.any()) }))),
-  }),
 );
 
 const generation = { generation: whole, missing: list(text), missingUnnamed: whole };

@@ -14,7 +14,7 @@ import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
 import { isKeyExposed, isOpenToOthers, type System, systemOf } from '../../base/system.ts';
 import { describeVersion, tooOld } from '../../base/version.ts';
-import { checkLinks } from '../../features/links/control/diagnosis.ts';
+import { featureGroups } from '../../features/operations.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import type { MeshOptions } from '../../node/options.ts';
 import { lacksRoot } from '../default-home.ts';
@@ -56,7 +56,7 @@ export async function diagnose(mesh: Mesh, facts: DiagnosisFacts, signal: AbortS
     checkMailboxes(status),
     ...checkArchives(status),
     ...(await checkValidators(mesh, status, signal)),
-    ...(await checkLinks(mesh, signal)),
+    ...(await Promise.all(featureGroups.map((group) => group.diagnose?.(mesh, signal) ?? []))).flat(),
     ...diagnoseTuning(status, mesh.variables.announced(), (node) => mesh.membership.nameOf(node)),
   ];
   // Findings from continuous health monitoring take precedence over these one-off checks.

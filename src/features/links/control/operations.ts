@@ -3,6 +3,7 @@ import { QuorateError } from '../../../base/errors.ts';
 import { duration } from '../../../base/reporting/duration.ts';
 import { countLinks, fleetInWords, linkStates } from '../../../base/reporting/link-counts.ts';
 import { printable } from '../../../base/reporting/printable.ts';
+import type { CommandGroup } from '../../../control/command-group.ts';
 import {
   argument,
   flag,
@@ -19,6 +20,7 @@ import { type Operation, operation } from '../../../control/operation.ts';
 import { byLinkName, toneOfLink } from '../../../control/overview/fleet.ts';
 import { paint, plural, table, until } from '../../../control/text.ts';
 import type { Mesh } from '../../../node/mesh.ts';
+import { checkLinks } from './diagnosis.ts';
 
 type LinkStatus = Awaited<ReturnType<Mesh['links']['list']>>[number];
 
@@ -28,12 +30,12 @@ export const linkGrant = objectInFile<LinkStatus['grant']>(
 const site = argument('<name>', 'the name of the site, which is also that of its home', text);
 const grantHelp = 'what the site may do here, as JSON';
 
-export const links: readonly Operation[] = [
+const operations: readonly Operation[] = [
   operation({
     name: 'invite',
     route: 'links invite',
     access: 'administration',
-    // So the invitation is not stored as the answer for a repeat.
+    // A repeated request runs again, because a kept answer would store the secret invitation.
     repeatable: (input) => input,
     summary: 'print the line with which a site links to this hub',
     help: `
@@ -117,6 +119,14 @@ keep it secret until it is used. Start the site with it in QUORATE_LINK.
     text: (key) => `${key}\n`,
   }),
 ];
+
+export const links: CommandGroup = {
+  name: 'links',
+  summary: 'show and manage the sites that are linked to a hub',
+  section: 'mesh',
+  operations,
+  diagnose: checkLinks,
+};
 
 const colours = { good: paint.green, doubtful: paint.yellow, bad: paint.red, quiet: paint.dim };
 

@@ -1,4 +1,4 @@
-/** The rules for rounds. A client answers as its subject, and sees only the rounds that ask it or that it manages. */
+/** Who may use rounds. A client answers as its subject, and sees only the rounds that ask it or that it manages. */
 import type { Need, Principal } from '../../../base/access/access.ts';
 import { notGranted } from '../../../control/access/guard.ts';
 import { allNames, needs } from '../../../control/operation.ts';

@@ -3,22 +3,23 @@ import * as v from 'valibot';
 import type { Principal } from '../../../base/access/access.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { notInvited } from '../../../control/access/participants.ts';
+import type { CommandGroup } from '../../../control/command-group.ts';
 import { argument, json, oneOf, option, text, timeout, wholeFrom } from '../../../control/field.ts';
 import { printableJson } from '../../../control/json.ts';
 import { needs, type Operation, operation } from '../../../control/operation.ts';
 import { lacking, maxListed, without } from '../../../control/operations/listing.ts';
 import { type RoundStatus, readRound } from '../../../control/overview/rounds.ts';
-import * as replies from '../../../control/participant-replies.ts';
 import { list, nothing } from '../../../control/replies.ts';
 import type { Mesh } from '../../../node/mesh.ts';
 import { answering, listingRounds, maySee } from './access.ts';
+import * as replies from './replies.ts';
 import { id, roundPage } from './round-page.ts';
 import { describeRound, describeRounds } from './round-text.ts';
 
 const timeoutMs = timeout();
 const as = option('--as <subject>', "the person who answers (default: the token's subject)", text);
 
-export const rounds: readonly Operation[] = [
+const operations: readonly Operation[] = [
   operation({
     name: 'rounds list',
     access: listingRounds,
@@ -107,6 +108,13 @@ Anybody who knows the id of the mesh can check the file, without a node:
   }),
   ...roundPage,
 ];
+
+export const rounds: CommandGroup = {
+  name: 'rounds',
+  summary: 'show, answer and export the rounds that runs ask',
+  section: 'work',
+  operations,
+};
 
 async function roundFor(
   client: Principal | undefined,

@@ -22,7 +22,7 @@ export const roundPage: readonly Operation[] = [
       const cheaply = { largeValues: false, signal };
       const round = await readRound(mesh, wanted, cheaply);
       if (round.end === undefined) return { ...tableOf(round), isFinal: false };
-      // The run is read first, because its end may bring an outcome.
+      // A run can add decisions until it ends. So the round is final only if it is read after that end.
       const { endedAt } = await mesh.workflows.get(round.run).status(cheaply);
       return { ...tableOf(await readRound(mesh, wanted, { signal })), isFinal: endedAt !== undefined };
     },

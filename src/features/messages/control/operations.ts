@@ -1,20 +1,21 @@
 /** The channels that carry messages between homes. */
 
-import { type ChannelStatus, notesOn } from '../../base/reporting/channel-status.ts';
-import { duration } from '../../base/reporting/duration.ts';
-import { printable } from '../../base/reporting/printable.ts';
-import { defaultHome } from '../default-home.ts';
-import { argument, option, text, timeout } from '../field.ts';
-import { type Operation, operation } from '../operation.ts';
-import { channelInWords, homeInWords } from '../overview/words.ts';
-import { plural, table } from '../text.ts';
+import { type ChannelStatus, notesOn } from '../../../base/reporting/channel-status.ts';
+import { duration } from '../../../base/reporting/duration.ts';
+import { printable } from '../../../base/reporting/printable.ts';
+import type { CommandGroup } from '../../../control/command-group.ts';
+import { defaultHome } from '../../../control/default-home.ts';
+import { argument, option, text, timeout } from '../../../control/field.ts';
+import { type Operation, operation } from '../../../control/operation.ts';
+import { channelInWords, homeInWords } from '../../../control/overview/words.ts';
+import { plural, table } from '../../../control/text.ts';
 
 const ofSender = {
   home: option('--home <name>', 'the home that sends the messages (default: the root, or a linked site itself)', text),
   timeoutMs: timeout(),
 };
 
-export const channels: readonly Operation[] = [
+const operations: readonly Operation[] = [
   operation({
     name: 'channels list',
     access: 'administration',
@@ -50,6 +51,13 @@ export const channels: readonly Operation[] = [
     text: ({ discarded }) => `Discarded ${plural(discarded, 'message')}.\n`,
   }),
 ];
+
+export const channels: CommandGroup = {
+  name: 'channels',
+  summary: 'show the messages that wait between homes',
+  section: 'mesh',
+  operations,
+};
 
 function describeChannels(all: readonly ChannelStatus[]): string {
   if (all.length === 0) return 'That home has no channels. --home NAME shows those of another.\n';

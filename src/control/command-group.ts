@@ -1,0 +1,15 @@
+import type { Finding } from '../base/reporting/finding.ts';
+import type { Mesh } from '../node/mesh.ts';
+import type { Operation } from './operation.ts';
+
+/** What a feature adds to the command line, the HTTP API and `quorate doctor`. `features/operations.ts` lists them. */
+export interface CommandGroup {
+  /** The first word of its commands. */
+  readonly name: string;
+  readonly summary: string;
+  /** The part of `quorate --help` that lists it. */
+  readonly section: 'mesh' | 'work';
+  readonly operations: readonly Operation[];
+  /** Checks that cost too much for `mesh.health()`, so that only `quorate doctor` runs them. */
+  diagnose?(mesh: Mesh, signal: AbortSignal): Promise<Finding[]>;
+}

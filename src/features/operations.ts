@@ -1,0 +1,7 @@
+/** The operations of all features. */
+import type { CommandGroup } from '../control/command-group.ts';
+import { links } from './links/control/operations.ts';
+import { channels } from './messages/control/operations.ts';
+import { rounds } from './rounds/control/operations.ts';
+
+export const featureGroups: readonly CommandGroup[] = [channels, links, rounds];
