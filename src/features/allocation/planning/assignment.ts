@@ -38,7 +38,7 @@ export const roomOf = (capacity: number, budget: number): Room => ({
 export const unitsThatFit = ({ capacity, budget }: Readonly<Room>, price: number): number =>
   price === 0 ? capacity : Math.min(capacity, Math.floor(budget / price));
 
-/** Negative `units` are given back. */
+/** Charges units at a price to a bidder's capacity and budget. Negative `units` are given back. */
 export function occupy(room: Room, price: number, units: number): void {
   room.capacity -= units;
   room.budget -= price * units;

@@ -87,7 +87,7 @@ function hasBestPrices({ supply, offers }: Market, { units, count }: Assignment)
   return count === sum(supply) && offers.every(({ lot, price }, at) => units[at] === 0 || price === best[lot]);
 }
 
-/** The count and the cost are solved in turn. One objective with a large reward for each unit would round prices away. */
+/** Maximizes the units assigned, and then minimizes their cost. One combined objective would round the prices away. */
 async function optimize(market: Market, greedy: Assignment, solver: Solver): Promise<Search> {
   const { goal, offers, rooms, supply } = market;
   const costs = costsOf(market);
@@ -126,7 +126,7 @@ function costsOf({ goal, offers }: Market): Float64Array {
   return new Float64Array(prices).map((price) => (goal === 'lowestCost' ? price : -price) / unit);
 }
 
-/** Has a column for each offer. Its rows are the supplies, the capacities, the budgets, and the least count. */
+/** Builds the linear program: a column for each offer, and rows for supplies, capacities, budgets and the least count. */
 function programOf({ supply, rooms, offers }: Market, costs: Float64Array, leastCount: number): Program {
   const capacities = rooms.map(({ capacity }) => capacity);
   const rowUpper = Float64Array.from([...supply, ...capacities, ...rooms.map(() => typicalSize), sum(supply)]);

@@ -16,12 +16,12 @@ const idleMs = 10_000;
 
 let files: Promise<() => HighsFiles> | undefined;
 
-/** A simulation calls this before it starts, because virtual time does not wait for an import. */
+/** Imports HiGHS. A simulation calls this before it starts, because virtual time does not wait for an import. */
 export const loadSolver = (): Promise<() => HighsFiles> =>
   (files ??= import('./highs-files.ts').then(({ highsFiles }) => highsFiles));
 
 interface Runner {
-  /** It solves one program at a time. */
+  /** Lets one program at a time into the solver. */
   readonly turns: Semaphore;
   solve(program: Program, limitMs: number, signal: AbortSignal | undefined): Promise<Solution>;
 }
@@ -60,7 +60,7 @@ function startWorker(workerData: HighsFiles): Worker {
   return new Worker(source, { eval: true, workerData, execArgv: [], env: {} });
 }
 
-/** Virtual time would race ahead of another thread. It stands still while this one is blocked. */
+/** The solver of simulations. It blocks the main thread, because virtual time would race ahead of a worker thread. */
 class ThisThread implements Runner {
   readonly turns = new Semaphore(1);
   #run: RunHighs | undefined;
@@ -73,7 +73,7 @@ class ThisThread implements Runner {
 
 const runners = { real: new OwnThread(), virtual: new ThisThread() };
 
-/** Only `signal` makes the solver reject. Its own failure must not end an allocation that has already made awards. */
+/** Returns a solver that rejects only on `signal`. A fault gives an unproven plan, since awards may be out already. */
 export function solverFor(clock: Pick<Clock, 'hold'>, signal?: AbortSignal): Solve {
   const runner: Runner = clock.hold === undefined ? runners.real : runners.virtual;
   return async (program, limitMs) => {

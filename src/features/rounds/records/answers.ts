@@ -14,7 +14,7 @@ import { roundNewsSchema, type SeatView } from '../validator/replies.ts';
 const correctionSchema = v.object({ seat: v.number(), cause: v.optional(v.string()), value: v.optional(bytes()) });
 export type Correction = v.InferOutput<typeof correctionSchema>;
 
-/** A verdict leaves out the answers that the schema has accepted unchanged. */
+/** A verdict lists the answers that the asker's schema has refused or changed. All others count as they were given. */
 const verdictSchema = v.optional(v.array(correctionSchema), []);
 
 /** The outcome of a round's wait. It refers to no large value, so a replay needs only the journal. */
@@ -78,7 +78,7 @@ function problemWithRule(given: unknown): string | undefined {
 
 export const ruleSchema = custom<AnyRule>(problemWithRule);
 
-/** The method is hidden, so that a run can return the round, or keep it in its state. */
+/** Builds a `Round`. Its `decide` is not enumerable, so that a run can return the round, or keep it in its state. */
 export function roundOf<Answer>(
   name: string,
   ended: EndedRound,

@@ -37,7 +37,7 @@ export async function exportRound(round: RoundView, home: Home, root: Home, with
 
   const load = async (stored: Uint8Array | undefined): Promise<FileValue | undefined> =>
     stored && fileValueOf(await client.load(stored, within), referenceIn(stored) !== undefined);
-  // The file is the statement, with values in place of their digests.
+  // The file holds what the validators have signed, with the values in place of their digests.
   const file = {
     format: fileFormat,
     ...statement,

@@ -11,7 +11,7 @@ const valueSchema = v.strictObject({
   json: v.unknown(),
   /** The stored bytes in base64, which the digest covers. */
   cbor: v.string(),
-  /** The digest is the root of the value's chunks. */
+  /** Set for a large value, whose digest is the Merkle root of its chunks and not the hash of its bytes. */
   chunked: v.optional(v.literal(true)),
 });
 export type FileValue = v.InferOutput<typeof valueSchema>;

@@ -118,7 +118,7 @@ export class HomeRounds implements Rounds {
   }
 }
 
-/** Lets a step read what its run has just decided. Any write takes those decisions along, and a repeat is harmless. */
+/** Stores the pending decisions of the run whose step is calling, so that the step can read them. Safe to repeat. */
 function storeOwnDecisions(): Promise<void> | undefined {
   const place = inRun.getStore();
   const pending = place?.step && place.tenure.state.piggybacked?.next[0];

@@ -17,6 +17,6 @@ export async function issuesIn(json: unknown, jsonSchema: object): Promise<Stand
     const [, pointer = '', message = text] = /^#(\S*): (.*?)\.?$/s.exec(text) ?? [];
     return { message, path: pointer.split('/').slice(1) };
   });
-  // An issue that a deeper one follows only says that this part has failed.
+  // The validator reports an object before its faulty field. Only the issue of the field helps the user.
   return issues.filter(({ path }, at) => path.length >= (issues[at + 1]?.path.length ?? 0));
 }

@@ -59,7 +59,7 @@ export interface VerifiedRound<Answer = unknown>
 const groupId = (problem: string) =>
   v.pipe(v.string(problem), v.trim(), v.toLowerCase(), v.regex(/^[0-9a-f]{64}$/, problem));
 
-/** A Map, or a key that is undefined, would otherwise pass for no key, and so turn the check off. */
+/** Checks the option `keys`. A Map or an undefined key is refused, since it would silently turn off a site's check. */
 function problemWithKeys(given: unknown): string | undefined {
   if (typeof given !== 'object' || given === null || Symbol.iterator in given)
     return 'must be an object with a key for the name of each site';
@@ -164,7 +164,7 @@ function requireSigned(
   }
 }
 
-/** Also checks the readable copy, because that is what a person believes. */
+/** Returns the digest of a value's bytes. Throws if its readable JSON differs from them, since people read only that. */
 function digestOf(value: FileValue | undefined, field: string): string | undefined {
   if (value === undefined) return undefined;
   const bytes = bytesOf(value);
@@ -175,7 +175,7 @@ function digestOf(value: FileValue | undefined, field: string): string | undefin
   return digestOfValue(bytes);
 }
 
-/** The order of keys does not count, because formatters change it. */
+/** Compares two JSON values without regard to the order of keys, which formatters change. */
 function isSameJson(a: unknown, b: unknown): boolean {
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return a === b;
   const fields = Object.entries(a);

@@ -36,7 +36,7 @@ export function borda<Choice extends RoundChoice = string>(
   };
 }
 
-/** Every candidate gets the points of a ballot's unranked ones, and the ranked get more. So a ballot costs its length. */
+/** Sums the points. Those of unranked candidates are added once for all, so a ballot takes time only for those it names. */
 function pointsOf({ candidates, ballots }: Poll<Ranking>): Map<RoundChoice, bigint> {
   const extra = new Map<RoundChoice, bigint>();
   let common = 0n;

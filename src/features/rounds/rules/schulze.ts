@@ -7,9 +7,9 @@ import { outcomeOf } from './outcome.ts';
 import { needsOf, type Poll, pollOf, toSecure } from './poll.ts';
 import type { RoundChoice, RuleOptions, RuleOutcome } from './rules.ts';
 
-/** The method takes cubic time, and blocks the event loop meanwhile. */
+/** Schulze's method takes cubic time in the candidates, and blocks the event loop meanwhile. */
 const maxCandidates = 256;
-/** Without `candidates`, one runaway answer must not exceed the limit for all. */
+/** The most candidates in one answer if `candidates` is not given, so that no single answer can fail the whole count. */
 const maxUnlisted = maxCandidates / 2;
 
 /** `matrix[a][b]` compares two candidates by their positions in the poll. */
