@@ -1,5 +1,6 @@
 /** The machine that orders a node's commands: the primitives, workflows, saved states, schedules, streams, documents. */
 
+import { createJournal } from '../features/journal.ts';
 import { MirroredMaps } from '../features/links/mirrors/rows/reducer.ts';
 import { LinksReducer } from '../features/links/validator/reducer.ts';
 import { hasSentToItself } from '../features/messages/channels/by-agent.ts';
@@ -21,7 +22,6 @@ import { StreamsReducer } from '../work/streams/reducer.ts';
 import { heads } from '../work/streams/store.ts';
 import { InviteesReducer } from '../work/workflows/journal/invitees.ts';
 import type { HomesIn } from '../work/workflows/journal/reclaims.ts';
-import { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import { StandInsReducer } from '../work/workflows/journal/stand-ins.ts';
 import { DocumentsReducer } from './shared/documents/reducer.ts';
 import { hasDocument } from './shared/documents/store.ts';
@@ -64,7 +64,7 @@ export function createReducers(verify: VerifySignature, stateMachines: readonly 
     ...primitiveReducers({ verify, stateMachines }).map((one) =>
       one.name === 'map' ? new MirroredMaps(new MeshMaps()) : one,
     ),
-    new JournalReducer(),
+    createJournal(),
     Object.assign(new StatesReducer(ownsRows), { voiceOf }),
     new SchedulesReducer(),
     new StreamsReducer(),

@@ -3,6 +3,7 @@
  * A constant is found by its name, wherever it is in `src`. If several files set that name, a third element names an
  * export of the file that is meant.
  */
+
 export type LimitSource = readonly [what: string, name: string, beside?: string];
 
 export const limitSources: Record<string, readonly LimitSource[]> = {

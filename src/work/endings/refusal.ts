@@ -23,7 +23,7 @@ const ended = (rows: RowReader, subject: string): Answer =>
   refused('NOT_PERMITTED', { reason: 'revoked', subject, isBanned: rows.has(bans, [subject]) });
 
 export function refusalOfEnded(given: { readonly kind: string }, context: GuardContext): Answer | undefined {
-  const command = given as JournalCommand | ScheduleCommand | TaskCommand;
+  const command = given as JournalCommand | ScheduleCommand | TaskCommand | (NewWork & { kind: 'journal.answer' });
   const { rows } = context;
   switch (command.kind) {
     case 'journal.start': {

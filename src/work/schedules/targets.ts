@@ -6,7 +6,7 @@ import * as v from 'valibot';
 import { TasksReducer } from '../../protocols/coordination/primitives/tasks/reducer.ts';
 import type { RowReader } from '../../protocols/store/declare.ts';
 import type { Sent } from '../../protocols/store/store.ts';
-import { JournalReducer } from '../workflows/journal/reducer.ts';
+import { answerTo } from '../workflows/journal/queries.ts';
 import { isAlarm } from './alarm-names.ts';
 import { alarmsQueue, callBackoffMs, callsQueue, type ShownTick, type Target } from './commands.ts';
 
@@ -31,8 +31,7 @@ export function startCommand(target: Target, queue: TargetQueue, id: string, inp
 export const cancelCommand = (queue: TargetQueue, id: string): Sent =>
   queue === undefined ? { kind: 'journal.tell', id, what: 'cancel' } : { kind: 'tasks.cancel', queue, key: id };
 
-// They keep all their state in rows, so any instance can answer.
-const journal = new JournalReducer();
+// It keeps all its state in rows, so any instance can answer.
 const tasks = new TasksReducer();
 
 const work = v.object({ state: v.string(), error: v.fallback(v.optional(v.string()), undefined) });
@@ -47,7 +46,7 @@ export function stateOfTask(rows: RowReader, queue: string, key: string): string
 export function stateOfWork(rows: RowReader, queue: TargetQueue, id: string): Pick<ShownTick, 'state' | 'error'> {
   const answer =
     queue === undefined
-      ? journal.query({ kind: 'journal.get', id }, rows)
+      ? answerTo({ kind: 'journal.get', id }, rows)
       : tasks.query({ kind: 'tasks.get', queue, key: id }, rows);
   if (!answer.ok || answer.value === undefined) return { state: 'forgotten' };
   const { state, error } = queue === undefined ? v.parse(run, answer.value).head : v.parse(work, answer.value);

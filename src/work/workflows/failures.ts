@@ -16,12 +16,12 @@ import {
   thrownIn,
 } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
-import { bounceReasons } from '../../features/messages/channels/commands.ts';
 import { maxNameLength } from '../../protocols/store/declare.ts';
 import { otherVersion } from '../../protocols/store/store.ts';
 import type { Approval } from './calls.ts';
 import { maxCalls, maxUnread } from './journal/commands.ts';
 import type { Head } from './journal/replies.ts';
+import { bounceReasons } from './journal/rows/message.ts';
 import { describeConflict, type PatchConflict } from './patches.ts';
 
 /** Returns the error in an entry. Tolerates any shape, because another node may have written the entry. */

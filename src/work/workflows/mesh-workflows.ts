@@ -6,7 +6,6 @@ import type { CleanupOptions, CleanupReport } from '../../base/cleanup.ts';
 import { during, type Work } from '../../base/reporting/telemetry.ts';
 import { currentDependent } from '../../base/run-scope.ts';
 import type { Value } from '../../base/value.ts';
-import { dependentField } from '../../features/messages/validator/dependents.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { RetryOptions } from '../../protocols/store/store.ts';
 import {
@@ -25,6 +24,7 @@ import { type HandleParts, runHandle } from './handles/run-handle.ts';
 import { RunReader } from './handles/run-reader.ts';
 import { states } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
+import { dependentField } from './journal/retention.ts';
 import { standInWorkflow } from './journal/stand-in-commands.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import type { Child } from './run/children.ts';

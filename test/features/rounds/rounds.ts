@@ -3,6 +3,7 @@ import { expect } from 'vitest';
 import { StatesReducer } from '../../../src/agents/shared/states/reducer.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../src/base/value.ts';
+import { createJournal } from '../../../src/features/journal.ts';
 import { ChannelsReducer } from '../../../src/features/messages/channels/reducer.ts';
 import type { Participant } from '../../../src/features/rounds/validator/commands.ts';
 import { type Asking, entriesToOpen } from '../../../src/features/rounds/validator/opening.ts';
@@ -15,7 +16,7 @@ import type {
 } from '../../../src/features/rounds/validator/replies.ts';
 import { decodeStored } from '../../../src/protocols/store/client/answers.ts';
 import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
-import { JournalReducer } from '../../../src/work/workflows/journal/reducer.ts';
+import { asSent } from '../../../src/work/workflows/journal/commands.ts';
 import { subjectsTurn } from '../../../src/work/workflows/journal/rows/large-runs.ts';
 import { day, Journals } from '../../work/workflows/journal/journals.ts';
 
@@ -25,11 +26,20 @@ export const judges = (count: number, stem = ''): Participant[] =>
   Array.from({ length: count }, (_, index) => ({ agent: `judge/${stem}${index}`, weight: 1, to: '' }));
 
 export const opening = (call: number, participants: readonly Participant[], more: Partial<Asking> = {}) =>
-  entriesToOpen({ call, label: 'ask rank', name: 'rank', home: '', deadlineMs: day, question, participants, ...more });
+  entriesToOpen({
+    call,
+    label: 'ask rank',
+    name: 'rank',
+    home: '',
+    deadlineMs: day,
+    question,
+    participants,
+    ...more,
+  }).map(asSent);
 
 export class Rounds extends Journals {
   constructor(channels = new ChannelsReducer()) {
-    super(new CoordinationMachine([new JournalReducer(), new StatesReducer(), channels, new RoundsReducer()]));
+    super(new CoordinationMachine([createJournal(), new StatesReducer(), channels, new RoundsReducer()]));
     this.attend();
     this.must({ kind: 'journal.start', id: 'asker', workflow: 'build', input: question, subject: 'owner' });
   }

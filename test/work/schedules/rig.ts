@@ -2,6 +2,7 @@
 
 import { decodePayload, decodeValue, encodePayload, encodeValue } from '../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { createJournal } from '../../../src/features/journal.ts';
 import { changesOf } from '../../../src/protocols/coordination/primitives/tasks/commands.ts';
 import { TasksReducer } from '../../../src/protocols/coordination/primitives/tasks/reducer.ts';
 import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
@@ -9,9 +10,8 @@ import { planOf } from '../../../src/work/schedules/calendar.ts';
 import type { Definition, Due, Shown } from '../../../src/work/schedules/commands.ts';
 import { SchedulesReducer } from '../../../src/work/schedules/reducer.ts';
 import { tickOf } from '../../../src/work/schedules/tick-id.ts';
-import { JournalReducer } from '../../../src/work/workflows/journal/reducer.ts';
 
-export const reducers = () => [new SchedulesReducer(), new JournalReducer(), new TasksReducer()];
+export const reducers = () => [new SchedulesReducer(), createJournal(), new TasksReducer()];
 /** A whole second. */
 export const began = 1_700_000_000_000;
 const node = 'node' as NodeId;

@@ -5,12 +5,12 @@ import { expect, it } from 'vitest';
 import { StatesReducer } from '../../../src/agents/shared/states/reducer.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../src/base/value.ts';
+import { createJournal } from '../../../src/features/journal.ts';
 import { done, type RowReducer } from '../../../src/protocols/store/declare.ts';
 import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
 import { portionItems } from '../../../src/work/streams/answering.ts';
 import { StreamsReducer } from '../../../src/work/streams/reducer.ts';
 import { decoded } from '../../../src/work/workflows/failures.ts';
-import { JournalReducer } from '../../../src/work/workflows/journal/reducer.ts';
 import { runs } from '../../simulation/seeds.ts';
 import { day, Journals, nodes, type Owned } from '../workflows/journal/journals.ts';
 
@@ -38,7 +38,7 @@ class Group extends Journals {
       apply: ({ message }) => done(posted.push(message)),
       query: () => done(),
     };
-    const reducers = [new JournalReducer(), new StatesReducer(), new StreamsReducer(), channels];
+    const reducers = [createJournal(), new StatesReducer(), new StreamsReducer(), channels];
     super(new CoordinationMachine(reducers, undefined, { quotaBytes }));
     this.posted = posted;
   }

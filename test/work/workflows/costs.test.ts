@@ -1,8 +1,8 @@
 /** What a run costs in messages, and that the shortcuts for a run of the starting node lose nothing. */
 import { describe, expect, it, vi } from 'vitest';
 import { decodePayload } from '../../../src/base/encoding/codec.ts';
+import { createJournal } from '../../../src/features/journal.ts';
 import type { Flow } from '../../../src/work/workflows/calls.ts';
-import { JournalReducer } from '../../../src/work/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/work/workflows/mesh-workflows.ts';
 import { SharedOrder, settle } from '../../protocols/store/local-store.ts';
 import { outcomeOf, until } from './waiting.ts';
@@ -11,7 +11,7 @@ const kindOf = (bytes: Uint8Array): string =>
   (decodePayload(bytes) as unknown as { value: { kind: string } }).value.kind;
 
 /** A node that defines some workflows, and logs what it sends and hears. */
-async function worker(shared = new SharedOrder([new JournalReducer()])) {
+async function worker(shared = new SharedOrder([createJournal()])) {
   const store = shared.node();
   const { submit, query, subscribe } = store.ordering;
   const [log, keys] = [[] as string[], [] as string[]];

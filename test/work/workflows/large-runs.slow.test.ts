@@ -3,8 +3,8 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, it, vi } from 'vitest';
 import { createMesh } from '../../../src/control/create-mesh.ts';
+import { createJournal } from '../../../src/features/journal.ts';
 import type { Flow } from '../../../src/work/workflows/calls.ts';
-import { JournalReducer } from '../../../src/work/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/work/workflows/mesh-workflows.ts';
 import type { WorkflowRun } from '../../../src/work/workflows/workflows.ts';
 import { SharedOrder, settle, type TestStore } from '../../protocols/store/local-store.ts';
@@ -43,7 +43,7 @@ it.each([
 ])(
   'a replay of %i results of %i bytes reads each once, when it gets there, and undoes with each',
   async (steps, size) => {
-    const shared = new SharedOrder([new JournalReducer()]);
+    const shared = new SharedOrder([createJournal()]);
     const store = shared.node();
     const read = metered(store);
     const [first, next] = [new MeshWorkflows(shared.node()), new MeshWorkflows(store)];
@@ -75,7 +75,7 @@ it.each([
 it('an execution keeps no result that the code has let go', async () => {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   const store = shared.node();
   const seen: WeakRef<object>[] = [];
   const submit = store.client.submit.bind(store.client);
@@ -98,7 +98,7 @@ it('an execution keeps no result that the code has let go', async () => {
 });
 
 it('a history has the first 16 MiB of values, and the sizes of the others', { tags: ['large'] }, async () => {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   const store = shared.node();
   const read = metered(store);
   const [owner, reader] = [new MeshWorkflows(shared.node()), new MeshWorkflows(store)];
@@ -117,7 +117,7 @@ it('a history has the first 16 MiB of values, and the sizes of the others', { ta
 });
 
 it('a node keeps its runs while it takes a minute to store a result', async () => {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   const store = shared.node();
   const upload = store.ordering.values.upload.bind(store.ordering.values);
   vi.spyOn(store.ordering.values, 'upload').mockImplementation(async (value, options) => {
@@ -159,7 +159,7 @@ it('no signal has more than a few hundred listeners, however many steps wait', a
 });
 
 it('a node with many runs reads one page of them for each event', async () => {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   const store = shared.node();
   const workflows = new MeshWorkflows(store);
   const { start } = workflows.define('work', (flow) => flow.event('go'));

@@ -1,9 +1,9 @@
 /** Managing runs from outside, where time matters. */
 import { describe, expect, it } from 'vitest';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
+import { createJournal } from '../../../src/features/journal.ts';
 import type { Flow } from '../../../src/work/workflows/calls.ts';
 import { stuckError } from '../../../src/work/workflows/failures.ts';
-import { JournalReducer } from '../../../src/work/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/work/workflows/mesh-workflows.ts';
 import type { WorkflowRun, WorkflowWait } from '../../../src/work/workflows/workflows.ts';
 import { SharedOrder } from '../../protocols/store/local-store.ts';
@@ -13,7 +13,7 @@ import { outcomeOf, until } from './waiting.ts';
 const numbers = (count: number): number[] => [...Array(count).keys()];
 
 function setUp() {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   const warnings: string[] = [];
   const workflows = new MeshWorkflows(shared.node(), (text) => warnings.push(text));
   const pass = (ms: number, end = shared.clock.now() + ms) => until(shared, () => shared.clock.now() >= end);

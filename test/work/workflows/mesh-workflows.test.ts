@@ -4,8 +4,8 @@ import { QuorateError } from '../../../src/base/errors.ts';
 import { Alarm } from '../../../src/base/runtime/alarm.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { createMesh } from '../../../src/control/create-mesh.ts';
+import { createJournal } from '../../../src/features/journal.ts';
 import type { Flow } from '../../../src/work/workflows/calls.ts';
-import { JournalReducer } from '../../../src/work/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/work/workflows/mesh-workflows.ts';
 import { type Fault, SharedOrder, settle } from '../../protocols/store/local-store.ts';
 import { seeds } from '../../simulation/seeds.ts';
@@ -16,7 +16,7 @@ const faults: readonly Fault[] = ['before', 'after', 'later'];
 describe.each(seeds(5))('seed %i', (seed) => {
   it('each step runs once and in order, whatever becomes of the commands', async () => {
     const rng = seededRng(seed);
-    const shared = new SharedOrder([new JournalReducer()]);
+    const shared = new SharedOrder([createJournal()]);
     const store = shared.node();
     const workflows = new MeshWorkflows(store);
     const begun: number[] = [];
@@ -45,7 +45,7 @@ describe.each(seeds(5))('seed %i', (seed) => {
 });
 
 it('a node whose workflows the validators refused offers them again, and then takes its runs', async () => {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   const errors: unknown[] = [];
   const store = { ...shared.node(), onError: (error: unknown) => void errors.push(error) };
   vi.spyOn(store.client, 'submit').mockResolvedValueOnce({ ok: false, code: 'LIMIT_EXCEEDED', data: {} });
@@ -61,7 +61,7 @@ it('a node whose workflows the validators refused offers them again, and then ta
 });
 
 it('what a malicious member writes into journals ends no process', async () => {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   const [honest, hostile] = [shared.node(), shared.node()];
   const { client, self } = hostile;
   const workflows = new MeshWorkflows(honest);
@@ -97,7 +97,7 @@ describe('a child run', () => {
 
   /** A parent on one node, whose only call is a child run on another one, which has begun. */
   async function family(code: (flow: Flow, cut: () => void) => unknown = childOf) {
-    const shared = new SharedOrder([new JournalReducer()]);
+    const shared = new SharedOrder([createJournal()]);
     const [first, second] = [shared.node(), shared.node()] as const;
     const [parents, children] = [new MeshWorkflows(first), new MeshWorkflows(second)] as const;
     const cut = (): void => shared.fail(first.self, 'before', 'before', 'before');
@@ -179,7 +179,7 @@ describe('a child run', () => {
 });
 
 it('a run begins though a validator refused at first to tell of it', async () => {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   const errors: unknown[] = [];
   const store = { ...shared.node(), onError: (error: unknown) => void errors.push(error) };
   const query = store.client.query.bind(store.client);
@@ -204,7 +204,7 @@ it('a run begins though a validator refused at first to tell of it', async () =>
 });
 
 it('a cancellation that overtakes the news of its run is heard at once', async () => {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   const store = shared.node();
   const workflows = new MeshWorkflows(store);
   workflows.define('work', (flow) => flow.sleep(60_000));
@@ -222,7 +222,7 @@ it('a cancellation that overtakes the news of its run is heard at once', async (
 });
 
 it('a run goes on after a validator has refused what it did, and does nothing twice', async () => {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   const errors: unknown[] = [];
   const store = { ...shared.node(), onError: (error: unknown) => void errors.push(error) };
   const submit = store.client.submit.bind(store.client);
@@ -245,7 +245,7 @@ it('a run goes on after a validator has refused what it did, and does nothing tw
 });
 
 it('a cancelled step that ignores its signal keeps its place from others for seconds only', async () => {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   const workflows = new MeshWorkflows(shared.node());
   const begun: string[] = [];
   const code = (flow: Flow): Promise<unknown> =>
@@ -269,7 +269,7 @@ it('a cancelled step that ignores its signal keeps its place from others for sec
 
 describe('a step that blocks its process for longer than the lease', () => {
   async function blocked(nodes: number, step: (block: () => void, signal: AbortSignal) => unknown) {
-    const shared = new SharedOrder([new JournalReducer()]);
+    const shared = new SharedOrder([createJournal()]);
     const warnings: unknown[] = [];
     let begun = 0;
     const block = (): void => {
@@ -322,7 +322,7 @@ it.each([
   ['an object that throws when it is read', Object.defineProperty({}, 'name', { enumerable: true, get: () => fail() })],
   ['an error whose message is cut within a character', new Error(`${'x'.repeat(1_022)}😀😀`)],
 ])('a workflow and a step may throw %s', async (_, thrown) => {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   const workflows = new MeshWorkflows(shared.node());
   const seen: unknown[] = [];
   const { start } = workflows.define('work', async (flow) => {
@@ -340,7 +340,7 @@ function fail(): never {
 }
 
 it('a node that stops does not wait for the next try of a step', async () => {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   const workflows = new MeshWorkflows(shared.node());
   let tries = 0;
   const refused = (): never => {
@@ -360,7 +360,7 @@ it('a node that stops does not wait for the next try of a step', async () => {
 });
 
 it('a run that reuses the id of a forgotten run gets none of its step results', async () => {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   const workflows = new MeshWorkflows(shared.node());
   const late = Promise.withResolvers<string>();
   workflows.define('work', async (flow, day: string) => {
@@ -382,7 +382,7 @@ it('a run that reuses the id of a forgotten run gets none of its step results', 
 });
 
 it('a step is not repeated because its result cannot be stored', async () => {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   const workflows = new MeshWorkflows(shared.node());
   const pay = vi.fn(() => new Set(['receipt']));
   const run = await workflows.define('pay', (flow) => flow.step('pay', pay, { retries: 3 })).start();
@@ -402,7 +402,7 @@ it('a run that has ended leaves no alarm, which would keep its journal in memory
 });
 
 it('a made-up id of a run is valid, or the error says what to do', async () => {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   const workflows = new MeshWorkflows(shared.node());
   const name = `a${'😀'.repeat(110)}`;
   const child = workflows.define(name, () => 1);
@@ -414,7 +414,7 @@ it('a made-up id of a run is valid, or the error says what to do', async () => {
 });
 
 it('steps that end while the lease is lost are not repeated, however many runs there are', async () => {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   const workflows = new MeshWorkflows(shared.node());
   const paid = Promise.withResolvers<void>();
   const pay = vi.fn(() => paid.promise);
@@ -437,7 +437,7 @@ it('a step whose key is given as undefined gets the default key', async () => {
 });
 
 it('a node that stops lets an undo end, so that the next node does not repeat it', async () => {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   const refunded = Promise.withResolvers<void>();
   const undo = vi.fn(() => refunded.promise);
   const code = async (flow: Flow): Promise<void> => {

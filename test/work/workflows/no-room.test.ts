@@ -1,8 +1,8 @@
 /** Runs when the storage is full, and on validators that are not upgraded yet. */
 import { describe, expect, it } from 'vitest';
 import { encodePayload } from '../../../src/base/encoding/codec.ts';
+import { createJournal } from '../../../src/features/journal.ts';
 import type { Flow } from '../../../src/work/workflows/calls.ts';
-import { JournalReducer } from '../../../src/work/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/work/workflows/mesh-workflows.ts';
 import type { WorkflowRun } from '../../../src/work/workflows/workflows.ts';
 import { SharedOrder, type TestStore } from '../../protocols/store/local-store.ts';
@@ -45,7 +45,7 @@ const full = { code: 'LIMIT_EXCEEDED', data: { what: 'storage' } };
 
 describe.each([20_000, 100_000])('with results of %i bytes and a quota of 1 MiB', (bytes) => {
   it('a run ends in the reserve, while starts and signals are refused', async () => {
-    const shared = new SharedOrder([new JournalReducer()]);
+    const shared = new SharedOrder([createJournal()]);
     await using mesh = setUp(shared, 0, 0);
     await mesh.setQuota(1 << 20);
     let isFull = false;
@@ -67,7 +67,7 @@ describe.each([20_000, 100_000])('with results of %i bytes and a quota of 1 MiB'
   });
 
   async function stuck() {
-    const shared = new SharedOrder([new JournalReducer()]);
+    const shared = new SharedOrder([createJournal()]);
     const mesh = setUp(shared, 2_000_000 / bytes, bytes);
     await mesh.setQuota(1 << 20);
     const run = await mesh.workflows.start('fill');
@@ -105,7 +105,7 @@ describe.each([20_000, 100_000])('with results of %i bytes and a quota of 1 MiB'
 });
 
 it('a run that is cancelled just as it gives up is undone', async () => {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   await using mesh = setUp(shared, 100, 20_000);
   await mesh.setQuota(1 << 20);
   const run = await mesh.workflows.start('fill');
@@ -124,7 +124,7 @@ it('a run that is cancelled just as it gives up is undone', async () => {
 });
 
 it('a parent waits while its child is stuck for lack of room', async () => {
-  const shared = new SharedOrder([new JournalReducer()]);
+  const shared = new SharedOrder([createJournal()]);
   await using mesh = setUp(shared, 100, 20_000);
   await mesh.setQuota(1 << 20);
   const run = await mesh.workflows.define('parent', (flow) => flow.child('fill', 1, { id: 'child' })).start();

@@ -1,6 +1,7 @@
 /** Processes that define the same workflows, and that a test can kill. */
+
+import { createJournal } from '../../../src/features/journal.ts';
 import type { Flow } from '../../../src/work/workflows/calls.ts';
-import { JournalReducer } from '../../../src/work/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/work/workflows/mesh-workflows.ts';
 import type { WorkflowOptions, WorkflowRun } from '../../../src/work/workflows/workflows.ts';
 import { SharedOrder, settle } from '../../protocols/store/local-store.ts';
@@ -12,7 +13,7 @@ export type Code = (flow: Flow, input: never) => unknown;
 type Death = 'exit' | 'hang';
 
 export class Scene {
-  readonly shared = new SharedOrder([new JournalReducer()]);
+  readonly shared = new SharedOrder([createJournal()]);
   readonly client = new MeshWorkflows(this.shared.node());
   readonly warnings: unknown[] = [];
   isAlive = false;

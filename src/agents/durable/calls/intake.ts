@@ -4,11 +4,11 @@
  */
 
 import { whenSettled } from '../../../base/catching.ts';
-import { dependentField } from '../../../features/messages/validator/dependents.ts';
 import type { DurableCall } from '../../../protocols/messaging/durable-calls.ts';
 import type { Sent } from '../../../protocols/store/store.ts';
 import type { RunEnd } from '../../../work/workflows/failures.ts';
 import { forEver } from '../../../work/workflows/journal/commands.ts';
+import { dependentField } from '../../../work/workflows/journal/retention.ts';
 import type { Terms } from '../../../work/workflows/journal/rows/message.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import type { FencedStore } from '../../shared/states/fenced-store.ts';

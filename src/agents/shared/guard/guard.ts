@@ -9,7 +9,8 @@
  */
 import * as v from 'valibot';
 import type { ChannelCommand } from '../../../features/messages/channels/commands.ts';
-import { parseRoundId } from '../../../features/rounds/validator/commands.ts';
+import type { MessageCommand } from '../../../features/messages/validator/commands.ts';
+import { type PersonCommand, parseRoundId } from '../../../features/rounds/validator/commands.ts';
 import type { Answer, GuardContext } from '../../../protocols/store/declare.ts';
 import { refusalOfEnded } from '../../../work/endings/refusal.ts';
 import { hostRules, hostsOfKind, kindAbove } from '../../../work/host-rules.ts';
@@ -49,7 +50,9 @@ type Guarded =
   | IndexCommand
   | InviteeCommand
   | JournalCommand
+  | MessageCommand
   | NameCommand
+  | PersonCommand
   | ScheduleCommand
   | StatesCommand
   | StreamCommand

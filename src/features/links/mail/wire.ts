@@ -4,8 +4,8 @@ import type { LinkRequest } from '../../../base/links/links.ts';
 import { refusalReasons } from '../../../base/reporting/link-refusals.ts';
 import { maxNameLength, trace, whole } from '../../../protocols/store/declare.ts';
 import { askingRound, attestation } from '../../../work/workflows/journal/rows/attestation.ts';
-import { maxMethodLength } from '../../../work/workflows/journal/rows/message.ts';
-import { batchSize, bounceReasons } from '../../messages/channels/commands.ts';
+import { bounceReasons, maxMethodLength } from '../../../work/workflows/journal/rows/message.ts';
+import { batchSize } from '../../messages/channels/commands.ts';
 
 const text = (most: number) =>
   v.pipe(

@@ -5,6 +5,7 @@ import type { Value } from '../../../base/value.ts';
 import { name, since, whole } from '../../../protocols/store/declare.ts';
 import { defineRefusals } from '../../../protocols/store/store.ts';
 import { rootName } from '../../../work/homes/names.ts';
+import { bounceReasons } from '../../../work/workflows/journal/rows/message.ts';
 
 /**
  * The time for which a sender keeps the messages that another home has acknowledged, in case that home is restored. It
@@ -206,10 +207,5 @@ export const loss = v.object({
 });
 export type Loss = v.InferOutput<typeof loss>;
 
-/**
- * Why a message comes back to the journal: a home was `forgotten`, `replaced`, or `restored` with a gap, an operator gave
- * it up, the kind of its agent is `unknown`, or the receiver has refused it.
- */
-export const bounceReasons = ['forgotten', 'replaced', 'restored', 'discarded', 'unknown', ...refusalReasons] as const;
 export const bounceSchema = v.strictObject({ reason: v.picklist(bounceReasons), from: home, to: v.optional(home) });
 export type Bounce = v.InferOutput<typeof bounceSchema>;

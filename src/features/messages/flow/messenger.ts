@@ -20,7 +20,6 @@ import {
   isCallable,
   maxMethodLength,
   maxReleased,
-  maxStaged,
   maxStreamName,
   type Outgoing,
   type Route,
@@ -29,6 +28,7 @@ import {
 import type { Way } from '../../../work/workflows/messages.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import { traced } from '../../../work/workflows/run/spans.ts';
+import { maxStaged, stagingEntry } from '../validator/commands.ts';
 import { agentNamed } from './addressing.ts';
 
 /** The end of an action carries this many bytes of messages, beside its result and its state. */
@@ -232,11 +232,11 @@ function* stagingOf(all: readonly Committed[]): Generator<Written, void> {
   for (const [index, one] of all.entries()) {
     const size = bytesOfMessages([one]);
     if (index > from && (bytes + size > maxStageBytes || index - from === maxStaged)) {
-      yield { kind: 'stages', from, messages: all.slice(from, index) };
+      yield stagingEntry(from, all.slice(from, index));
       from = index;
       bytes = 0;
     }
     bytes += size;
   }
-  yield { kind: 'stages', from, messages: all.slice(from) };
+  yield stagingEntry(from, all.slice(from));
 }

@@ -9,29 +9,10 @@
 
 import type { Dependent } from '../../../base/dependent.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import type { Store } from '../../../protocols/store/store.ts';
-import { keep, unschedule } from '../../../work/workflows/journal/retention.ts';
+import { setDependent } from '../../../work/workflows/journal/retention.ts';
 import type { Change } from '../../../work/workflows/journal/rows/change.ts';
 import { isStale } from '../../../work/workflows/journal/rows/entries.ts';
 import type { MessageOf } from '../../../work/workflows/journal/rows/message.ts';
-import type { Run } from '../../../work/workflows/journal/rows/run.ts';
-
-interface KeptFor {
-  readonly dependent: Dependent;
-  /** The name of the run's own home. */
-  readonly home: string;
-}
-
-/** Returns the field of `journal.start` that names a dependent. Work in the run's own home needs none. */
-export function dependentField({ home }: Store, dependent: Dependent): { readonly keptFor?: KeptFor } {
-  return dependent.home === home ? {} : { keptFor: { dependent, home } };
-}
-
-/** A key belongs to one step, so a run has only the dependent that has sent it last. */
-export function keepFor(change: Change, run: Run, { dependent, home }: KeptFor): void {
-  run.home = home;
-  setDependent(change, run, dependent);
-}
 
 export function receiveInquiry(change: Change, inquiry: MessageOf<'inquiry'>, node: NodeId): void {
   const { id, subject, dependent, from } = inquiry;
@@ -44,12 +25,6 @@ export function receiveInquiry(change: Change, inquiry: MessageOf<'inquiry'>, no
 export function waive(change: Change, { id, dependent }: MessageOf<'inquiry' | 'waiver'>): void {
   const run = change.runs.find(id);
   if (run?.dependent !== undefined && isSame(run.dependent, dependent)) setDependent(change, run, undefined);
-}
-
-function setDependent(change: Change, run: Run, dependent: Dependent | undefined): void {
-  unschedule(change, run);
-  run.dependent = dependent;
-  if (run.ended !== undefined) keep(change, run);
 }
 
 function isOpen({ rows, runs }: Change, { run: id, token, call }: Dependent): boolean {

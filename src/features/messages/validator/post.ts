@@ -7,24 +7,24 @@
  * - A call has a row in `callees` until it has its result, or its callee has been sent a cancellation.
  */
 
-import type { Change } from '../../../work/workflows/journal/rows/change.ts';
+import { table } from '../../../protocols/store/declare.ts';
+import { type Change, letterOf } from '../../../work/workflows/journal/rows/change.ts';
 import { entryAt } from '../../../work/workflows/journal/rows/entries.ts';
 import { type Route, replyTo } from '../../../work/workflows/journal/rows/message.ts';
 import { payerWith, type Run } from '../../../work/workflows/journal/rows/run.ts';
-import { callees, type Letter, releases, staged } from '../../../work/workflows/journal/rows/tables.ts';
+import { callees, type Letter } from '../../../work/workflows/journal/rows/tables.ts';
 import { withdraw } from '../channels/rows.ts';
-import { attested } from './signed-answers.ts';
+import { signerOf } from './hooks.ts';
 import { finishItem } from './subscriptions.ts';
 
-export const releasePrefix = 'release ';
+/** The batch of an action has the number of its run. */
+export const staged = table<[batch: number, index: number], Letter>('journal.staged');
+/** The batches that each agent has yet to release, and how many letters of each it has committed. */
+export const releases = table<[agent: string, turn: number], readonly [batch: number, count: number]>(
+  'journal.release',
+);
 
-/** Returns a letter for which `run` pays. It may outlast that run. */
-export const letterOf = (run: Run, message: Letter['message'], route: Route): Letter => ({
-  message,
-  route,
-  node: run.starter,
-  name: run.workflow,
-});
+export const releasePrefix = 'release ';
 
 /** Posts a message of a run, behind those that its agent has committed and that are still being released. */
 export function post({ rows, context, letters }: Change, run: Run, message: Letter['message'], route: Route): void {
@@ -56,13 +56,9 @@ export function postResult(change: Change, run: Run): void {
   const outcome = kind === 'ended' ? { state: ended, value, subject: run.subject } : { state: 'deleted' as const };
   const route = { from: run.home ?? sender.home, to: sender.home };
   const result = { ...replyTo(id, sender), ...outcome } as const;
-  letters.push(letterOf(run, sender.pledge ? attested(change, run, sender.pledge, result) : result, route));
-}
-
-/** Posts a sealed answer that its site has kept back for the round's duration. */
-export function postReveal(change: Change, number: number): void {
-  const run = change.runs.get(number);
-  if (run !== undefined && !run.isForgotten) postResult(change, run);
+  letters.push(
+    letterOf(run, sender.pledge ? signerOf(change).attested(change, run, sender.pledge, result) : result, route),
+  );
 }
 
 /** Cancels what a call has called, or takes it back if it has not left. The cancellation follows the call's route. */

@@ -17,8 +17,8 @@ import { isFromHome, type MessageOf, replyTo } from '../../../work/workflows/jou
 import { isOneWay, type Run } from '../../../work/workflows/journal/rows/run.ts';
 import { spent } from '../../../work/workflows/journal/rows/tables.ts';
 import { createCall, revive } from '../../../work/workflows/journal/starts.ts';
+import { signerOf } from './hooks.ts';
 import { postResult } from './post.ts';
-import { acceptSet, pledgeFor } from './signed-answers.ts';
 import { watchUnknown } from './unknown-agents.ts';
 
 export interface Arrival {
@@ -47,7 +47,7 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
     namedKeys: true,
     generated: true,
   });
-  const pledge = sender.round?.terms && pledgeFor(change, message);
+  const pledge = sender.round?.terms && signerOf(change).pledgeFor(change, message);
   run.sender = pledge === undefined ? sender : { ...sender, pledge };
   run.isBeside = isQuestion;
   if (home !== sender.home) run.home = home;
@@ -103,7 +103,8 @@ function answerRepeat(
   } else if (known.sender?.call !== undefined) {
     known.sender = { ...known.sender, call };
     const closed = sender.round?.closed;
-    if (closed === undefined ? known.ended !== undefined : acceptSet(change, known, closed)) postResult(change, known);
+    if (closed === undefined ? known.ended !== undefined : signerOf(change).acceptSet(change, known, closed))
+      postResult(change, known);
   }
 }
 

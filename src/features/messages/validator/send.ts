@@ -6,9 +6,9 @@
  */
 
 import { encodeValue } from '../../../base/encoding/codec.ts';
-import type { WholeEntry, Written } from '../../../work/workflows/journal/commands.ts';
+import type { WholeEntry } from '../../../work/workflows/journal/commands.ts';
 import { isDropped } from '../../../work/workflows/journal/owners.ts';
-import type { Change } from '../../../work/workflows/journal/rows/change.ts';
+import { type Change, letterOf } from '../../../work/workflows/journal/rows/change.ts';
 import { add, entryAt } from '../../../work/workflows/journal/rows/entries.ts';
 import {
   type Committed,
@@ -19,8 +19,9 @@ import {
   type Sends,
 } from '../../../work/workflows/journal/rows/message.ts';
 import { payerOf, payerWith, type Run } from '../../../work/workflows/journal/rows/run.ts';
-import { callees, type Letter, releases, spent, staged } from '../../../work/workflows/journal/rows/tables.ts';
-import { letterOf, post, releasePrefix, releaseStaged } from './post.ts';
+import { callees, type Letter, spent } from '../../../work/workflows/journal/rows/tables.ts';
+import type { Staging } from './commands.ts';
+import { post, releasePrefix, releaseStaged, releases, staged } from './post.ts';
 
 /** `place` tells the messages of one run apart. `call` is set if the run waits for the result. */
 export function callOf(
@@ -99,7 +100,8 @@ export function sendAtEnd(change: Change, run: Run, sends: Sends): void {
 }
 
 /** Each owner stages all messages anew, over those of the owner before it. */
-export function stage(change: Change, run: Run, { from, messages }: Written & { kind: 'stages' }): void {
+export function stage(change: Change, run: Run, { from, messages }: Staging): void {
+  if (run.agent === undefined) return;
   for (const [at, one] of messages.entries()) {
     const letter = letterOf(run, endingWith(change, run, one, from + at), one.route);
     change.rows.put(staged, [run.number, from + at], letter, payerWith(run));

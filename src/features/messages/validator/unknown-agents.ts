@@ -5,10 +5,9 @@ import { rootName } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
 import { dropRun } from '../../../work/workflows/journal/agent-changes.ts';
 import { saveQueues, turnsOf } from '../../../work/workflows/journal/owners.ts';
-import type { Change } from '../../../work/workflows/journal/rows/change.ts';
+import { type Change, letterOf } from '../../../work/workflows/journal/rows/change.ts';
 import { replyTo } from '../../../work/workflows/journal/rows/message.ts';
 import { payerWith, type Run } from '../../../work/workflows/journal/rows/run.ts';
-import { letterOf } from './post.ts';
 
 export const unknownPrefix = 'unknown ';
 

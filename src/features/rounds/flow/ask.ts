@@ -9,6 +9,7 @@ import type { Round, RoundDecision } from '../api/round.ts';
 import type { AskRoundOptions } from '../api/rounds.ts';
 import { endedRoundSchema, roundOf } from '../records/answers.ts';
 import { maxDecisions } from '../validator/commands.ts';
+import { asWritten } from '../validator/opening.ts';
 import { digestOfValue } from '../validator/statement.ts';
 import { checkTerms } from './ask-arguments.ts';
 import { OpenRound } from './open-round.ts';
@@ -42,7 +43,7 @@ function recorderOf(execution: Execution, id: string, name: string): (decision: 
       const value = encodeLarge('The decision', decision);
       const digest = digestOfValue(value);
       if (!recorded.has(digest))
-        execution.tell({ type: 'piggyback', entry: { kind: 'round', act: 'decides', id, value } });
+        execution.tell({ type: 'piggyback', entry: asWritten({ kind: 'round', act: 'decides', id, value }) });
       recorded.add(digest);
     } catch (error) {
       const text = `The outcome of the rule '${decision.rule}' is not recorded with the round '${name}'. ${messageOf(error)}`;

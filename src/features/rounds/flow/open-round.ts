@@ -21,7 +21,7 @@ import type { RoundAnswer } from '../api/round.ts';
 import { type AnyRule, answerOf, type Correction, type EndedRound, seatOf } from '../records/answers.ts';
 import { loadSeat, readSeats } from '../records/reading.ts';
 import { correctionOf, encodeJsonSchema } from '../records/schemas.ts';
-import { entriesToOpen } from '../validator/opening.ts';
+import { asWritten, entriesToOpen } from '../validator/opening.ts';
 import { type RoundNews, roundNewsSchema, type SeatView } from '../validator/replies.ts';
 import type { RoundTerms } from './ask-arguments.ts';
 import { mayLackKeys, seatingOf } from './participants.ts';
@@ -124,7 +124,8 @@ export class OpenRound implements Attendant {
       isChecked: schema && true,
       threshold,
     });
-    if (until !== undefined && threshold === undefined) entries.push({ kind: 'round', act: 'settles', call });
+    if (until !== undefined && threshold === undefined)
+      entries.push(asWritten({ kind: 'round', act: 'settles', call }));
     return entries;
   }
 
@@ -148,8 +149,8 @@ export class OpenRound implements Attendant {
     const answers = (await this.#seatsOf(news)).map(({ seat, correction }) => answerOf(seat, correction));
     const seen = answers.filter(({ state }) => state !== 'late').length;
     const threshold = thresholdOf(until, answers);
-    if (threshold === undefined) return [{ kind: 'round', act: 'settles', call }];
-    return [{ kind: 'round', act: 'awaits', call, seen, threshold }];
+    if (threshold === undefined) return [asWritten({ kind: 'round', act: 'settles', call })];
+    return [asWritten({ kind: 'round', act: 'awaits', call, seen, threshold })];
   }
 
   #closing(call: number, round: Pick<EndedRound, 'id' | 'end'>, checked: readonly CheckedSeat[]): Written[] {
@@ -158,7 +159,7 @@ export class OpenRound implements Attendant {
     const verdict = encodeLarge(subject, corrections);
     const ended: EndedRound = { ...round, seats: checked.map(({ seat }) => seat), verdict };
     return [
-      { kind: 'round', act: 'checks', call, value: verdict },
+      asWritten({ kind: 'round', act: 'checks', call, value: verdict }),
       { kind: 'done', call, name: this.label, value: encodeLarge(subject, ended) },
     ];
   }

@@ -4,9 +4,9 @@ import { nodeIdFromPublicKey } from '../../../base/identity/node-id.ts';
 import { zoneIn } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
 import type { FlowServices } from '../../../work/workflows/flow-services.ts';
-import { rosterOf } from '../../../work/workflows/journal/rows/signatures.ts';
 import type { Participant } from '../validator/commands.ts';
 import type { Asking } from '../validator/opening.ts';
+import { rosterOf } from '../validator/signatures.ts';
 import type { RoundTerms } from './ask-arguments.ts';
 
 /** Returns true if this node's copy of the links may lack a key: it has just started, or a site has just linked. */

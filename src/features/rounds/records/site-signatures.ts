@@ -3,14 +3,8 @@
 import { isSignedBy } from '../../../base/identity/foreign-signature.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { unproved } from '../../../work/homes/proof.ts';
-import {
-  digestOfSet,
-  digestOfTerms,
-  isGenuine,
-  rosterOf,
-  sealText,
-} from '../../../work/workflows/journal/rows/signatures.ts';
 import type { SeatView } from '../validator/replies.ts';
+import { digestOfSet, digestOfTerms, isGenuine, rosterOf, sealText } from '../validator/signatures.ts';
 import type { RoundFile } from './file-format.ts';
 
 const hasAnswer = ({ state }: SeatView): boolean => state === 'answered' || state === 'abstained';

@@ -4,9 +4,8 @@ import { encodeValue } from '../../../base/encoding/codec.ts';
 import { digestOfStored } from '../../../base/encoding/same-value.ts';
 import type { WholeEntry } from '../../../work/workflows/journal/commands.ts';
 import type { Change } from '../../../work/workflows/journal/rows/change.ts';
-import { add } from '../../../work/workflows/journal/rows/entries.ts';
+import { add, isStale } from '../../../work/workflows/journal/rows/entries.ts';
 import type { Run } from '../../../work/workflows/journal/rows/run.ts';
-import { digestOfTerms } from '../../../work/workflows/journal/rows/signatures.ts';
 import { bytesOfSeat, maxDecisions, type Opening, type RoundEntry } from './commands.ts';
 import { checkThreshold, endRound } from './progress.ts';
 import { leaveRound } from './retention.ts';
@@ -27,6 +26,7 @@ import {
   saveSeat,
   seatOfPerson,
 } from './rows.ts';
+import { digestOfTerms } from './signatures.ts';
 import { sweep } from './sweep.ts';
 
 type Act<Name> = RoundEntry & { readonly act: Name };
@@ -74,6 +74,7 @@ function steer(change: Change, round: RoundHead | undefined, entry: Act<'awaits'
 }
 
 function prepare(change: Change, run: Run, entry: Act<'prepares'>): void {
+  if (isStale(change.rows, run, { kind: 'waits', call: entry.call, name: '' })) return;
   const draft = draftOf(change, run, entry.call);
   if (entry.value !== undefined)
     change.rows.put(roundValues, [draft.number, 'schema'], entry.value, payerOfRound(draft));

@@ -1,9 +1,9 @@
-/** Splits the opening of a round into entries that each fit into a command. */
+/** Builds the entries that the owner of a run writes about a round, so that each fits into a command. */
 
 import { storedApart } from '../../../base/encoding/value-reference.ts';
 import { maxValueBytes } from '../../../protocols/store/declare.ts';
 import type { Written } from '../../../work/workflows/journal/commands.ts';
-import { bytesOfSeat, maxSeatsAtOnce, type Opening, type Participant } from './commands.ts';
+import { bytesOfSeat, maxSeatsAtOnce, type Opening, type Participant, type RoundEntry } from './commands.ts';
 
 /** An entry has room for this beside its value. */
 const maxSeatBytes = maxValueBytes / 2;
@@ -20,23 +20,36 @@ export interface Asking extends Omit<Opening, 'from' | 'seats'> {
   readonly participants: readonly Participant[];
 }
 
+/** Wraps an entry of rounds, so that the owner's journal can queue it. */
+export function asWritten(entry: RoundEntry): Written {
+  const { act, value } = entry;
+  const bytes = act === 'prepares' ? entry.seats.reduce((sum, one) => sum + bytesOfSeat(one), 0) : 0;
+  return {
+    kind: 'ofPart',
+    ...(value && { value }),
+    forPart: { fields: entry, bytes, mayAddEntries: act === 'awaits' || act === 'settles' },
+  };
+}
+
 /** Returns the entries to write, in order. The last is the wait. */
 export function entriesToOpen(asking: Asking): Written[] {
   const { call, label, deadlineMs, question, schema, participants, ...terms } = asking;
   if (question.length > Math.max(maxCopyBytes, maxCopiedBytes / participants.length)) storedApart.add(question);
   const entries: Written[] = [];
-  if (schema !== undefined) entries.push({ kind: 'round', act: 'prepares', call, from: 0, seats: [], value: schema });
+  if (schema !== undefined)
+    entries.push(asWritten({ kind: 'round', act: 'prepares', call, from: 0, seats: [], value: schema }));
   let from = 0;
   let bytes = 0;
   for (const [index, participant] of participants.entries()) {
     const size = bytesOfSeat(participant);
     if (bytes + size > maxSeatBytes || index - from === maxSeatsAtOnce) {
-      entries.push({ kind: 'round', act: 'prepares', call, from, seats: participants.slice(from, index) });
+      entries.push(asWritten({ kind: 'round', act: 'prepares', call, from, seats: participants.slice(from, index) }));
       from = index;
       bytes = 0;
     }
     bytes += size;
   }
   const round = { ...terms, from, seats: participants.slice(from) };
-  return [...entries, { kind: 'waits', call, name: label, timeoutMs: deadlineMs, value: question, round }];
+  const forPart = { fields: { round }, bytes: bytes + (terms.signing ? JSON.stringify(terms.signing).length : 0) };
+  return [...entries, { kind: 'waits', call, name: label, timeoutMs: deadlineMs, value: question, forPart }];
 }

@@ -15,8 +15,7 @@ import { maxToldBytes, runTopic } from '../../../work/workflows/journal/commands
 import { tellEntry } from '../../../work/workflows/journal/owners.ts';
 import type { Change } from '../../../work/workflows/journal/rows/change.ts';
 import { add, watchTimeouts } from '../../../work/workflows/journal/rows/entries.ts';
-import { payerOf, type Run } from '../../../work/workflows/journal/rows/run.ts';
-import { digestOfSet } from '../../../work/workflows/journal/rows/signatures.ts';
+import { hasStopped, payerOf, type Run } from '../../../work/workflows/journal/rows/run.ts';
 import { calls, part, timeouts } from '../../../work/workflows/journal/rows/tables.ts';
 import type { RoundNews } from './replies.ts';
 import {
@@ -36,6 +35,7 @@ import {
   stopAsking,
   withoutRoute,
 } from './rows.ts';
+import { digestOfSet } from './signatures.ts';
 import { sweep } from './sweep.ts';
 
 export type Response = Pick<Seat, 'state' | 'value' | 'why' | 'commitment' | 'seal' | 'salt' | 'signature'>;
@@ -113,7 +113,7 @@ export function checkThreshold(change: Change, round: OpenedRound): void {
 
 /** Returns false if the wait whose time is up is not that of a round. */
 export function endAtDeadline(change: Change, run: Run, call: number): boolean {
-  const round = roundAt(change.rows, run.number, call);
+  const round = run.roundKey === undefined ? undefined : roundAt(change.rows, run.number, call);
   if (!isOpen(round)) return false;
   stopWaiting(change, round);
   return true;
@@ -131,8 +131,6 @@ export function endRound(change: Change, round: OpenedRound, end: NonNullable<Ro
   context.emit(runTopic(run.id), true);
   sweep(change, round);
 }
-
-export const hasStopped = ({ ended, undoing }: Run): boolean => (ended ?? undoing) !== undefined;
 
 /** Small answers come with the news. Unless the owner checks them, they also end the wait, which saves a commit. */
 function tellEnd(change: Change, round: OpenedRound, news: RoundNews): void {

@@ -6,10 +6,10 @@
 import { isSignedBy } from '../../../base/identity/foreign-signature.ts';
 import type { Change } from '../../../work/workflows/journal/rows/change.ts';
 import type { MessageOf } from '../../../work/workflows/journal/rows/message.ts';
-import { isGenuine, sealText } from '../../../work/workflows/journal/rows/signatures.ts';
 import { stopAwaiting } from '../../messages/channels/rows.ts';
 import { commit, type Response, respond, responseWith } from './progress.ts';
 import { askedRuns, isAwaited, isOpen, type OpenedRound, roundHeads, type Seat, seatAt } from './rows.ts';
+import { isGenuine, sealText } from './signatures.ts';
 
 /** Returns false if the result is not the answer to a question. */
 export function receiveAnswer(change: Change, result: MessageOf<'result'>): boolean {

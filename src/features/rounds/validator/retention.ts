@@ -6,9 +6,10 @@
 import type { RowDeadline } from '../../../protocols/store/declare.ts';
 import { forEver } from '../../../work/workflows/journal/commands.ts';
 import { keptMs } from '../../../work/workflows/journal/retention.ts';
-import type { Budget, Change } from '../../../work/workflows/journal/rows/change.ts';
+import type { Change } from '../../../work/workflows/journal/rows/change.ts';
+import type { Budget } from '../../../work/workflows/journal/rows/part.ts';
 import type { Run } from '../../../work/workflows/journal/rows/run.ts';
-import { endRound, hasStopped } from './progress.ts';
+import { endRound } from './progress.ts';
 import {
   isOpen,
   keptRounds,
@@ -42,8 +43,9 @@ export function passRounds(former: Run, successor: Run): void {
 }
 
 /** Returns true unless a run that has stopped has rounds left to withdraw, to pass on or to delete. */
-export function releaseRounds(change: Change, run: Run, roundKey: number, budget: Budget): boolean {
-  if (!hasStopped(run)) return true;
+export function releaseRounds(change: Change, run: Run, budget: Budget): boolean {
+  const { roundKey } = run;
+  if (roundKey === undefined) return true;
   const { rows } = change;
   for (const [[, call]] of rows.range(roundOfCall, [run.number])) {
     if (budget.left <= 0) return false;

@@ -6,11 +6,10 @@
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowReader } from '../../../protocols/store/declare.ts';
-import type { Change } from '../../../work/workflows/journal/rows/change.ts';
+import { type Change, letterOf } from '../../../work/workflows/journal/rows/change.ts';
 import type { Sender } from '../../../work/workflows/journal/rows/message.ts';
 import type { Run } from '../../../work/workflows/journal/rows/run.ts';
 import { stopAwaiting, withdraw } from '../../messages/channels/rows.ts';
-import { letterOf } from '../../messages/validator/post.ts';
 import { callOf } from '../../messages/validator/send.ts';
 import {
   allSeats,
@@ -57,8 +56,8 @@ export function sweepOn(change: Change, number: number): void {
 /** Returns true if no seat is left. */
 function visitSome(change: Change, round: OpenedRound): boolean {
   for (; round.cursor < round.participants; round.cursor += 1) {
-    if (change.swept >= budget) return false;
-    change.swept += 1;
+    if (change.spentByParts >= budget) return false;
+    change.spentByParts += 1;
     const seat = seatAt(change.rows, round, round.cursor);
     if (round.ended !== undefined) close(change, round, seat);
     else if (isAwaited(round, seat)) ask(change, round, seat);
@@ -74,7 +73,7 @@ function ask(change: Change, round: OpenedRound, seat: Seat): void {
     rows.put(askedPeople, [subject as string, number], true, payerOfRound(round, subject));
     return;
   }
-  change.swept += messageCost;
+  change.spentByParts += messageCost;
   const run = runs.get(asker.number) as Run;
   const route = { from: terms.home, to };
   const asking = askingOf(rows, round, seat);
@@ -115,7 +114,7 @@ function close(change: Change, round: OpenedRound, seat: Seat): void {
   const isAsked = agent !== undefined && id !== undefined && rows.has(askedRuns, [id]);
   stopAsking(rows, round, seat);
   if (!isAsked) return;
-  change.swept += messageCost;
+  change.spentByParts += messageCost;
   if (withdraw(rows, id)) return;
   // A site whose result was dropped sends no other.
   if (seat.key !== undefined) stopAwaiting(rows, id);
@@ -126,8 +125,8 @@ function close(change: Change, round: OpenedRound, seat: Seat): void {
 /** Returns true if only the head is left. */
 function deleteSome(change: Change, { number }: RoundHead): boolean {
   for (const [key] of change.rows.range(roundParts, [number])) {
-    if (change.swept >= budget) return false;
-    change.swept += 1;
+    if (change.spentByParts >= budget) return false;
+    change.spentByParts += 1;
     change.rows.delete(roundParts, key);
   }
   return true;

@@ -1,6 +1,5 @@
 /** What becomes of the runs of an agent when its record changes hands, or is deleted. */
 
-import { dropSubscriptions } from '../../../features/messages/validator/subscriptions.ts';
 import { corrected, timeOfDate } from '../../../protocols/store/declare.ts';
 import { runsOfAgent } from '../../holds.ts';
 import { runTopic } from './commands.ts';
@@ -25,7 +24,7 @@ export function followRecord(change: Change, agent: string, how: Loss): void {
 /** None of the agent's runs or their descendants goes on. They are deleted in portions, and nothing is undone. */
 export function dropRuns(change: Change, agent: string): void {
   const { rows, runs } = change;
-  dropSubscriptions(change, agent);
+  for (const one of change.declared.parts) one.onAgentDeleted?.(change, agent);
   const last = rows.first(runsOfAgent, [agent], { reverse: true })?.[0][1];
   if (last === undefined) return;
   const first = firstOpenOf(rows, agent);

@@ -2,8 +2,7 @@
 
 import * as v from 'valibot';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
-import { bounceSchema } from '../../../features/messages/channels/commands.ts';
-import { bytesOfSeat, opening, personCommands, roundEntry } from '../../../features/rounds/validator/commands.ts';
+import type { Value } from '../../../base/value.ts';
 import {
   bytes,
   integer,
@@ -16,19 +15,7 @@ import {
   trace,
   whole,
 } from '../../../protocols/store/declare.ts';
-import {
-  bytesOfMessages,
-  type Committed,
-  committed,
-  dependent,
-  homeName,
-  maxStaged,
-  message,
-  outgoing,
-  route,
-  sends,
-  terms,
-} from './rows/message.ts';
+import { bytesOfMessages, type Committed, dependent, homeName, outgoing, sends, terms } from './rows/message.ts';
 
 /**
  * Steps, sleeps, waits and children of one run. One more fails the run, so use `flow.continueAsNew` or `flow.child`.
@@ -74,7 +61,21 @@ const sent = since(9, v.optional(sends));
 /** The run is a message that has not begun, and lets the calls of other senders pass (`rows/inboxes.ts`). */
 const stepsAside = since(9, flag);
 
-/** Entries that only the owner of a run may write. */
+export interface Kinded {
+  readonly kind: string;
+}
+
+/** The call waits for an event, an approval or the result of `message`. The validators fail it after `timeoutMs`. */
+const waits = v.strictObject({
+  kind: v.literal('waits'),
+  call,
+  name: label,
+  value,
+  timeoutMs: v.optional(whole(0, 2 ** 48)),
+  message: since(9, v.optional(outgoing)),
+});
+
+/** The other entries that only the owner of a run may write. */
 const written = v.variant('kind', [
   v.strictObject({
     kind: v.picklist(['done', 'failed']),
@@ -91,24 +92,6 @@ const written = v.variant('kind', [
     message: since(9, v.optional(outgoing)),
   }),
   v.strictObject({ kind: v.literal('ended'), name: v.picklist(['done', 'failed', 'cancelled']), value, sends: sent }),
-  /** The call waits for an event, an approval or the result of `message`. The validators fail it after `timeoutMs`. */
-  v.strictObject({
-    kind: v.literal('waits'),
-    call,
-    name: label,
-    value,
-    timeoutMs: v.optional(whole(0, 2 ** 48)),
-    message: since(9, v.optional(outgoing)),
-    /** The call waits for this round instead, and `timeoutMs` ends only that. */
-    round: since(9, v.optional(opening)),
-  }),
-  /** Stores messages for the end of an action, from this index on (`messages/send.ts`). It adds nothing to the journal. */
-  v.strictObject({
-    kind: since(9, v.literal('stages')),
-    from: whole(),
-    messages: v.pipe(v.array(committed), v.minLength(1), v.maxLength(maxStaged)),
-    value: none,
-  }),
   v.strictObject({ kind: v.picklist(['undone', 'notUndone']), call, name: label, value, tookMs }),
   // Notes: see `isNote`.
   v.strictObject({ kind: v.literal('began'), call: v.optional(call), name: v.optional(label), value }),
@@ -145,9 +128,32 @@ const written = v.variant('kind', [
    * should get the run back.
    */
   v.strictObject({ kind: v.literal('refused'), value, holds: flag, stepsAside }),
-  roundEntry,
 ]);
-export type Written = v.InferOutput<typeof written>;
+
+/** What an entry brings to a part of the journal (`rows/part.ts`). The run's owner passes it on without reading it. */
+export type ForPart = {
+  readonly fields: Readonly<Record<string, Value>>;
+  /** An upper bound of the size of the fields. */
+  readonly bytes: number;
+  /** The part may react by adding entries to the journal, which the owner must then read. */
+  readonly mayAddEntries?: boolean;
+};
+
+export type Written =
+  | v.InferOutput<typeof written>
+  | (v.InferOutput<typeof waits> & { readonly forPart?: ForPart })
+  /** Stands for a part's own entry, whose real kind is among its fields. It adds nothing to the journal. */
+  | { readonly kind: 'ofPart'; readonly value?: Uint8Array | undefined; readonly forPart: ForPart };
+
+export const forPartIn = (entry: Written): ForPart | undefined => ('forPart' in entry ? entry.forPart : undefined);
+
+/** Returns an entry as the validators expect it. */
+export function asSent(entry: Written): Value {
+  if (!('forPart' in entry)) return entry;
+  const { forPart, ...own } = entry;
+  return { ...own, ...forPart?.fields };
+}
+
 /** The entries with which a run is undone, released or ended. There is always room for them. */
 const lastKinds: ReadonlySet<string> = new Set(['failing', 'undone', 'notUndone', 'refused', 'left', 'ended']);
 
@@ -163,26 +169,24 @@ export const isPatchNote = ({ kind, call, name }: Entry): boolean =>
 
 /** Returns the messages that an entry carries, if it has any. */
 export function messagesIn(entry: Written): readonly Committed[] | undefined {
-  if (entry.kind === 'stages') return entry.messages;
   if ('sends' in entry) return typeof entry.sends === 'number' ? [] : entry.sends;
   return 'message' in entry && entry.message !== undefined ? [entry.message] : undefined;
 }
 
-/** Returns whether an entry sends messages, or concerns a round. Such an entry waits for room. */
-export const involvesOthers = (entry: Written): boolean =>
-  messagesIn(entry) !== undefined || entry.kind === 'round' || 'round' in entry;
+/** Returns whether an entry sends messages, or concerns a part. Such an entry waits for room. */
+export const involvesOthers = (entry: Written): boolean => messagesIn(entry) !== undefined || 'forPart' in entry;
 
 /** Returns false for an entry that only writes other rows. */
-export const isJournaled = ({ kind }: Written): boolean => kind !== 'stages' && kind !== 'round';
+export const isJournaled = ({ kind }: Written): boolean => kind !== 'ofPart';
 
-/** Returns an upper bound of the size of an entry's value, messages and participants. */
+/** Returns an upper bound of the size of an entry's value, its messages and what it has for a part. */
 export function bytesOfEntry(entry: Written): number {
   const messages = messagesIn(entry);
-  let bytes = (entry.value?.length ?? 0) + (messages === undefined ? 0 : bytesOfMessages(messages));
-  const seating = entry.kind === 'waits' ? entry.round : entry;
-  if (seating !== undefined && 'seats' in seating) for (const seat of seating.seats) bytes += bytesOfSeat(seat);
-  if (seating !== undefined && 'signing' in seating) bytes += JSON.stringify(seating.signing ?? '').length;
-  return bytes;
+  return (
+    (entry.value?.length ?? 0) +
+    (messages === undefined ? 0 : bytesOfMessages(messages)) +
+    (forPartIn(entry)?.bytes ?? 0)
+  );
 }
 
 /** Returns whether an entry is stored even if the storage is full. */
@@ -203,17 +207,18 @@ export type Control = (typeof controls)[number];
 /** [name, oldest version, latest version], and the retention of ended runs if the user chose one. */
 const served = v.strictTuple([name, whole(1), whole(1), v.optional(whole(1))]);
 
-const appendCommand = v.strictObject({
-  kind: v.literal('journal.append'),
-  id: name,
-  token: whole(1),
-  entries: v.pipe(v.array(written), v.minLength(1), v.maxLength(maxBatchEntries)),
-  /** The append comes with a save of the run's agent, so it is refused if the run is being undone. */
-  commits: since(7, flag),
-  /** If this ends a durable call, the answer brings the agent's next one in the place of an event. */
-  claim: since(9, flag),
-  terms: since(9, v.optional(terms)),
-});
+const appendCommand = (entry: v.GenericSchema<unknown, Written>) =>
+  v.strictObject({
+    kind: v.literal('journal.append'),
+    id: name,
+    token: whole(1),
+    entries: v.pipe(v.array(entry), v.minLength(1), v.maxLength(maxBatchEntries)),
+    /** The append comes with a save of the run's agent, so it is refused if the run is being undone. */
+    commits: since(7, flag),
+    /** If this ends a durable call, the answer brings the agent's next one in the place of an event. */
+    claim: since(9, flag),
+    terms: since(9, v.optional(terms)),
+  });
 
 const addsInvitee = since(9, v.literal('invitees.add'));
 
@@ -275,8 +280,7 @@ export const recordCommand = v.strictObject({
 });
 
 /** The most frequent commands come first, because the variants are tried in order. */
-export const journalCommands = v.variant('kind', [
-  appendCommand,
+const otherCommands = v.variant('kind', [
   startCommand,
   recordCommand,
   /** Begins a wait that takes something with this command. The answer is the length of the journal. */
@@ -366,14 +370,20 @@ export const journalCommands = v.variant('kind', [
   v.strictObject({ kind: since(7, v.literal('journal.follow')), agent: name, how: v.picklist(['lost', 'left']) }),
   /** Deletes all runs of an agent. */
   v.strictObject({ kind: since(7, v.literal('journal.drop')), agent: name }),
-  /** Takes messages for this group, whose name is `home`. Only reducers can send it. */
-  v.strictObject({ kind: since(9, v.literal('journal.receive')), home: homeName, messages: v.array(message) }),
-  /** Takes back a message that cannot arrive. Only the channels can send it. */
-  v.strictObject({ kind: since(9, v.literal('journal.bounce')), message, ...bounceSchema.entries }),
-  /** Only the streams give this command, with the items for a subscriber. */
-  v.strictObject({ kind: since(9, v.literal('journal.post')), route, messages: v.array(message) }),
-  ...personCommands.options,
 ]);
+
+/** Returns the schema of the journal's commands, with what its parts add. The type describes only the journal's own. */
+export function commandsWith(added: {
+  readonly commands: v.VariantOptions<'kind'>;
+  readonly entries: v.VariantOptions<'kind'>;
+  readonly waitFields: v.ObjectEntries;
+}): v.GenericSchema<unknown, JournalCommand> {
+  const wait = v.strictObject({ ...waits.entries, ...added.waitFields });
+  const entry: v.GenericSchema = v.variant('kind', [...written.options, wait, ...added.entries]);
+  const append = appendCommand(entry as v.GenericSchema<unknown, Written>);
+  const all: v.GenericSchema = v.variant('kind', [append, ...otherCommands.options, ...added.commands]);
+  return all as v.GenericSchema<unknown, JournalCommand>;
+}
 
 export const states = ['waiting', 'running', 'paused', 'stuck', 'undoing', 'done', 'failed', 'cancelled'] as const;
 
@@ -460,7 +470,7 @@ export const journalQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('journal.versions'), workflow: name }),
 ]);
 
-export type JournalCommand = v.InferOutput<typeof journalCommands>;
+export type JournalCommand = v.InferOutput<ReturnType<typeof appendCommand> | typeof otherCommands>;
 export type JournalQuery = v.InferOutput<typeof journalQueries>;
 /** Time until the runs of an unresponsive node move to another node. Locks use the same default. */
 export const workerLeaseMs = 10_000;

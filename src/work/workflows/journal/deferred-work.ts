@@ -6,17 +6,16 @@
 
 import { decodeValue } from '../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { cancelCallee, releaseStaged } from '../../../features/messages/validator/post.ts';
-import { releaseRounds } from '../../../features/rounds/validator/retention.ts';
 import { isPatchNote, runTopic } from './commands.ts';
 import { free } from './holdings.ts';
 import { endInvitation } from './invitations.ts';
 import { assign, parkUntil, tellOwner } from './owners.ts';
 import { expire } from './retention.ts';
-import { type Budget, type Change, maxRunsAtOnce } from './rows/change.ts';
+import { type Change, maxRunsAtOnce } from './rows/change.ts';
 import { add, entryAt } from './rows/entries.ts';
+import type { Budget } from './rows/part.ts';
 import { isApproval } from './rows/questions.ts';
-import { mayReopen, payerOf, type Run } from './rows/run.ts';
+import { hasPartRows, hasStopped, mayReopen, payerOf, type Run } from './rows/run.ts';
 import { callees, children, holdings, mailRows, part, runRows } from './rows/tables.ts';
 
 /** What visiting a child costs, if deleting a row costs 1. */
@@ -114,15 +113,16 @@ function cancelSome(change: Change, run: Run, budget: Budget): boolean {
   return true;
 }
 
-/** Returns true unless a run that has ended, or is being undone, has callees left to cancel or rounds to release. */
+/** Returns true unless a run that has stopped has callees left to cancel, or a part has rows left to release. */
 function recallSome(change: Change, run: Run, budget: Budget): boolean {
-  if (run.ended !== undefined && run.hasStaged) releaseStaged(change, run, 0);
-  if (run.roundKey !== undefined && !releaseRounds(change, run, run.roundKey, budget)) return false;
-  if (run.callees === 0 || (run.ended ?? run.undoing) === undefined) return true;
+  if (!hasStopped(run)) return true;
+  if (hasPartRows(run) && change.declared.parts.some((one) => one.onStopped?.(change, run, budget) === false))
+    return false;
+  if (run.callees === 0) return true;
   for (const [[, call]] of change.rows.range(callees, [run.number])) {
     if (budget.left <= 0) return false;
     budget.left -= calleeCost;
-    cancelCallee(change, run, call);
+    free(change, run, call);
   }
   return true;
 }

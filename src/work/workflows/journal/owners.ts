@@ -13,7 +13,6 @@
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
-import { postResult } from '../../../features/messages/validator/post.ts';
 import type { RowDeadline, RowReader } from '../../../protocols/store/declare.ts';
 import { timeOfDate } from '../../../protocols/store/declare.ts';
 import { holderToken, setDue, validHoldOf } from '../../holds.ts';
@@ -155,7 +154,7 @@ export function end(change: Change, run: Run): void {
   if (!mayReopen(run)) run.waiting = 0;
   watchTimeouts(change, run);
   keep(change, run);
-  if (run.sender !== undefined) postResult(change, run);
+  if (run.sender !== undefined) change.mail.reply(change, run);
   change.deferred.add(run);
 }
 

@@ -16,24 +16,6 @@
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
-import { bounce } from '../../../features/messages/validator/bounce.ts';
-import { deliverLetters, receive } from '../../../features/messages/validator/delivery.ts';
-import { postReveal, releasePrefix } from '../../../features/messages/validator/post.ts';
-import { releaseSome, sendAtEnd, sendNow, stage } from '../../../features/messages/validator/send.ts';
-import { revealPrefix } from '../../../features/messages/validator/signed-answers.ts';
-import {
-  askAgain,
-  askAgainPrefix,
-  leaveSome,
-  onAskAgain,
-  unsubscribePrefix,
-} from '../../../features/messages/validator/subscriptions.ts';
-import { giveUpIfUnknown, unknownPrefix } from '../../../features/messages/validator/unknown-agents.ts';
-import { actOnRound, openRound } from '../../../features/rounds/validator/asker.ts';
-import { answerRound, vacateSeat } from '../../../features/rounds/validator/people.ts';
-import { endAtDeadline } from '../../../features/rounds/validator/progress.ts';
-import { dropRound, leaveRound, roundExpiryPrefix } from '../../../features/rounds/validator/retention.ts';
-import { sweepOn, sweepPrefix } from '../../../features/rounds/validator/sweep.ts';
 import {
   type Answer,
   corrected,
@@ -53,10 +35,10 @@ import { approve } from './approvals.ts';
 import { advanceLines, attend, dismiss, onTimer } from './attendance.ts';
 import {
   alwaysFits,
+  commandsWith,
   entryOf,
   type JournalCommand,
   type JournalQuery,
-  journalCommands,
   journalQueries,
   maxToldBytes,
   runTopic,
@@ -88,7 +70,7 @@ import {
 import { answerTo } from './queries.ts';
 import { refused, tooMany } from './refusals.ts';
 import { expire, forget, hasKey, isAwaited, unschedule } from './retention.ts';
-import { Change, maxRunsAtOnce } from './rows/change.ts';
+import { Change, type Declared, type JournalPart, maxRunsAtOnce } from './rows/change.ts';
 import {
   add,
   entryAt,
@@ -102,7 +84,7 @@ import {
 import { noteTerms, stepAside } from './rows/inboxes.ts';
 import { takesLarge } from './rows/large-runs.ts';
 import { linePrefix } from './rows/lines.ts';
-import { findRun, isOneWay, payerOf, type Run, readRun } from './rows/run.ts';
+import { findRun, hasPartRows, hasStopped, isOneWay, payerOf, type Run, readRun } from './rows/run.ts';
 import { callees, calls, part, spent } from './rows/tables.ts';
 import { firstOpenOf } from './rows/turns.ts';
 import { share } from './sharing.ts';
@@ -124,9 +106,25 @@ const news: ReadonlySet<string> = new Set(['waits', 'failing', 'refused', 'conti
 
 export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> {
   readonly name = 'journal';
-  readonly commands = journalCommands;
+  readonly commands: ReturnType<typeof commandsWith>;
   readonly queries = journalQueries;
   readonly renewal = 'journal.attend';
+  readonly #declared: Declared;
+  /** The commands that parts have added, by their kinds. */
+  readonly #added = new Map<string, JournalPart['commands']>();
+
+  constructor(declared: Declared) {
+    const { parts } = declared;
+    this.#declared = declared;
+    this.commands = commandsWith({
+      commands: parts.flatMap(({ commands }) => commands?.schemas ?? []),
+      entries: parts.flatMap(({ entry }) => entry?.schema ?? []),
+      waitFields: Object.fromEntries(
+        parts.flatMap(({ waitField: field }) => (field ? [[field.name, field.schema]] : [])),
+      ),
+    });
+    for (const { commands } of parts) for (const kind in commands?.quotaClasses) this.#added.set(kind, commands);
+  }
 
   quotaClassOf(command: JournalCommand): QuotaClass {
     switch (command.kind) {
@@ -138,7 +136,6 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
       case 'journal.append':
         return command.entries.every(alwaysFits) ? 'end' : 'open';
       case 'journal.hold':
-      case 'journal.answer':
         return 'open';
       case 'journal.tell':
         return command.what === 'signal'
@@ -147,17 +144,19 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
             ? 'end'
             : 'open';
       default:
-        // That includes `attend`: no run is undone without a node.
-        return 'end';
+        // `attend` must always fit too: no run is undone without a node.
+        return this.#added.get(command.kind)?.quotaClasses[command.kind] ?? 'end';
     }
   }
 
   apply(command: JournalCommand, context: RowCommandContext): Answer {
+    const added = this.#added.get(command.kind);
+    if (added !== undefined)
+      return changing(this.#declared, context, (change) => added.apply(change, command, context));
     const isEncoded = valuesIn(command).every((value) => value === undefined || isStoredValue(value));
     if (!isEncoded) return refused('INVALID_ARGUMENT', { reason: 'not-encoded' });
-    if (this.quotaClassOf(command) === 'new' || command.kind === 'journal.answer')
-      context.limitTo(subjectBehind(command, context.rows));
-    return changing(context, (change) => perform(change, context.client, command));
+    if (this.quotaClassOf(command) === 'new') context.limitTo(subjectBehind(command, context.rows));
+    return changing(this.#declared, context, (change) => perform(change, context.client, command));
   }
 
   query(query: JournalQuery, rows: RowReader): Answer {
@@ -165,7 +164,7 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
   }
 
   onAnswer([number, call]: RunCall, value: Value, context: RowContext): void {
-    changing(context, (change) => {
+    changing(this.#declared, context, (change) => {
       const run = change.runs.get(number);
       if (run === undefined || run.ended !== undefined) return;
       if (call >= 0) {
@@ -178,12 +177,12 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
   }
 
   recovered(context: RowContext): void {
-    if (context.features.reclaims) changing(context, doubtAllLocks);
-    askAgain(context);
+    if (context.features.reclaims) changing(this.#declared, context, doubtAllLocks);
+    for (const one of this.#declared.parts) one.onRestored?.(context);
   }
 
   lost(node: NodeId, epoch: number, context: RowContext): void {
-    changing(context, (change) => {
+    changing(this.#declared, context, (change) => {
       if ((change.workers.get(node)?.epoch ?? Number.POSITIVE_INFINITY) <= epoch) dismiss(change, node, 'lost');
     });
   }
@@ -191,7 +190,7 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
   redate({ key }: RowDeadline, context: RowContext): void {
     const prefix = [parkedPrefix, timeoutPrefix].find((one) => String(key).startsWith(one));
     if (prefix === undefined) return;
-    changing(context, (change) => {
+    changing(this.#declared, context, (change) => {
       const run = change.runs.get(Number(String(key).slice(prefix.length)));
       if (run !== undefined) (prefix === parkedPrefix ? repark : watchTimeouts)(change, run);
     });
@@ -204,7 +203,7 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
 
   /** The key of a deadline is a number for a run, and otherwise text that begins with its purpose. */
   expire({ key, kind }: RowDeadline, context: RowContext): void {
-    changing(context, (change) => {
+    changing(this.#declared, context, (change) => {
       if (typeof key === 'string') return onNamedTimer(change, key);
       const run = change.runs.get(key);
       if (run === undefined) return;
@@ -215,16 +214,12 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
 }
 
 function onNamedTimer(change: Change, key: string): void {
-  const subject = key.slice(key.indexOf(' ') + 1);
-  if (key.startsWith(droppedPrefix)) dropSomeRuns(change, subject);
+  const prefix = key.slice(0, key.indexOf(' ') + 1);
+  const subject = key.slice(prefix.length);
+  const added = change.declared.parts.find(({ timers }) => timers?.[prefix])?.timers?.[prefix];
+  if (added !== undefined) added(change, subject);
+  else if (key.startsWith(droppedPrefix)) dropSomeRuns(change, subject);
   else if (key.startsWith(spentPrefix)) change.rows.delete(spent, [subject]);
-  else if (key.startsWith(releasePrefix)) releaseSome(change, subject);
-  else if (key.startsWith(unsubscribePrefix)) leaveSome(change, Number(subject));
-  else if (key.startsWith(askAgainPrefix)) onAskAgain(change, subject);
-  else if (key.startsWith(unknownPrefix)) giveUpIfUnknown(change, Number(subject));
-  else if (key.startsWith(revealPrefix)) postReveal(change, Number(subject));
-  else if (key.startsWith(sweepPrefix)) sweepOn(change, Number(subject));
-  else if (key.startsWith(roundExpiryPrefix)) dropRound(change, Number(subject));
   else if (key.startsWith(linePrefix)) change.lines.add(subject);
   else if (key.startsWith(parkedPrefix)) unpark(change, change.runs.get(Number(subject)));
   else if (key.startsWith(timeoutPrefix)) {
@@ -233,8 +228,8 @@ function onNamedTimer(change: Change, key: string): void {
   } else onTimer(change, key);
 }
 
-export function changing<T>(context: RowContext, act: (change: Change) => T): T {
-  const change = new Change(context);
+export function changing<T>(declared: Declared, context: RowContext, act: (change: Change) => T): T {
+  const change = new Change(declared, context);
   const result = act(change);
   followUp(change);
   for (const agent of change.agents) advance(change, agent);
@@ -245,7 +240,7 @@ export function changing<T>(context: RowContext, act: (change: Change) => T): T 
 
 function followUp(change: Change): void {
   doDeferredWork(change);
-  if (change.letters.length > 0) deliverLetters(change);
+  if (change.letters.length > 0) change.mail.deliver(change);
 }
 
 function subjectBehind(command: JournalCommand, rows: RowReader): string | undefined {
@@ -285,19 +280,6 @@ function perform(change: Change, node: NodeId, command: JournalCommand): Answer 
     case 'journal.drop':
       dropRuns(change, command.agent);
       return done();
-    case 'journal.bounce':
-      return done(bounce(change, node, command.message, command));
-    case 'journal.receive':
-      for (const message of command.messages) receive(change, message, { node, home: command.home });
-      return done();
-    case 'journal.post':
-      for (const message of command.messages)
-        change.letters.push({ message, route: command.route, node, name: 'subscriptions' });
-      return done();
-    case 'journal.answer':
-      return answerRound(change, command);
-    case 'journal.vacate':
-      return vacateSeat(change, command);
     default:
       return performOnRun(change, node, command);
   }
@@ -346,7 +328,9 @@ function append(change: Change, node: NodeId, run: Run, command: Command<'append
   const from = run.length;
   for (const entry of entries) {
     if (run.token !== token || run.owner !== node) break;
-    if (!isStale(rows, run, entry)) appendOne(change, node, run, entry);
+    const added = change.declared.parts.find((one) => one.entry?.kind === entry.kind)?.entry;
+    if (added === undefined) appendOne(change, node, run, entry);
+    else if (!hasStopped(run)) added.apply(change, run, entry);
     if ('frees' in entry && entry.frees !== undefined) free(change, run, entry.frees);
   }
   if (entries.some((entry) => 'timeoutMs' in entry)) watchTimeouts(change, run);
@@ -371,12 +355,15 @@ function claimNext(change: Change, agent: string): Value {
 }
 
 function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void {
+  const { parts } = change.declared;
+  const field = entry.kind === 'waits' ? waitFieldIn(parts, entry) : undefined;
+  // Nothing would end what a part begins for a run that is being undone.
+  if (isStale(change.rows, run, entry) || (field !== undefined && hasStopped(run))) return;
   if ('stepsAside' in entry && entry.stepsAside) stepAside(change.rows, run);
-  if ('sends' in entry && entry.sends !== undefined) sendAtEnd(change, run, entry.sends);
-  if ('message' in entry && entry.message) sendNow(change, run, entryOf(entry, change.date, node), entry.message);
-  else if ('round' in entry && entry.round) openRound(change, run, entryOf(entry, change.date, node), entry.round);
-  else if (entry.kind === 'round') actOnRound(change, run, entry);
-  else if (entry.kind === 'stages') stage(change, run, entry);
+  if ('sends' in entry && entry.sends !== undefined) change.mail.sendAtEnd(change, run, entry.sends);
+  if ('message' in entry && entry.message)
+    change.mail.sendNow(change, run, entryOf(entry, change.date, node), entry.message);
+  else if (field?.value !== undefined) field.begin(change, run, entryOf(entry, change.date, node), field.value);
   else if (entry.kind === 'refused') refuse(change, node, run, entry);
   else if (entry.kind === 'left') leave(change, run, entry);
   else if (entry.kind === 'continued') continueAsNew(change, run, entry);
@@ -385,10 +372,16 @@ function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void
   if ('at' in entry) run.lastAt = change.date;
   if (entry.kind === 'waits') answerFromBuffer(change, run, entry.name);
   else if (entry.kind === 'failed') free(change, run, entry.call);
-  else if (entry.kind === 'done' && run.roundKey !== undefined) leaveRound(change, run, entry.call);
+  else if (entry.kind === 'done' && hasPartRows(run)) for (const one of parts) one.onDone?.(change, run, entry.call);
   else if (entry.kind === 'failing') cancelChildren(change, run);
   else if (entry.kind === 'ended') end(change, run);
   else if (entry.kind === 'undone' || entry.kind === 'notUndone') invalidateSources(change, run, entry.call);
+}
+
+/** Returns the field of a wait that a part has declared, with its value. */
+function waitFieldIn(parts: readonly JournalPart[], wait: Readonly<Record<string, unknown>>) {
+  const field = parts.find(({ waitField }) => waitField !== undefined && waitField.name in wait)?.waitField;
+  return field && { ...field, value: wait[field.name] };
 }
 
 function leave(change: Change, run: Run, { to, parks }: Written & { kind: 'left' }): void {
@@ -435,7 +428,7 @@ function timeOut(change: Change, run: Run): void {
   for (const { at, index } of timeoutsOf(change, run, maxRunsAtOnce)) {
     if (at > date) continue;
     const { node, call, name } = entryAt(rows, run, index);
-    if (run.roundKey !== undefined && endAtDeadline(change, run, call as number)) continue;
+    if (change.declared.parts.some((one) => one.onTimeout?.(change, run, call as number))) continue;
     add(rows, run, { kind: 'failed', at: date, node, call, name });
     free(change, run, call as number);
   }

@@ -1,13 +1,13 @@
 /** How long an ended run is kept. */
 
 import type { Dependent } from '../../../base/dependent.ts';
-import { letterOf } from '../../../features/messages/validator/post.ts';
 import type { RowDeadline, RowReader, Rows } from '../../../protocols/store/declare.ts';
 import { corrected, timeOfDate } from '../../../protocols/store/declare.ts';
+import type { Store } from '../../../protocols/store/store.ts';
 import { forEver } from './commands.ts';
 import type { Head } from './replies.ts';
 import { bitsOf } from './rows/bloom.ts';
-import type { Change } from './rows/change.ts';
+import { type Change, letterOf } from './rows/change.ts';
 import { isOwed, mayReopen, payerOf, type Run } from './rows/run.ts';
 import { children, part, usedIds } from './rows/tables.ts';
 
@@ -56,6 +56,29 @@ export function keep(change: Change, run: Run): void {
   const { keepMs = keptMs } = run;
   if (run.dependent !== undefined) keepUntil(change, run, change.time + Math.min(keepMs, inquiryMs));
   else keepUntil(change, run, Math.min(forEver, timeOf(change, run.lastAt) + keepMs));
+}
+
+interface KeptFor {
+  readonly dependent: Dependent;
+  /** The name of the run's own home. */
+  readonly home: string;
+}
+
+/** Returns the field of `journal.start` that names a dependent. Work in the run's own home needs none. */
+export function dependentField({ home }: Store, dependent: Dependent): { readonly keptFor?: KeptFor } {
+  return dependent.home === home ? {} : { keptFor: { dependent, home } };
+}
+
+/** A key belongs to one step, so a run has only the dependent that has sent it last. */
+export function keepFor(change: Change, run: Run, { dependent, home }: KeptFor): void {
+  run.home = home;
+  setDependent(change, run, dependent);
+}
+
+export function setDependent(change: Change, run: Run, dependent: Dependent | undefined): void {
+  unschedule(change, run);
+  run.dependent = dependent;
+  if (run.ended !== undefined) keep(change, run);
 }
 
 /** Asks whether the dependent of a run has ended. The pauses double, so a year of absence leaves about 20 inquiries. */

@@ -3,9 +3,6 @@
 import { digestOfStored, isSameStored } from '../../../base/encoding/same-value.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { peerIn } from '../../../base/links/users.ts';
-import { keepFor } from '../../../features/messages/validator/dependents.ts';
-import { sendAtEnd } from '../../../features/messages/validator/send.ts';
-import { passRounds } from '../../../features/rounds/validator/retention.ts';
 import { type Answer, done, mayOpenWork } from '../../../protocols/store/declare.ts';
 import { isDeleted, newcomers, noteUse, tombstones } from '../../gone.ts';
 import { holderToken, recordLeaseMs } from '../../holds.ts';
@@ -15,7 +12,7 @@ import { cancelChildren } from './deferred-work.ts';
 import { type Attends, noteInvitation } from './invitations.ts';
 import { assign, end, enqueue, isDropped, release, tellOwner } from './owners.ts';
 import { refused } from './refusals.ts';
-import { forget, isAwaited, keep, mayBeUndone, mayHaveBeenUsed } from './retention.ts';
+import { forget, isAwaited, keep, keepFor, mayBeUndone, mayHaveBeenUsed } from './retention.ts';
 import { isAnswer } from './rows/asked.ts';
 import type { Change } from './rows/change.ts';
 import { add, entryAt, watchTimeouts } from './rows/entries.ts';
@@ -197,7 +194,7 @@ export function recordCalls(
     add(rows, run, { kind: 'taken', at: run.startedAt, node });
     if (state === 'failed') add(rows, run, { kind: 'failing', at, node, value });
     add(rows, run, { kind: 'ended', at, node, name: state, value });
-    if (sends !== undefined && state === 'done') sendAtEnd(change, run, sends);
+    if (sends !== undefined && state === 'done') change.mail.sendAtEnd(change, run, sends);
     keep(change, run);
     runs.saveOne(run);
   }
@@ -275,7 +272,7 @@ export function continueAsNew(change: Change, former: Run, entry: Written & { ki
   runs.add(run);
   putBack(rows, former, entry.unread);
   passMail(former, run);
-  passRounds(former, run);
+  for (const one of change.declared.parts) one.onReplaced?.(former, run);
   if (parent !== undefined && rows.delete(children, [parent, part.child, former.number])) {
     rows.put(children, [parent, part.child, run.number], true, payerOf(run));
   }
@@ -346,7 +343,7 @@ export function rerun(
     run.firstInput = source.firstInput;
     run.home = source.home;
     run.dependent = source.dependent;
-    passRounds(source, run);
+    for (const one of change.declared.parts) one.onReplaced?.(source, run);
     forget(change, source);
   }
   return done();

@@ -13,9 +13,11 @@ import { type ErrorMessages, isRetryable, parseReply } from '../../../protocols/
 import { causeIn, isUnstorable, notOwner } from '../failures.ts';
 import {
   alwaysFits,
+  asSent,
   bytesOfEntry,
   type Entry,
   entryOf,
+  forPartIn,
   involvesOthers,
   isJournaled,
   isLargeValue,
@@ -46,9 +48,8 @@ const isNotOwner = (error: unknown): boolean => isQuorateError(error) && notOwne
 const isSmall = (entry: Written): boolean => bytesOfEntry(entry) <= maxValueBytes;
 /** Only a result that the code has received already brings its own date. */
 const isEarly = (entry: Written): boolean => 'at' in entry;
-/** The validators may answer a refusal by assigning the run anew, and the steering of a round with its news. */
-const mayAddOthers = (entry: Written): boolean =>
-  entry.kind === 'refused' || (entry.kind === 'round' && (entry.act === 'awaits' || entry.act === 'settles'));
+/** The validators may answer a refusal by assigning the run anew. */
+const mayAddOthers = (entry: Written): boolean => entry.kind === 'refused' || forPartIn(entry)?.mayAddEntries === true;
 const endsWell = (entry: Written): boolean =>
   entry.kind === 'continued' || (entry.kind === 'ended' && entry.name === 'done');
 
@@ -267,7 +268,7 @@ export class OwnJournal {
     const isEnding = rest.some((entry) => !isNote(entry)) || this.#tenure.halted.aborted;
     if (first === undefined || (!isEnding && refusals <= maxRoomRetries)) return false;
     this.#replaceQueue(rest);
-    const { call = -1, name: was = '' } = 'call' in first && first.kind !== 'round' ? first : {};
+    const { call = -1, name: was = '' } = 'call' in first ? first : {};
     if (!isEnding) this.#tenure.tell({ type: 'refuse', why: { call: call + 1, was, cause: causeIn(error) } });
     return true;
   }
@@ -290,7 +291,14 @@ export class OwnJournal {
     const { run, over, clock } = this.#tenure;
     const { store, id, token, sendEnd, onNext, terms } = run;
     const claim = onNext !== undefined && entries.some(({ kind }) => kind === 'ended');
-    const command = { kind: 'journal.append', id, token, entries, ...(claim && { claim }), ...(terms && { terms }) };
+    const command = {
+      kind: 'journal.append',
+      id,
+      token,
+      entries: entries.map(asSent),
+      ...(claim && { claim }),
+      ...(terms && { terms }),
+    };
     const sentAt = store.clock.now();
     let answer = sendEnd && entries.some(endsWell) ? await sendEnd(command) : undefined;
     try {

@@ -6,9 +6,9 @@ import { fencedAfter, type SaveName } from '../../../../src/agents/shared/states
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { msToStamp } from '../../../../src/base/runtime/hlc.ts';
 import type { Value } from '../../../../src/base/value.ts';
+import { createJournal } from '../../../../src/features/journal.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
 import { decoded } from '../../../../src/work/workflows/failures.ts';
-import { JournalReducer } from '../../../../src/work/workflows/journal/reducer.ts';
 import { runs } from '../../../simulation/seeds.ts';
 import { day, Journals, nodes, type Owned } from './journals.ts';
 
@@ -32,7 +32,7 @@ const scripts = fc.array(fc.tuple(fc.constantFrom(...verbs), fc.nat(3)), { maxLe
 
 it('calls end in order and once, each with its change of the list, and a deletion leaves no run', () => {
   const property = fc.property(scripts, (script) => {
-    const journals = new Journals(new CoordinationMachine([new JournalReducer(), new StatesReducer()]));
+    const journals = new Journals(new CoordinationMachine([createJournal(), new StatesReducer()]));
     let [queue, list, saves] = [[] as string[], [] as string[], [] as SaveName[]];
     let [holder, token, attempt, count] = [0, 0, 0, 0];
     const writes: [number, Value][] = [];

@@ -4,10 +4,10 @@ import { expect, it } from 'vitest';
 import { StatesReducer } from '../../../../src/agents/shared/states/reducer.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
+import { createJournal } from '../../../../src/features/journal.ts';
 import type { ChannelState, RowsPage } from '../../../../src/features/messages/channels/commands.ts';
 import { ChannelsReducer } from '../../../../src/features/messages/channels/reducer.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
-import { JournalReducer } from '../../../../src/work/workflows/journal/reducer.ts';
 import { runs } from '../../../simulation/seeds.ts';
 import { day, Journals, nodes, type Owned } from './journals.ts';
 
@@ -24,7 +24,7 @@ interface Open {
 
 class Box {
   readonly journals = new Journals(
-    new CoordinationMachine([new JournalReducer(), new StatesReducer(), new ChannelsReducer()]),
+    new CoordinationMachine([createJournal(), new StatesReducer(), new ChannelsReducer()]),
   );
   /** In the order of arrival. */
   open: Open[] = [];

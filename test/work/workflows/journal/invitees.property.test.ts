@@ -2,9 +2,9 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
+import { createJournal } from '../../../../src/features/journal.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
 import { type Invitee, InviteesReducer } from '../../../../src/work/workflows/journal/invitees.ts';
-import { JournalReducer } from '../../../../src/work/workflows/journal/reducer.ts';
 import { firstTurn } from '../../../../src/work/workflows/journal/rows/large-runs.ts';
 import { Journals } from './journals.ts';
 
@@ -13,7 +13,7 @@ const command = { kind: 'invitees.add', id, agent: 'till/shop/1', of: { home: ''
 
 it('an answer ends only the turn that it is for, and an ended run leaves no row', () => {
   const property = fc.property(fc.array(fc.nat(), { maxLength: 20 }), (picks) => {
-    const journals = new Journals(new CoordinationMachine([new JournalReducer(), new InviteesReducer()]));
+    const journals = new Journals(new CoordinationMachine([createJournal(), new InviteesReducer()]));
     const rows = () => journals.ask({ kind: 'invitees.list' }) as Invitee[];
     journals.say(0, { kind: 'journal.attend', session: [1, firstTurn], leaseMs: 60_000, serves: [['job', 1, 1]] });
     journals.say(0, { kind: 'journal.start', id, workflow: 'job', input: encodeValue(1) });

@@ -4,13 +4,13 @@ import { expect } from 'vitest';
 import { decodePayload, encodePayload } from '../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';
+import { createJournal } from '../../../../src/features/journal.ts';
 import { JournalReducer as FormerReducer } from '../../../../src/migrate/format-5/journal/reducer.ts';
 import { converters, loadMigrations } from '../../../../src/migrate/reducers.ts';
 import { newestFormat } from '../../../../src/protocols/store/machine/formats.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
 import type { Usage } from '../../../../src/protocols/store/machine/storage-reducer.ts';
 import { RowTree } from '../../../../src/storage/tree/row-tree.ts';
-import { JournalReducer } from '../../../../src/work/workflows/journal/reducer.ts';
 import { subjectsTurn } from '../../../../src/work/workflows/journal/rows/large-runs.ts';
 
 await loadMigrations();
@@ -33,7 +33,7 @@ export class FormerMachine extends CoordinationMachine {
   }
 
   upgrade(): void {
-    this.convert(newestFormat, [new JournalReducer()], converters);
+    this.convert(newestFormat, [createJournal()], converters);
   }
 }
 
@@ -42,7 +42,7 @@ export class Journals {
   #time = 1_000;
   #seq = 0;
 
-  constructor(machine = new CoordinationMachine([new JournalReducer()])) {
+  constructor(machine = new CoordinationMachine([createJournal()])) {
     this.machine = machine;
   }
 
@@ -118,7 +118,7 @@ export class Journals {
   restart(): void {
     const snapshot = this.machine.snapshot();
     const tree = new RowTree(this.machine.tree.store);
-    this.machine = new CoordinationMachine([new JournalReducer()], undefined, { tree });
+    this.machine = new CoordinationMachine([createJournal()], undefined, { tree });
     this.machine.restore(snapshot);
     expect(Buffer.compare(this.machine.snapshot(), snapshot)).toBe(0);
   }

@@ -5,16 +5,17 @@ import { StatesReducer } from '../../../../src/agents/shared/states/reducer.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { createIdentity, type Identity } from '../../../../src/base/identity/identity.ts';
 import type { Value } from '../../../../src/base/value.ts';
+import { createJournal, declared } from '../../../../src/features/journal.ts';
 import { type Uplink, uplinkRow } from '../../../../src/features/links/validator/rows.ts';
 import type { ChannelCommand } from '../../../../src/features/messages/channels/commands.ts';
 import { ChannelsReducer } from '../../../../src/features/messages/channels/reducer.ts';
+import { rosterOf } from '../../../../src/features/rounds/validator/signatures.ts';
 import { type Answer, done, type RowCommandContext } from '../../../../src/protocols/store/declare.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
 import { end } from '../../../../src/work/workflows/journal/owners.ts';
-import { changing, JournalReducer } from '../../../../src/work/workflows/journal/reducer.ts';
+import { changing, type JournalReducer } from '../../../../src/work/workflows/journal/reducer.ts';
 import { add } from '../../../../src/work/workflows/journal/rows/entries.ts';
 import type { Message, MessageOf } from '../../../../src/work/workflows/journal/rows/message.ts';
-import { rosterOf } from '../../../../src/work/workflows/journal/rows/signatures.ts';
 import { Rounds } from '../../../features/rounds/rounds.ts';
 import { Journals } from './journals.ts';
 
@@ -42,7 +43,7 @@ class Hand {
   quotaClassOf = () => 'end' as const;
   query = (): Answer => done();
   /** The deadlines that an act sets come back here. */
-  expire = new JournalReducer().expire;
+  expire: JournalReducer['expire'] = (deadline, context) => createJournal().expire(deadline, context);
 
   apply(_: unknown, context: RowCommandContext): Answer {
     this.act?.(context);
@@ -56,7 +57,7 @@ export class Site {
   readonly #outbox = new Outbox();
   readonly #hand = new Hand();
   readonly #journal = new Journals(
-    new CoordinationMachine([new JournalReducer(), new StatesReducer(), this.#outbox, this.#hand]),
+    new CoordinationMachine([createJournal(), new StatesReducer(), this.#outbox, this.#hand]),
   );
 
   constructor(name: string) {
@@ -75,7 +76,7 @@ export class Site {
   answer(question: Call, value: Value, state = 'done'): Result[] {
     const atOnce = this.receive(question);
     const atEnd = this.#act((context) =>
-      changing(context, (change) => {
+      changing(declared, context, (change) => {
         const run = change.runs.find(question.id);
         if (run === undefined || run.ended !== undefined) return;
         run.keepMs = 1;

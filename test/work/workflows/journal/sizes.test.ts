@@ -3,8 +3,8 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { encodeReference } from '../../../../src/base/encoding/value-reference.ts';
 import type { Value } from '../../../../src/base/value.ts';
+import { createJournal } from '../../../../src/features/journal.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
-import { JournalReducer } from '../../../../src/work/workflows/journal/reducer.ts';
 import { firstTurn } from '../../../../src/work/workflows/journal/rows/large-runs.ts';
 import { day, Journals, nodes } from './journals.ts';
 
@@ -39,7 +39,7 @@ function counted(): Journals {
           return method === 'range' ? result.filter(() => ++touched) : result;
         },
     });
-  const reducer = new JournalReducer();
+  const reducer = createJournal();
   for (const method of ['apply', 'query', 'expire', 'lost'] as const) {
     const act = reducer[method].bind(reducer) as (...given: unknown[]) => never;
     reducer[method] = (...given: unknown[]) => {

@@ -4,10 +4,10 @@ import { expect, it } from 'vitest';
 import { StatesReducer } from '../../../../src/agents/shared/states/reducer.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
+import { createJournal } from '../../../../src/features/journal.ts';
 import { MapReducer } from '../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import { TasksReducer } from '../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
-import { JournalReducer } from '../../../../src/work/workflows/journal/reducer.ts';
 import { runs } from '../../../simulation/seeds.ts';
 import { day, Journals, nodes, type Owned } from './journals.ts';
 
@@ -16,11 +16,9 @@ const users = ['ada', 'bob', 'eve'];
 const input = encodeValue('x'.repeat(500));
 const task = { input, priority: 0, after: [], notBefore: 0, attempts: 1, backoffMs: 0 };
 const machineOf = (format = 8) =>
-  new CoordinationMachine(
-    [new JournalReducer(), new StatesReducer(), new MapReducer(), new TasksReducer()],
-    undefined,
-    { format },
-  );
+  new CoordinationMachine([createJournal(), new StatesReducer(), new MapReducer(), new TasksReducer()], undefined, {
+    format,
+  });
 const scriptsOf = <Verb extends string>(...verbs: Verb[]) =>
   fc.array(fc.tuple(fc.constantFrom(...verbs), fc.nat(3), fc.nat(3)), { maxLength: 50, size: 'max' });
 const sharesIn = (journals: Journals) =>

@@ -3,7 +3,9 @@
 import type { Value } from '../../../../base/value.ts';
 import { type RowContext, type Rows, shareOf } from '../../../../protocols/store/declare.ts';
 import { runsOfAgent } from '../../../holds.ts';
+import type { Kinded } from '../commands.ts';
 import { levelOfRun } from './large-runs.ts';
+import type { PartOf } from './part.ts';
 import {
   agentOf,
   canGoOn,
@@ -45,12 +47,20 @@ import { Workers } from './workers.ts';
 /** The most runs that one change assigns or cancels. Each takes about ten rows. */
 export const maxRunsAtOnce = 64;
 
-/** How many more rows a portion of work may touch. */
-export interface Budget {
-  left: number;
+export type JournalPart<Command extends Kinded = Kinded, Entry extends Kinded = Kinded, Field = unknown> = PartOf<
+  Change,
+  Command,
+  Entry,
+  Field
+>;
+
+/** What the features add to the journal. It must be the same at every validator. */
+export interface Declared {
+  readonly parts: readonly JournalPart[];
 }
 
 export class Change {
+  readonly declared: Declared;
   readonly context: RowContext;
   readonly rows: Rows;
   /** Leases and deadlines count in agreed time. Entries, and all that follows from them, have the agreed date. */
@@ -65,13 +75,14 @@ export class Change {
   readonly inboxes = new Set<Run>();
   /** The workflows whose lines may be able to move. See `lines.ts`. */
   readonly lines = new Set<string>();
-  /** The messages that are yet to be delivered. See `messages/post.ts`. */
+  /** The messages that are to be delivered at the end of the change. */
   readonly letters: Letter[] = [];
-  /** What it has spent on the participants of rounds. See `rounds/sweep.ts`. */
-  swept = 0;
+  /** The rows that parts have spent on work that they do in portions. */
+  spentByParts = 0;
   #workers: Workers | undefined;
 
-  constructor(context: RowContext) {
+  constructor(declared: Declared, context: RowContext) {
+    this.declared = declared;
     this.context = context;
     this.rows = context.rows;
     this.time = context.time;
@@ -85,11 +96,24 @@ export class Change {
     return this.#workers;
   }
 
+  get mail(): NonNullable<JournalPart['mail']> {
+    for (const { mail } of this.declared.parts) if (mail !== undefined) return mail;
+    throw new Error('No part of the journal carries messages.');
+  }
+
   save(): void {
     this.runs.save();
     this.#workers?.save();
   }
 }
+
+/** Returns a letter for which `run` pays. It may outlast that run. */
+export const letterOf = (run: Run, message: Letter['message'], route: Letter['route']): Letter => ({
+  message,
+  route,
+  node: run.starter,
+  name: run.workflow,
+});
 
 /** The indexes in which a head appears. */
 interface IndexKeys {

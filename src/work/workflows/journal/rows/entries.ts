@@ -95,10 +95,6 @@ export function isStale(rows: RowReader, run: Run, entry: Written): boolean {
   // The owner had not heard of the cancellation yet, and nothing would cancel this call.
   if (run.undoing !== undefined && involvesOthers(entry)) return true;
   switch (entry.kind) {
-    case 'stages':
-      return run.agent === undefined;
-    case 'round':
-      return entry.act === 'prepares' && isStale(rows, run, { kind: 'waits', call: entry.call, name: '' });
     case 'done':
     case 'failed':
     case 'waits': {
@@ -120,6 +116,7 @@ export function isStale(rows: RowReader, run: Run, entry: Written): boolean {
     case 'began':
     case 'retrying':
     case 'idle':
+    case 'ofPart':
       return false;
   }
 }

@@ -2,7 +2,7 @@
 
 import * as v from 'valibot';
 import { runIdOf } from '../../../../base/access/owned-ids.ts';
-import { bounceReasons } from '../../../../features/messages/channels/commands.ts';
+import { refusalReasons } from '../../../../base/reporting/link-refusals.ts';
 import { name, node, since, storedValue, trace, whole } from '../../../../protocols/store/declare.ts';
 import { askingRound, attestation, type Pledge } from './attestation.ts';
 
@@ -17,8 +17,6 @@ export const isCallable = (method: string): boolean => /^[^_$.][^.]*$/.test(meth
 export const maxStreamName = 400;
 /** The most messages that one command turns into calls for one entry. Each takes about ten rows. */
 export const maxReleased = 32;
-/** The most messages that one entry stages. Each takes one row. */
-export const maxStaged = 256;
 
 /** The root's name is empty. */
 export const homeName = v.union([v.literal(''), name]);
@@ -74,6 +72,12 @@ export const dependent = v.strictObject({ home: homeName, run: name, token: whol
 
 /** Marks a call that revives no agent. If the agent is gone (`work/gone.ts`), the result is `deleted` or `unknown`. */
 const unlessGone = v.optional(v.literal(true));
+
+/**
+ * Why a message comes back to the journal: a home was `forgotten`, `replaced`, or `restored` with a gap, an operator gave
+ * it up, the kind of its agent is `unknown`, or the receiver has refused it.
+ */
+export const bounceReasons = ['forgotten', 'replaced', 'restored', 'discarded', 'unknown', ...refusalReasons] as const;
 
 /** In each kind of message, `id` is that of the called run. */
 export const message = v.variant('kind', [

@@ -364,3 +364,9 @@ export const agentOf = (run: Run): string | undefined => run.agent ?? run.forAge
 /** Returns the subject that has started a workflow itself, and not as a child or a durable call. */
 export const subjectOf = (run: Run): string | undefined =>
   (run.agent ?? run.parent) === undefined ? run.subject : undefined;
+
+/** Returns whether a run has ended or is being undone. */
+export const hasStopped = ({ ended, undoing }: Run): boolean => (ended ?? undoing) !== undefined;
+
+/** Returns whether a part of the journal may keep rows for a run (`part.ts`). */
+export const hasPartRows = ({ hasStaged, roundKey }: Run): boolean => hasStaged || roundKey !== undefined;

@@ -138,12 +138,6 @@ export type Letter = {
 export type Callee = { readonly id: string; readonly agent: string; readonly route: Route };
 /** The run that each open `flow.call` waits for. */
 export const callees = table<[run: number, call: number], Callee>('journal.callee');
-/** The batch of an action has the number of its run. */
-export const staged = table<[batch: number, index: number], Letter>('journal.staged');
-/** The batches that each agent has yet to release, and how many letters of each it has committed. */
-export const releases = table<[agent: string, turn: number], readonly [batch: number, count: number]>(
-  'journal.release',
-);
 
 // Nodes that execute runs.
 

@@ -15,10 +15,12 @@ import { createIdentity } from '../../../base/identity/identity.ts';
 import type { RowReader } from '../../../protocols/store/declare.ts';
 import { forEver } from '../../../work/workflows/journal/commands.ts';
 import type { ClosedSet, Pledge } from '../../../work/workflows/journal/rows/attestation.ts';
-import type { Change } from '../../../work/workflows/journal/rows/change.ts';
+import type { Change, JournalPart } from '../../../work/workflows/journal/rows/change.ts';
 import { entryAt } from '../../../work/workflows/journal/rows/entries.ts';
 import type { MessageOf } from '../../../work/workflows/journal/rows/message.ts';
 import { payerOf, type Run } from '../../../work/workflows/journal/rows/run.ts';
+import type { MessageHooks } from '../../messages/validator/hooks.ts';
+import { postResult } from '../../messages/validator/post.ts';
 import {
   answerText,
   commitmentTo,
@@ -26,13 +28,18 @@ import {
   digestOfTerms,
   rootOf,
   sealText,
-} from '../../../work/workflows/journal/rows/signatures.ts';
-import { siteKeyOf } from '../../links/validator/rows.ts';
+} from '../../rounds/validator/signatures.ts';
+import { siteKeyOf } from './rows.ts';
 
-export const revealPrefix = 'reveal ';
+const revealPrefix = 'reveal ';
+
+export const signedAnswersPart: JournalPart & MessageHooks = {
+  timers: { [revealPrefix]: (change, run) => postReveal(change, Number(run)) },
+  signer: { pledgeFor, attested, acceptSet },
+};
 
 /** Returns undefined unless the question has terms that name this site's key and its hub. */
-export function pledgeFor({ rows, time }: Change, { method, input, sender }: MessageOf<'call'>): Pledge | undefined {
+function pledgeFor({ rows, time }: Change, { method, input, sender }: MessageOf<'call'>): Pledge | undefined {
   if (sender.round?.terms === undefined) return undefined;
   const { id, deadlineAt, terms } = sender.round;
   const { hub, key, keys, seat, openedAt } = terms;
@@ -58,12 +65,7 @@ function ballotOf(rows: RowReader, run: Run, { terms, seat }: Pledge) {
 }
 
 /** Returns what may leave the site in the place of the result of an ended run. */
-export function attested(
-  { rows, time }: Change,
-  run: Run,
-  pledge: Pledge,
-  result: MessageOf<'result'>,
-): MessageOf<'result'> {
+function attested({ rows, time }: Change, run: Run, pledge: Pledge, result: MessageOf<'result'>): MessageOf<'result'> {
   const own = result.state === 'deleted' ? undefined : ballotOf(rows, run, pledge);
   if (own === undefined) return { ...result, state: 'deleted', value: undefined };
   const { ballot, salt, commitment, sign } = own;
@@ -77,7 +79,7 @@ export function attested(
 }
 
 /** Binds a sealed answer to the first valid set that the hub shows. Returns whether to reveal it now. */
-export function acceptSet({ rows, context, time }: Change, run: Run, set: ClosedSet): boolean {
+function acceptSet({ rows, context, time }: Change, run: Run, set: ClosedSet): boolean {
   const { sender } = run;
   if (sender?.pledge?.seal === undefined || run.ended === undefined) return false;
   const { pledge } = sender;
@@ -97,4 +99,10 @@ export function acceptSet({ rows, context, time }: Change, run: Run, set: Closed
   run.sender = { ...sender, pledge: { ...pledge, seal: { ...seal, closed, revealAt } } };
   if (revealAt > time) context.schedule({ at: revealAt, key: revealPrefix + run.number, kind: 'timer' }, payerOf(run));
   return revealAt <= time;
+}
+
+/** Posts a sealed answer that its site has kept back for the round's duration. */
+function postReveal(change: Change, number: number): void {
+  const run = change.runs.get(number);
+  if (run !== undefined && !run.isForgotten) postResult(change, run);
 }

@@ -1,12 +1,12 @@
 /** What a site signs in a round. Sites, hubs and exported files of all releases share these texts, so they are frozen. */
 
 import { hash } from 'node:crypto';
-import { encodeValue } from '../../../../base/encoding/codec.ts';
-import { referenceIn } from '../../../../base/encoding/value-reference.ts';
-import { isSignedBy } from '../../../../base/identity/foreign-signature.ts';
-import { atOnce } from '../../../../base/runtime/slices.ts';
-import { cut } from '../../../../protocols/store/store.ts';
-import type { Signing } from './attestation.ts';
+import { encodeValue } from '../../../base/encoding/codec.ts';
+import { referenceIn } from '../../../base/encoding/value-reference.ts';
+import { isSignedBy } from '../../../base/identity/foreign-signature.ts';
+import { atOnce } from '../../../base/runtime/slices.ts';
+import { cut } from '../../../protocols/store/store.ts';
+import type { Signing } from '../../../work/workflows/journal/rows/attestation.ts';
 
 /** What the signatures cover of a seat. */
 interface Seat {

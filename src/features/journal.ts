@@ -1,0 +1,12 @@
+/** The parts that features add to the journal. */
+
+import { JournalReducer } from '../work/workflows/journal/reducer.ts';
+import type { Declared } from '../work/workflows/journal/rows/change.ts';
+import { signedAnswersPart } from './links/validator/signed-answers.ts';
+import { messagesPart } from './messages/validator/part.ts';
+import { roundsPart } from './rounds/validator/part.ts';
+
+/** Stored logs replay with the parts in this order, so a new one goes last. */
+export const declared: Declared = { parts: [messagesPart, roundsPart, signedAnswersPart] };
+
+export const createJournal = (): JournalReducer => new JournalReducer(declared);

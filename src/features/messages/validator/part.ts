@@ -1,0 +1,48 @@
+/** What messages add to the journal. */
+
+import { done } from '../../../protocols/store/declare.ts';
+import type { JournalPart } from '../../../work/workflows/journal/rows/change.ts';
+import { bounce } from './bounce.ts';
+import { type MessageCommand, messageCommands, type Staging, staging } from './commands.ts';
+import { deliverLetters, receive } from './delivery.ts';
+import { postResult, releasePrefix, releaseStaged } from './post.ts';
+import { releaseSome, sendAtEnd, sendNow, stage } from './send.ts';
+import {
+  askAgain,
+  askAgainPrefix,
+  dropSubscriptions,
+  leaveSome,
+  onAskAgain,
+  unsubscribePrefix,
+} from './subscriptions.ts';
+import { giveUpIfUnknown, unknownPrefix } from './unknown-agents.ts';
+
+export const messagesPart: JournalPart<MessageCommand, Staging> = {
+  commands: {
+    schemas: messageCommands.options,
+    quotaClasses: { 'journal.receive': 'end', 'journal.bounce': 'end', 'journal.post': 'end' },
+    apply(change, command, { client: node }) {
+      if (command.kind === 'journal.bounce') return done(bounce(change, node, command.message, command));
+      for (const message of command.messages) {
+        if (command.kind === 'journal.receive') receive(change, message, { node, home: command.home });
+        else change.letters.push({ message, route: command.route, node, name: 'subscriptions' });
+      }
+      return done();
+    },
+  },
+  entry: { kind: 'stages', schema: staging, apply: stage },
+  timers: {
+    [releasePrefix]: releaseSome,
+    [unsubscribePrefix]: (change, list) => leaveSome(change, Number(list)),
+    [askAgainPrefix]: onAskAgain,
+    [unknownPrefix]: (change, run) => giveUpIfUnknown(change, Number(run)),
+  },
+  mail: { sendNow, sendAtEnd, reply: postResult, deliver: deliverLetters },
+  onStopped(change, run) {
+    // Messages that are still staged after the end were never committed.
+    if (run.ended !== undefined && run.hasStaged) releaseStaged(change, run, 0);
+    return true;
+  },
+  onAgentDeleted: dropSubscriptions,
+  onRestored: askAgain,
+};

@@ -1,0 +1,36 @@
+/** What rounds add to the journal. */
+
+import * as v from 'valibot';
+import { since } from '../../../protocols/store/declare.ts';
+import type { JournalPart } from '../../../work/workflows/journal/rows/change.ts';
+import type { MessageHooks } from '../../messages/validator/hooks.ts';
+import { actOnRound, openRound } from './asker.ts';
+import { type Opening, opening, type PersonCommand, personCommands, type RoundEntry, roundEntry } from './commands.ts';
+import { answerRound, vacateSeat } from './people.ts';
+import { endAtDeadline } from './progress.ts';
+import { receiveAnswer } from './results.ts';
+import { dropRound, leaveRound, passRounds, releaseRounds, roundExpiryPrefix } from './retention.ts';
+import { sweepOn, sweepPrefix } from './sweep.ts';
+
+export const roundsPart: JournalPart<PersonCommand, RoundEntry, Opening> & MessageHooks = {
+  commands: {
+    schemas: personCommands.options,
+    quotaClasses: { 'journal.answer': 'open', 'journal.vacate': 'end' },
+    apply(change, command, context) {
+      if (command.kind === 'journal.vacate') return vacateSeat(change, command);
+      context.limitTo(command.subject);
+      return answerRound(change, command);
+    },
+  },
+  entry: { kind: 'round', schema: roundEntry, apply: actOnRound },
+  waitField: { name: 'round', schema: since(9, v.optional(opening)), begin: openRound },
+  timers: {
+    [sweepPrefix]: (change, round) => sweepOn(change, Number(round)),
+    [roundExpiryPrefix]: (change, round) => dropRound(change, Number(round)),
+  },
+  onDone: leaveRound,
+  onTimeout: endAtDeadline,
+  onStopped: releaseRounds,
+  onReplaced: passRounds,
+  onResult: receiveAnswer,
+};
