@@ -6,7 +6,7 @@ import { type RowContext, type RowReader, type Rows, table } from '../../../prot
 import { batchSize } from './commands.ts';
 import { agentsOf, delayed, ofGroup, type Parcel, parcels, payerOf, takeParcel, toSelf } from './rows.ts';
 
-/** For a deleted agent whose parcels to itself are still being dropped: the id of the last. */
+/** Set while a deleted agent's messages to itself are being dropped. Those with ids up to this one are to go. */
 const droppedUpTo = table<[agent: string], number>('channels.droppedUpTo');
 
 /** The key of the deadline that drops the next portion. */

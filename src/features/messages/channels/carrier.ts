@@ -17,13 +17,13 @@ export interface Carrier {
   onLinkChange?(listener: (peer: string) => void): () => void;
 }
 
-/** A peer cannot be restored or replaced without a new connection. So its channels need no probes in between. */
+/** The state of a link. A restored or replaced peer must reconnect, so its channels are probed only after a change. */
 export interface LinkState {
   readonly peer: string;
   readonly isUp: boolean;
   /** Rises with each connection, and each change of a grant. */
   readonly changes: number;
-  /** What this side may do at the peer. Channels only compare it. */
+  /** What this side may do at the peer. When it changes, refused messages are tried again at once. */
   readonly grant: unknown;
 }
 

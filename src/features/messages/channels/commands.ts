@@ -19,7 +19,7 @@ export const batchSize = 100;
 export const batchBytes = 48 * 1024;
 export const pageSize = 64;
 
-/** Has an event with the `ChannelKey` of a channel that has work again, and with each unit that begins to be held back. */
+/** Wakes the driver. An event is the key of a channel with new work, or a unit whose home must be found. */
 export const channelsTopic = 'channels';
 
 export const { accepted, refused, tooMany } = defineRefusals({
@@ -34,7 +34,7 @@ export type Lane = v.InferOutput<typeof lane>;
 export const channelKey = v.strictTuple([home, lane]);
 export type ChannelKey = [to: string, lane: Lane];
 
-/** The origin tells a group from a former one of the same name, whose numbers mean something else. */
+/** A channel as its receiver names it. `origin` tells the sending group from a former one of the same name. */
 const source = v.strictTuple([home, lane, name]);
 export type Source = readonly [from: string, lane: Lane, origin: string];
 
@@ -46,7 +46,7 @@ export const mark = v.strictObject({
   number: whole(),
   date: whole(),
   digest: v.pipe(v.string(), v.maxLength(32)),
-  /** The sender's count of refusals when it sent the row. A restored sender can tell from it that it has forgotten some. */
+  /** How many refusals the sender knew of when it sent the row. A restored sender that knows fewer has lost some. */
   seenRefusals: v.optional(whole()),
   /** In a cursor: the rows of the last batch that the receiver has refused (`refused.ts`). */
   refused: v.optional(v.pipe(v.array(v.strictTuple([whole(), refusal])), v.maxLength(batchSize))),
@@ -61,7 +61,7 @@ const envelope = v.strictObject({
   message: v.custom<Value>((input) => input !== undefined),
   /** The number of its row, by which a receiver can refuse it. */
   number: v.optional(whole()),
-  /** Set if it must not pass an earlier message that was refused for this reason. */
+  /** Set in place of the message if an earlier one for the same action was refused, for this reason. */
   withheld: v.optional(refusal),
 });
 export type Envelope = v.InferOutput<typeof envelope>;
@@ -69,11 +69,11 @@ export type Envelope = v.InferOutput<typeof envelope>;
 /** What the receiving mesh knows of the peer from which a batch has come. */
 const fromLink = v.strictObject({
   peer: name,
-  /** Differs once an operator has admitted another device. */
+  /** Identifies the peer's device. It changes when an operator admits another under the same name. */
   device: name,
   /** The home to which calls for the peer go. */
   main: home,
-  /** The indexes of the envelopes whose home must first be settled. */
+  /** The indexes of the envelopes whose agents have no settled home yet. These are held back. */
   unsettled: v.array(whole()),
   storedBytes: v.optional(whole(1)),
   openWork: v.optional(whole(1)),
@@ -85,13 +85,13 @@ export const batch = v.strictObject({
   after: mark,
   end: mark,
   envelopes: v.pipe(v.array(envelope), v.maxLength(batchSize)),
-  /** The receiver lacks results that were sent up to this date, and has now got all that are left. */
+  /** Tells a restored receiver that the results up to this date which it still lacks are lost for good. */
   gapUntil: v.optional(whole()),
   link: v.optional(fromLink),
 });
 export type Batch = v.InferOutput<typeof batch>;
 
-/** A forwarder names the version that it has read, so what it learnt before another one acted has no effect. */
+/** The version of the channel that a forwarder has read. If another has acted since, the request has no effect. */
 const asRead = { channel: channelKey, version: whole() };
 
 /** A group does not know the name of its home, so a command states it as `from`, or as `to` at the receiver. */
@@ -104,7 +104,7 @@ export const commands = v.variant('kind', [
     /** Another home. Without it, the message is held back until a node has found the home, which may be this one. */
     to: v.optional(home),
     delayMs: v.optional(whole()),
-    /** Until `stopAwaiting` gets this key, the message comes back if its receiver is lost, even after its delivery. */
+    /** Set if a reply is expected. Until `stopAwaiting` gets this key, the loss of the receiver bounces the message. */
     awaited: v.optional(v.string()),
     /** The agent that sends the message. */
     sender: since(10, v.optional(name)),
@@ -121,13 +121,13 @@ export const commands = v.variant('kind', [
   v.strictObject({ kind: v.literal('channels.return'), unit: name, from: home }),
   /** Takes a batch that begins at the cursor, and answers with the cursor. */
   v.strictObject({ kind: v.literal('channels.deliver'), source, to: home, ...batch.entries }),
-  /** Tells the sender the receiver's cursor. It answers like `channels.get` unless it is stale, as does `abandon`. */
+  /** Stores the receiver's cursor at the sender. Answers with the channel's state, or nothing if `version` is old. */
   v.strictObject({ kind: v.literal('channels.acknowledge'), ...asRead, from: home, origin: name, cursor: mark }),
   /** Gives up the first message that waits, if it is for this receiver. Answers whether it was. */
   v.strictObject({ kind: v.literal('channels.skip'), ...asRead, from: home, receiver: name }),
   /** Gives up a part of a channel whose receiver is gone for good, and in the end the channel. */
   v.strictObject({ kind: v.literal('channels.abandon'), ...asRead, from: home }),
-  /** Gives up a part of what a replaced receiver has taken, and in the end turns the channel to its successor. */
+  /** Fails a batch of the calls that a replaced receiver had taken. After the last, its successor gets the channel. */
   v.strictObject({ kind: v.literal('channels.replace'), ...asRead, from: home, origin: name }),
   /** Appends a batch of the refused messages again, and has the cursor checked. Answers whether it has found any. */
   v.strictObject({ kind: v.literal('channels.retry'), channel: channelKey }),

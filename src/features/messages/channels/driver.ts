@@ -22,10 +22,10 @@ import { Forwarder, type ForwarderParts } from './forwarder.ts';
 import { Router } from './router.ts';
 import { type Reasons, type Survey, statusesOf, survey } from './survey.ts';
 
-/** The intervals of the looks, while a channel needs attention and while none does. Milliseconds. */
+/** How often the driver checks the channels: while one needs attention, and while none does. Milliseconds. */
 const lookMs = 2_000;
 const restingLookMs = 20_000;
-/** How long a validator leaves a backlog to each one before it. Milliseconds. */
+/** A validator takes over a stalled backlog after this long for each validator ahead of it. Milliseconds. */
 const standbyMs = 10_000;
 /** How often an idle channel asks whether its receiver was restored. A group with many asks less often. Milliseconds. */
 const probeMs = 15_000;
@@ -63,9 +63,9 @@ export class ChannelDriver implements Reasons {
   readonly #heldStall = new Stall();
   /** By the text of the channel's key. */
   #watched = new Map<string, Watched>();
-  /** The channels that each look visits. */
+  /** The channels that are checked every `lookMs`. */
   #active = new Set<Watched>();
-  /** The others, by the peer of their link. */
+  /** The channels whose link is idle or down, by its peer. */
   readonly #resting = new Map<string, Set<Watched>>();
   readonly #nextLook: Alarm;
   readonly #following: Following;
@@ -168,7 +168,7 @@ export class ChannelDriver implements Reasons {
     if (this.#active.size > 0 || this.#hasFindings) this.#lookSoon();
   }
 
-  /** Resolves with whether `#found` is current. On average, a look reads at most one page, however many there are. */
+  /** Reads the channels again, but on average only one page a call. Resolves with whether `#found` is current. */
   async #surveyIfDue(rank: number, signal: AbortSignal): Promise<boolean> {
     const { store, coordination } = this.#home;
     const executed = coordination.status().replica?.executed;

@@ -34,9 +34,9 @@ import { beginning, isSameMark, isSameRow } from './history.ts';
 const maxBatches = 16;
 /** A window ends with the batch that brings it to this size, large values included. */
 const windowBytes = 4 << 20;
-/** A restore makes a cursor jump once. Further jumps lead to a pause, so that no peer can keep this group busy. */
+/** How often a peer's cursor may go back before the forwarder pauses. A restore needs one jump; more are abuse. */
 const maxJumps = 3;
-/** A deploy can open an action too. So refused messages are tried again, after pauses that double. Milliseconds. */
+/** The pauses between retries of refused messages, which a deploy may have made acceptable. Milliseconds. */
 const firstRetryMs = 60_000;
 const longestRetryMs = 86_400_000;
 
@@ -114,7 +114,7 @@ export class Forwarder {
     this.isRunning = false;
   }
 
-  /** Goes on until nothing waits, or another validator has changed the channel first, and so goes on itself. */
+  /** Forwards until nothing waits. It stops early if another validator has advanced the channel, as that one goes on. */
   async #forward(): Promise<void> {
     const { store, carrier, signal } = this.#parts;
     const [to] = this.#channel;
@@ -142,11 +142,11 @@ export class Forwarder {
     const { origin } = receiver;
     const isKnown = isSameMark(cursor, state.cursor) && origin === state.origin;
     const next = isKnown ? undefined : await this.#tell(state, { kind: 'channels.acknowledge', origin, cursor });
-    // Rows that still wait could pass the refused messages.
+    // Refused messages are retried only once the backlog is through, or later ones in it could overtake them.
     const isDrained = (next ?? state).acknowledged >= state.acknowledged + state.backlog;
     const hasRetried = link !== undefined && isDrained && (await this.#retryIfDue(next ?? state, link));
     this.#checkedAt = link?.changes;
-    // The next round reads the channel again, with the rows that this has added.
+    // The retry has added rows, so `#run` must read the channel anew.
     if (hasRetried) return undefined;
     return next?.backlog === 0 && isSameMark(cursor, next.cursor) ? undefined : next;
   }
@@ -163,7 +163,7 @@ export class Forwarder {
     return true;
   }
 
-  /** An empty batch tells a group of a channel that it has never heard of, or has forgotten in a restore. */
+  /** Reads the receiver's cursor. If it has none, as after a restore, an empty batch makes it create one. */
   async #probe(receiver: Receiver): Promise<Mark> {
     const [, lane] = this.#channel;
     return (await receiver.cursor(lane)) ?? receiver.deliver(lane, { after: beginning, end: beginning, envelopes: [] });
@@ -243,11 +243,11 @@ export class Forwarder {
   }
 }
 
-/** A large value that no validator supplies has the same code, although both groups answer. */
+/** Returns whether a group does not answer. A missing large value has the same codes, but also a `reason`. */
 const isAbsent = (error: unknown): boolean =>
   isQuorateError(error) && isOneOf(error, 'NO_QUORUM', 'UNKNOWN_OUTCOME') && error.data['reason'] === undefined;
 
-/** The texts of these errors advise the caller of a command, and not the operator of a channel. */
+/** Words an error for the operator of a channel. Its own message is meant for the caller of a command. */
 function explain(error: unknown): string {
   if (isQuorateError(error) && error.data['reason'] === 'no-host') return refusals['no-host'].text;
   if (isAbsent(error)) return "Too few validators of the receiver or the sender answer. 'quorate homes' shows which.";

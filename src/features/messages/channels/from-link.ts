@@ -1,4 +1,4 @@
-/** The checks of a batch from a link that need this group's state. The border has made all others (`link-mail/border.ts`). */
+/** The checks of a batch from a link that need this group's state. `links/mail/border.ts` has made all others. */
 import { hubName, subjectOfLink } from '../../../base/links/links.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import { type Answer, type RowCommandContext, type RowReader, refused } from '../../../protocols/store/declare.ts';

@@ -6,7 +6,7 @@
  * group that runs from an old disk image does not know it, and so begins no epoch. All its unacknowledged rows are
  * therefore sent: the journal recognises a repeat, but nothing would make up for a skipped message.
  *
- * A cursor also passes the rows that were refused. So a sender that has forgotten a refusal does the same.
+ * A cursor also passes refused rows. So a sender that has forgotten a refusal sends its unacknowledged rows again too.
  */
 import type { Mark } from './commands.ts';
 import type { Epoch, Head, Place } from './rows.ts';
@@ -19,7 +19,7 @@ const maxEpochs = 32;
 
 export const isSameRow = (one: Mark, other: Mark): boolean => one.digest === other.digest && one.epoch === other.epoch;
 
-/** No batch follows a cursor with refusals until the sender has seen them, so a lost reply cannot hide them. */
+/** Compares the refusals too. So a sender that has missed a reply cannot deliver more until it has learnt of them. */
 export const isSameMark = (one: Mark, other: Mark): boolean =>
   isSameRow(one, other) && one.seenRefusals === other.seenRefusals && String(one.refused) === String(other.refused);
 
@@ -35,7 +35,7 @@ export function markOf(head: Head, place: Place): Mark {
 export const countRefusals = (head: Head, cursor: Mark): number =>
   Math.max(head.seenRefusals ?? 0, cursor.seenRefusals ?? 0) + (cursor.refused?.length ?? 0);
 
-/** Returns the epochs with a new one behind a place. Its id is above all others, and at least `least`. */
+/** Adds an epoch that begins after this row. Its id is above all others, and at least `least`. */
 export function withEpoch(epochs: readonly Epoch[], { number, date }: Place, least: number): Epoch[] {
   const id = Math.max(Math.floor(least), (epochs.at(-1)?.id ?? beginning.epoch) + 1);
   return [...epochs.filter(({ after }) => after <= number), { id, after: number, date }].slice(-maxEpochs);
@@ -48,7 +48,7 @@ export interface Location {
   readonly isForked: boolean;
 }
 
-/** `own` is the sender's place with the cursor's number, if it keeps that. */
+/** Finds what the receiver shares with the sender. `own` is the sender's row with the cursor's number, if it is kept. */
 export function locate(head: Head, cursor: Mark, own: Place | undefined): Location {
   const location = locateRow(head, cursor, own);
   const hasForgottenRefusals = (cursor.seenRefusals ?? 0) > (head.seenRefusals ?? 0);

@@ -1,4 +1,4 @@
-/** What becomes of messages that cannot arrive. The journal tells waiting callers, and a row tells health of the rest. */
+/** Messages that cannot arrive. A waiting caller gets an error. Any other loss is stored for health to report. */
 import type { RowContext } from '../../../protocols/store/declare.ts';
 import { accepted, type Bounce, batchSize, type Loss } from './commands.ts';
 import { awaitedRows, losses, ofGroup, type Parcel, type RowKey, takeParcel } from './rows.ts';
@@ -22,7 +22,7 @@ export function noteLoss({ rows }: RowContext, loss: Loss): void {
   rows.put(losses, key, { ...before, count, since, until }, ofGroup);
 }
 
-/** Gives back a batch of the awaited messages that follow a row, as far as they are lost. Returns true if that was all. */
+/** Bounces a batch of the awaited messages after a row for which `isLost` holds. Returns true if none is left. */
 export function bounceAwaited(
   context: RowContext,
   after: RowKey,
@@ -43,7 +43,7 @@ export interface Gap {
   readonly until: number;
 }
 
-/** Nobody knows any more which results a gap had. So every call that is older than its end, and still waits, fails. */
+/** Fails every waiting call from before the end of a gap, because nobody knows whose results were lost in it. */
 export function failCallsBefore(context: RowContext, gap: Gap): void {
   const { from, to, until } = gap;
   if (!bounceAwaited(context, [to, 'calls', 0], { reason: 'restored', from }, (_, date) => date <= until))

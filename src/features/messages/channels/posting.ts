@@ -71,7 +71,7 @@ export function amend(context: RowContext, { parcel: id, message }: CommandOf<'a
   const { rows } = context;
   const stored = rows.get(parcels, [id]) as Parcel;
   const wasDelayed = unlistDelayed(rows, id, stored);
-  // A timer ignores a parcel without a delay.
+  // Without `delay`, the parcel's pending timer does nothing.
   const parcel = { ...stored, message, ...(wasDelayed && { delay: undefined }) };
   writeParcel(rows, id, parcel);
   if (wasDelayed) hold(context, id, parcel);

@@ -115,7 +115,7 @@ function deliver(command: CommandOf<'deliver'>, context: RowCommandContext): Ans
   const refusal = link && admit(context, command, link);
   if (refusal !== undefined) return refusal;
   rows.put(cursors, source, end, ofGroup);
-  // Channels come in pairs. So a group whose backup is older than a channel still learns what it has forgotten.
+  // Open the reverse channel. Its probes remind the sender of this group, even if a restore has erased this channel.
   const [from, lane] = source;
   open(context, [from, lane]);
 

@@ -24,7 +24,7 @@ import {
   unitOfReceiver,
 } from './rows.ts';
 
-/** The rows stay without their messages, so a restored receiver does not get those twice. */
+/** Takes the refused messages out of their channel. Their rows stay empty, so a resend cannot deliver them twice. */
 export function takeBackRefused(context: RowContext, { channel, from, cursor }: CommandOf<'acknowledge'>): void {
   const { rows } = context;
   const [to, lane] = channel;

@@ -5,7 +5,7 @@ import { Turns } from '../../../base/runtime/turns.ts';
 import { accepted, pageSize } from './commands.ts';
 import type { ForwarderParts } from './forwarder.ts';
 
-/** Beyond this many searches, a further unit waits for a sweep, which reads them from disk a page at a time. */
+/** The most homes that are searched for at once. Further units wait for `sweep`, which reads them from disk. */
 const maxSearches = 4 * pageSize;
 /** Each unit that has failed puts off the next sweep, so that a long absence takes a bounded share of the processor. */
 const pausePerFailureMs = 2;

@@ -20,13 +20,13 @@ export interface Parcel extends Envelope {
   readonly awaited?: string | undefined;
   /** The agent that has sent it. */
   readonly sender?: string | undefined;
-  /** The id that it had when it was first refused. It keeps that place however often it is set aside. */
+  /** Set when the message is first refused, to the id that it had. It orders the retries, which get new ids. */
   readonly turn?: number | undefined;
   /** The dates between which the message is delayed. */
   readonly delay?: readonly [since: number, until: number] | undefined;
 }
 
-/** The rows that follow the one with the number `after` and this date. A restore of the sender begins a new epoch. */
+/** A stretch of a channel, which begins after the row with this number and date. A restored sender begins a new one. */
 export interface Epoch {
   readonly id: number;
   readonly after: number;
@@ -42,11 +42,11 @@ export interface Head {
   readonly origin?: string | undefined;
   /** The receiver's cursor, as last seen. */
   readonly cursor: Mark;
-  /** The row behind which sending goes on. It is the cursor's, except just after a restore of either side. */
+  /** The number of the last row that need not be sent. It equals the cursor's, except just after a restore. */
   readonly acknowledged: number;
   /** How many refusals the receiver's cursors have named. */
   readonly seenRefusals?: number | undefined;
-  /** The last row that is no longer kept. */
+  /** The newest row that has been deleted. The stored rows follow it. */
   readonly base: Place;
   /** The rows up to this one went to a receiver that has been replaced. */
   readonly start?: number | undefined;
@@ -56,7 +56,7 @@ export interface Head {
 
 export type RowKey = readonly [...ChannelKey, number: number];
 
-/** A row that announces a gap has no parcel. */
+/** A row of a channel. One with `gapUntil` has no parcel, and tells the receiver that results are lost. */
 type SentRow = readonly [parcel: number, date: number, digest: string, gapUntil?: number];
 export const noParcel = 0;
 
@@ -74,11 +74,11 @@ export const aside = table<
   [to: string, unit: string, turn: number],
   readonly [parcel: number, RefusalReason, action: string]
 >('channels.aside');
-/** Those of them whose action is closed to the link. Later messages for that action stay behind them. */
+/** The refused messages whose action the link may not call. Later messages for that action wait behind them. */
 export const asideByAction = table<[to: string, action: string, turn: number], RefusalReason>('channels.asideByAction');
 export const asideCounts = table<[to: string], number>('channels.asideCount');
 
-/** The parcels that wait for the home of their unit. */
+/** The parcels that are *held back* until the home of their unit is known. A *unit* is the `kind/key` of a name. */
 export const held = table<[unit: string, turn: number], number>('channels.held');
 export const heldByAge = table<[turn: number], readonly [unit: string, since: number]>('channels.heldByAge');
 export const heldCount = table<[], number>('channels.heldCount');
@@ -101,7 +101,7 @@ export function unlistToSelf(rows: Rows, id: number, { sender, receiver }: Parce
   if (sender === receiver) rows.delete(toSelf, [receiver, id]);
 }
 
-/** The parcels for which a sender waits. Such a parcel outlives its row, so that it can still come back. */
+/** The parcels whose sender expects a reply. They are kept until then, to be bounced if the receiver is lost. */
 export const awaited = table<[key: string], readonly [parcel: number, row?: RowKey]>('channels.awaited');
 export const awaitedRows = table<RowKey, readonly [parcel: number, date: number]>('channels.awaitedRow');
 
@@ -109,7 +109,7 @@ export const payerOf = ({ node }: Pick<Parcel, 'node'>): Payer => ({ node, name:
 /** All senders depend on the head of a channel, so none of them pays. */
 export const ofGroup = payerOf({ node: '' as NodeId });
 
-/** A unit may be cut in the middle of a character, and a key must be well formed. */
+/** Returns a receiver's unit as a valid key of a row. `unitOf` may cut a long name in the middle of a character. */
 export const unitOfReceiver = (receiver: string): string => unitOf(receiver).toWellFormed();
 
 /** Returns true if earlier messages to this agent may wait for its home. A further one must then be posted behind them. */
@@ -130,7 +130,7 @@ export function stopAwaiting(rows: Rows, key: string): void {
   if (!rows.has(sent, row)) rows.delete(parcels, [id]);
 }
 
-/** Takes back an awaited message that is still delayed or held back. One that may have left stays awaited. */
+/** Deletes an awaited message that is still delayed or held back. Returns false if it may have left already. */
 export function withdraw(rows: Rows, key: string): boolean {
   const [id, row] = rows.get(awaited, [key]) ?? [];
   return id !== undefined && row === undefined && takeParcel(rows, id) !== undefined;

@@ -77,7 +77,7 @@ export function append(context: RowContext, to: string, id: number, parcel: Parc
   rows.put(awaitedRows, row, [id, date], payer);
 }
 
-/** Callers may wait for the results in a gap. The row that tells them comes last, so that all kept results arrive first. */
+/** Appends a row that tells the receiver of lost results. It comes last, so that all kept results arrive first. */
 function announceGap(context: RowContext, channel: ChannelKey, until: number): void {
   const [row, date, digest] = nextRow(context, channel, until);
   context.rows.put(sent, row, [noParcel, date, digest, until], ofGroup);
@@ -105,7 +105,7 @@ export function acknowledge(context: RowContext, head: Head, command: CommandOf<
   const own = placeAt(rows, channel, head, cursor.number);
   const { shared, isForked } = locate(head, cursor, own);
   if (shared < base.number) {
-    // While callers are left, the cursor stays as it was, and so the forwarder tells it again.
+    // If more calls must be failed, the cursor is not stored yet, so the forwarder repeats this command.
     if (!bounceAwaited(context, [...channel, shared], { reason: 'restored', from }, (number) => number <= base.number))
       return;
     noteLoss(context, { to, kind: 'gap', count: base.number - shared, since: cursor.date, until: base.date });
@@ -119,7 +119,7 @@ export function acknowledge(context: RowContext, head: Head, command: CommandOf<
   const epochs = isForked ? withEpoch(head.epochs, place, Math.max(context.date, cursor.epoch + 1)) : head.epochs;
   const seenRefusals = countRefusals(head, cursor);
   save(context, channel, { ...head, origin, cursor, acknowledged: place.number, seenRefusals, epochs });
-  // Rows that are sent again keep their messages, and so their order.
+  // Refused messages stay in their rows if those will be sent again, which keeps their order.
   if (own?.digest === cursor.digest && shared >= cursor.number) takeBackRefused(context, command);
   const kept: Kept = { channel, number: place.number, digest: place.digest };
   context.schedule({ at: context.time + keepSentMs, key: JSON.stringify(kept), kind: 'spare' }, ofGroup);
@@ -155,7 +155,7 @@ function deleteRows({ rows }: RowContext, channel: ChannelKey, head: Head, until
   return base;
 }
 
-/** The row stays without its message, so that the digests of later rows still hold. */
+/** Gives up the first waiting message. Its row stays empty, so that the digests of later rows still hold. */
 export function skip(context: RowContext, { channel, version, from, receiver }: CommandOf<'skip'>): boolean {
   const { rows } = context;
   const head = rows.get(heads, channel);

@@ -7,7 +7,7 @@ import { bounce } from './losses.ts';
 import { oldestHeld, takeHeld } from './posting.ts';
 import { heldByAge, parcels } from './rows.ts';
 
-/** Returns rows of `held`. Those of withdrawn calls are among them, or they would stay for ever. */
+/** Returns the rows of `held` that have waited too long: calls with `unlessGone`, and what withdrawn calls have left. */
 export const overdueCalls = (rows: RowReader, unit: string, date: number) =>
   oldestHeld(rows, unit).filter(([[, turn], id]) => {
     const [, since = date] = rows.get(heldByAge, [turn]) ?? [];

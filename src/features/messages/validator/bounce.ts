@@ -21,7 +21,7 @@ export function bounce(change: Change, node: NodeId, message: Message, { reason,
   }
   if (message.kind === 'inquiry' && reason === 'forgotten') waive(change, message);
   const isRefusedResult = message.kind === 'result' && isRefusalReason(reason);
-  // Any other message concerns only what is gone with its home, or has never got there.
+  // Nobody misses any other message: the run that it concerns is gone with its home, or has never started there.
   if (reason !== 'discarded' && !isRefusedResult) return true;
   // A result that cannot travel is replaced by a failure, which can.
   return message.kind === 'result' && message.value !== undefined && fail(to, message);

@@ -17,7 +17,7 @@ import { forgetCallee } from './post.ts';
 import { type Arrival, receiveCall } from './receive.ts';
 import { deliverOfTopic, needsNoChannel, receiveOfTopic } from './subscribing.ts';
 
-/** A letter may cause further ones. All share one budget, and deadlines do what exceeds it. */
+/** Delivers the letters, and those that they cause. Follow-up work beyond one budget is left to deadlines. */
 export function deliverLetters(change: Change): void {
   const budget = newBudget();
   while (change.letters.length > 0) {
@@ -32,7 +32,7 @@ function deliver(change: Change, { message, route, node }: Letter): void {
     return;
   }
   const { from: home, to, delayMs } = route;
-  // Only what is for an agent has to keep its place among the calls. The rest travels like a result.
+  // Only messages to agents must stay in order with calls. All others take the lane of results.
   const isResult = !('agent' in message);
   const receiver = receiverOf(message);
   if (to === home && delayMs === undefined && (isResult || !mustBeHeld(change.context, receiver))) {
@@ -93,7 +93,7 @@ function receiveResult(change: Change, result: MessageOf<'result'>, node: NodeId
   const called = entryAt(rows, run, index).value;
   if (called === undefined || !isSameStored(called, encodeValue(id))) return;
   const value = state === 'done' || state === 'failed' ? result.value : encodeValue({ callee: id, state });
-  // `tries` tells the callee's failure from that of the wait.
+  // `tries` marks the outcome as the callee's. A wait that has timed out has none.
   const entry = { kind: state === 'done' ? 'done' : 'failed', at, node, call, name, value, tries: 1 } as const;
   add(rows, run, entry);
   forgetCallee(change, run, call);

@@ -2,7 +2,7 @@
  * A *dependent* is work in another home that has started a run with a key. It may send that key again after any absence,
  * so the run is kept until the dependent has ended, whatever its retention and however short the room.
  *
- * Once the run has ended, its home sends *inquiries* (`retention.ts`). The dependent's home answers one with a *waiver*
+ * Once the run has ended, its home sends *inquiries* (`journal/retention.ts`). The dependent's home answers one with a *waiver*
  * if the dependent has ended. That home remembers nothing, so a step costs it no commit before its call, and the next
  * inquiry makes up for whatever a restore has lost.
  */

@@ -1,6 +1,6 @@
 /**
  * Posting a message, and the messages that the end of a run or a wait causes. A change only collects its letters, and
- * delivers them last (`journal/delivery.ts`). So a long chain of cancellations needs no recursion, and is done in portions.
+ * delivers them last (`delivery.ts`). So a long chain of cancellations needs no recursion, and is done in portions.
  *
  * Invariants:
  * - A called run posts one result, however it ends. A sealed answer posts its commitment before that.
@@ -17,7 +17,7 @@ import { withdraw } from '../channels/rows.ts';
 import { signerOf } from './hooks.ts';
 import { finishItem } from './subscriptions.ts';
 
-/** The batch of an action has the number of its run. */
+/** Messages that wait to be sent, in batches. Those that an action has staged are under the number of its run. */
 export const staged = table<[batch: number, index: number], Letter>('journal.staged');
 /** The batches that each agent has yet to release, and how many letters of each it has committed. */
 export const releases = table<[agent: string, turn: number], readonly [batch: number, count: number]>(
@@ -37,7 +37,7 @@ export function post({ rows, context, letters }: Change, run: Run, message: Lett
   }
 }
 
-/** Has the first `count` messages that an action has staged released, and the others dropped. */
+/** Schedules the sending of the first `count` messages that an action has staged. The others will be dropped. */
 export function releaseStaged({ rows, context, time }: Change, run: Run, count: number): void {
   const agent = run.agent as string;
   if (rows.first(releases, [agent]) === undefined)

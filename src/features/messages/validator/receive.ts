@@ -84,8 +84,8 @@ function fail(change: Change, run: Run, node: NodeId, failure: Value): void {
 }
 
 /**
- * A restored caller calls again, and its run may have another number. A sealed round asks again when it has closed.
- * `known` is undefined if the agent was deleted.
+ * Answers a call that must not start a run. It is repeated by a restored caller, or by a sealed round that now wants
+ * the answer. `known` is its earlier run, or undefined if the agent was deleted.
  */
 function answerRepeat(
   change: Change,
@@ -108,7 +108,7 @@ function answerRepeat(
   }
 }
 
-/** A kind that names its hosts believes only them. Nothing proves which node of a home has sent a message. */
+/** A kind that names its hosts accepts a subject only from them, and not from a home, where the sender is unproved. */
 function mayNameSubject(rows: RowReader, { id, agent, sender }: MessageOf<'call'>): boolean {
   const hosts = hostsOfKind(rows, kindAbove(agent));
   return hosts === undefined || (!isFromHome(id) && hosts.some((host) => host === sender.node));

@@ -23,7 +23,7 @@ import { callees, type Letter, spent } from '../../../work/workflows/journal/row
 import type { Staging } from './commands.ts';
 import { post, releasePrefix, releaseStaged, releases, staged } from './post.ts';
 
-/** `place` tells the messages of one run apart. `call` is set if the run waits for the result. */
+/** Builds a run's message. `place` makes its id unique within the run. `call` is set if the run awaits the result. */
 export function callOf(
   { rows }: Change,
   run: Run,
@@ -32,7 +32,7 @@ export function callOf(
   call?: number,
 ): MessageOf<'call'> {
   const { agent, method, input, route, unlessGone, isFinal, trace = entryAt(rows, run, 0).name } = outgoing;
-  // The id of a message is never used for other work. Its run has another number if it arrives again after a restore.
+  // A message that arrives again after a restore gets a new run number, but must send under the same ids as before.
   const life = run.sender === undefined || run.rerunOf !== undefined ? run.number : run.continued;
   const id = messageIdOf(agent, method, [route.from, run.id, life, place], route.from);
   const waiting = call === undefined ? undefined : ([run.number, call] as const);
@@ -71,7 +71,7 @@ export function sendNow(change: Change, run: Run, entry: WholeEntry, outgoing: O
   run.callees += 1;
 }
 
-/** A head links to so many of the messages that left with its end. */
+/** The status of a run lists at most this many of the messages that it sent with its end. */
 const maxSentShown = 16;
 
 const idsShown = (letters: IteratorObject<Pick<Letter, 'message'>>): string[] =>
@@ -99,7 +99,7 @@ export function sendAtEnd(change: Change, run: Run, sends: Sends): void {
   }
 }
 
-/** Each owner stages all messages anew, over those of the owner before it. */
+/** Stores messages for the end of an action. A new owner of the run stages them again, and overwrites these. */
 export function stage(change: Change, run: Run, { from, messages }: Staging): void {
   if (run.agent === undefined) return;
   for (const [at, one] of messages.entries()) {

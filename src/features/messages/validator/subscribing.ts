@@ -23,7 +23,7 @@ import { awaitedKeyOf, deleteSubscription, postLeave, proceed, subscriptionOf } 
 
 type OfTopic = MessageOf<'ask' | 'item' | 'leave'>;
 
-/** The clock of another home may be behind, and an item too many is better than one that is lost. */
+/** A subscription from `now` to another home's topic starts this much earlier, in case that home's clock is behind. */
 const skewMs = 1_000;
 
 export function deliverOfTopic(change: Change, message: OfTopic | Subscribed, route: Route, node: NodeId): void {
@@ -36,14 +36,14 @@ export function deliverOfTopic(change: Change, message: OfTopic | Subscribed, ro
   }
 }
 
-/** Requests travel with results, so that a topic whose home is full can still be read. */
+/** Chooses a message's lane. Requests take that of results, so that a topic whose home is full can still be read. */
 function envelopeOf(message: OfTopic): object {
   const awaited = isAwaited(message) ? awaitedKeyOf(message.kind, message) : undefined;
   if (message.kind === 'item') return { lane: 'calls', receiver: message.agent, subject: message.subject, awaited };
   return { lane: 'results', receiver: message.topic, awaited };
 }
 
-/** Each side awaits its latest message, and so hears of it if the other side's home is lost. */
+/** A request and the end of a portion expect a reply, so the channel bounces them if the other home is lost. */
 const isAwaited = (message: OfTopic): boolean =>
   message.kind === 'ask' || (message.kind === 'item' && message.input === undefined);
 
@@ -70,7 +70,7 @@ function unsubscribe(change: Change, { agent, topic }: Subscribed, node: NodeId)
   }
 }
 
-/** Any member can fill a channel. Kinds with hosts are all in the root, so nothing between them comes that way. */
+/** True if topic and agent both name hosts. Both are then in the root, so a message from a channel is forged. */
 export const needsNoChannel = (rows: RowReader, { topic, agent }: OfTopic): boolean =>
   hostsOf(rows, topic) !== undefined && hostsOf(rows, agent) !== undefined;
 
@@ -96,7 +96,7 @@ function receiveItem(change: Change, item: MessageOf<'item'>, arrival: Arrival):
   const route = { from: arrival.home, to: item.home };
   const isStray = subscription?.token !== token;
   if (isStray || isBefore(subscription.after, item.after)) {
-    // The topic goes by a request that this group has withdrawn, or lost in a restore. One reply per portion tells it.
+    // This answers a request that was withdrawn, or lost in a restore. Correct the topic once, at the portion's end.
     if (input !== undefined) return;
     if (isStray) postLeave(change, { topic, agent, token, route, node: arrival.node });
     if (subscription !== undefined) proceed(change, subscription);

@@ -94,7 +94,7 @@ export function leaveSome(change: Change, list: number): void {
   leaveLater(change, list);
 }
 
-/** Has all subscriptions repeat their requests. A restored group may have some that their topics have seen leave. */
+/** After a restore, has each subscription ask again, because its topic may have dropped it since the backup. */
 export function askAgain({ rows, schedule, time }: RowContext, after?: Key): void {
   const next = rows.first(subscriptions, [], { after });
   if (next === undefined) return;
@@ -106,7 +106,7 @@ export function onAskAgain(change: Change, encodedKey: string): void {
   const { rows, context } = change;
   const key = JSON.parse(encodedKey) as Key;
   const subscription = rows.get(subscriptions, key);
-  // The rows of a deleted agent stay for a moment, under a token that is no longer its own.
+  // Skip the subscriptions of a deleted agent, whose rows are still being removed.
   if (subscription !== undefined && rows.get(lists, [subscription.agent]) === key[0]) proceed(change, subscription);
   askAgain(context, key);
 }

@@ -11,7 +11,7 @@ import { payerWith, type Run } from '../../../work/workflows/journal/rows/run.ts
 
 export const unknownPrefix = 'unknown ';
 
-/** Only the rule of a known kind leads a message to another home than the root. */
+/** Sets the timer that gives up a call to an unknown kind. Only the root needs it: no such call is routed to a home. */
 export function watchUnknown({ rows, context, time }: Change, run: Run, home: string): void {
   if (home !== rootName || run.ended !== undefined || isOfKnownKind(rows, run.agent as string)) return;
   context.schedule({ at: time + unknownGraceMs, key: unknownPrefix + run.number, kind: 'timer' }, payerWith(run));
@@ -24,7 +24,7 @@ export function giveUpIfUnknown(change: Change, number: number): void {
   if (run.token !== 0 || isOfKnownKind(change.rows, agent)) return;
   const result = { ...replyTo(id, sender), state: 'unknown' } as const;
   change.letters.push(letterOf(run, result, { from: rootName, to: sender.home }));
-  // The caller has had its one result.
+  // Forget the caller, or dropping the run would send it a second result.
   run.sender = { ...sender, call: undefined };
   dropRun(change, run);
   saveQueues(change);

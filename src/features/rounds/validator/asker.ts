@@ -82,7 +82,7 @@ function prepare(change: Change, run: Run, entry: Act<'prepares'>): void {
   saveRound(change.rows, draft);
 }
 
-/** Each owner begins its own draft, because its code may name other participants. */
+/** Returns the round that a call is preparing. A new owner starts afresh, as its code may name other participants. */
 function draftOf(change: Change, run: Run, call: number): RoundHead {
   const { rows, context } = change;
   const { id, number, token, starter, workflow, subject } = run;
@@ -118,7 +118,7 @@ function addSeats({ rows }: Change, draft: RoundHead, { seats }: Pick<Opening, '
   }
 }
 
-/** Every replay repeats its decisions. A rerun under another id adds none to the rounds of its original. */
+/** Records a decision once, although every replay sends it. A rerun under another id cannot add any. */
 function noteDecision({ rows }: Change, run: Run, { id, value }: Act<'decides'>): void {
   const round = findRound(rows, id);
   if (round?.ended === undefined || round.asker.roundKey !== run.roundKey) return;

@@ -38,7 +38,7 @@ const participant = v.union([
 ]);
 export type Participant = v.InferOutput<typeof participant>;
 
-/** The key, commitment, salt and signatures of a seat at a site. */
+/** The bytes of the key, commitment, salt and signatures of a participant at a site. */
 const signedBytes = 512;
 
 /** Returns an upper bound of the size of a participant, also with a state. */
@@ -47,7 +47,7 @@ export function bytesOfSeat(one: Participant): number {
   return 64 + Buffer.byteLength(one.agent + (one.to ?? '')) + (one.key === undefined ? 0 : signedBytes);
 }
 
-/** The participants from this index on. */
+/** A portion of the participants. `from` is the index of its first. */
 const seating = {
   from: whole(0, maxParticipants),
   seats: v.pipe(v.array(participant), v.maxLength(maxSeatsAtOnce)),
@@ -60,7 +60,7 @@ export const opening = v.strictObject({
   home: homeName,
   trace: v.optional(trace),
   ...seating,
-  /** The owner checks the answers, so the validators never end the wait. */
+  /** The asker has a schema. The run's owner checks the answers against it, and then ends the wait itself. */
   isChecked: flag,
   /** The owner is told when this much weight has responded. */
   threshold: v.optional(weight),
@@ -73,7 +73,7 @@ const call = whole();
 
 /** What the owner of a run writes about a round. None of these is added to the journal. */
 export const roundEntry = v.variant('act', [
-  /** Precedes the opening, with what does not fit there. The value is the JSON Schema of an answer. */
+  /** Brings participants that do not fit into the opening entry, or as its value the JSON Schema of an answer. */
   v.strictObject({ kind, act: v.literal('prepares'), call, ...seating, value: v.optional(storedValue) }),
   /** The owner has `seen` this many responses. It is told when there are more, and they weigh `threshold` in all. */
   v.strictObject({ kind, act: v.literal('awaits'), call, seen: whole(), threshold: weight, value: none }),
@@ -113,7 +113,7 @@ export const roundQueries = v.variant('kind', [
     id: roundId,
     after,
     onlyMissing: flag,
-    /** Asks only for the seat of this person. */
+    /** Asks only for this person. */
     subject: v.optional(name),
     token: v.optional(whole(1)),
   }),

@@ -5,9 +5,9 @@ import { maxValueBytes } from '../../../protocols/store/declare.ts';
 import type { Written } from '../../../work/workflows/journal/commands.ts';
 import { bytesOfSeat, maxSeatsAtOnce, type Opening, type Participant, type RoundEntry } from './commands.ts';
 
-/** An entry has room for this beside its value. */
+/** The most bytes of participants in one entry, which leaves room for the question. */
 const maxSeatBytes = maxValueBytes / 2;
-/** The run of each answer has a copy of the question, unless one copy and all together exceed these sizes. */
+/** Each answering run gets a copy of the question. If one copy and their sum exceed these sizes, it is stored once. */
 const maxCopyBytes = 1024;
 const maxCopiedBytes = 256 * 1024;
 

@@ -1,4 +1,4 @@
-/** The commands that concern a person's seat in a round. */
+/** The commands by which a person answers a round, or is erased from it. */
 
 import { isSameStored } from '../../../base/encoding/same-value.ts';
 import { type Answer, done } from '../../../protocols/store/declare.ts';
@@ -39,7 +39,7 @@ export function answerRound(change: Change, command: PersonCommand & { kind: 'jo
   return done();
 }
 
-/** Leaves only the weight of a person's seat. An open round stops waiting for them. */
+/** Erases all of a person but their weight. An open round stops waiting for them. */
 export function vacateSeat(change: Change, { id, subject }: PersonCommand): Answer {
   const { rows } = change;
   const round = findRound(rows, id);
@@ -56,8 +56,8 @@ export function vacateSeat(change: Change, { id, subject }: PersonCommand): Answ
 }
 
 /**
- * Deletes the verdict and the decisions, which could quote the person. A sender that could edit them instead could
- * change the answers of others. The chain begins anew, because the old one would let anybody test a guess of the answer.
+ * Deletes the verdict and the decisions, which could quote the erased person. Letting the eraser edit them would let
+ * it change other answers. The hash chain is rebuilt, because the old one could confirm a guess of the answer.
  */
 function redact(change: Change, round: OpenedRound): void {
   const { rows } = change;

@@ -1,8 +1,8 @@
 /**
- * How an open round moves on: responses fill its seats until it ends, and its asker is told.
+ * How an open round moves on: it takes responses until it ends, and its asker is told.
  *
  * Invariants:
- * - A seat takes one response, and none after the end. Only the erasure of a person changes it again.
+ * - A participant has one response, and none after the end. Only the erasure of a person changes it again.
  * - A round ends once, and is open only while its wait is.
  * - A sealed round closes its set of commitments once, and takes no answer before that.
  * - The asker's journal has no answer before the end.
@@ -41,13 +41,13 @@ import { sweep } from './sweep.ts';
 export type Response = Pick<Seat, 'state' | 'value' | 'why' | 'commitment' | 'seal' | 'salt' | 'signature'>;
 
 const nothing = encodeValue(undefined);
-/** The owner adds the weights in another order. Telling it too early costs only a read. */
+/** Allows for rounding, since the owner sums the weights in another order. Telling it too early costs only a read. */
 const tolerance = 1 - 1e-9;
 
 export const responseWith = (value: Uint8Array | undefined): Response =>
   value === undefined || sameBytes(value, nothing) ? { state: 'abstained' } : { state: 'answered', value };
 
-/** Fills a missing seat of an open round. */
+/** Stores the response of a participant for whom an open round still waits. */
 export function respond(change: Change, round: OpenedRound, index: number, response: Response): void {
   const { rows } = change;
   const seat = seatAt(rows, round, index);
@@ -64,7 +64,7 @@ export function commit(change: Change, round: OpenedRound, index: number, commit
   moveOn(change, round);
 }
 
-/** Called when a round waits for one seat fewer. */
+/** After a response or a commitment: ends the round if it is complete, or else checks the owner's threshold. */
 function moveOn(change: Change, round: OpenedRound): void {
   if (round.sealing !== undefined) round.sealing = { ...round.sealing, awaited: round.sealing.awaited - 1 };
   if (round.responded === round.participants) endRound(change, round, 'complete');
@@ -72,7 +72,7 @@ function moveOn(change: Change, round: OpenedRound): void {
   else checkThreshold(change, round);
 }
 
-/** Ends a round, unless it has sealed answers. It then closes their set, and gets its duration again to collect them. */
+/** Ends a round. A sealed one first takes no more commitments, and gets its duration again to collect the answers. */
 function stopWaiting(change: Change, round: OpenedRound): void {
   const seats = round.sealing !== undefined && round.sealing.closed === undefined ? allSeats(change.rows, round) : [];
   const awaited = seats.filter(({ commitment }) => commitment !== undefined).length;
@@ -132,7 +132,7 @@ export function endRound(change: Change, round: OpenedRound, end: NonNullable<Ro
   sweep(change, round);
 }
 
-/** Small answers come with the news. Unless the owner checks them, they also end the wait, which saves a commit. */
+/** Tells the asker of the end, with the answers if they are small. If they need no check, that also ends its wait. */
 function tellEnd(change: Change, round: OpenedRound, news: RoundNews): void {
   const { rows } = change;
   const { asker, terms, bytes } = round;

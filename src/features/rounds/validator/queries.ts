@@ -140,7 +140,7 @@ function statementOf(rows: RowReader, round: OpenedRound, query: Query<'statemen
   };
 }
 
-/** Fills a page from at most `limit` candidates, each with its cursor. One without an item has only cost a read. */
+/** Fills a page from at most `limit` candidates. One without an item is filtered out, but counts towards the limit. */
 function pageOf<Item extends Value>(
   candidates: Iterable<readonly [cursor: number, item: Item | undefined]>,
   limit = Number.POSITIVE_INFINITY,

@@ -20,7 +20,7 @@ const seatSchema = v.object({
   agent: v.optional(v.string()),
   subject: v.optional(v.string()),
   weight: v.number(),
-  /** Only an open round has the first two. `sealed` stands for any response that the reader may not see yet. */
+  /** `missing` and `sealed` occur only in an open round. `sealed` is any response that the reader may not see yet. */
   state: v.picklist(['missing', 'sealed', 'answered', 'abstained', 'failed', 'gone', 'late']),
   /** The answer, or the failure with which its run has ended. */
   value: v.optional(bytes()),

@@ -27,7 +27,7 @@ export const roundExpiryPrefix = 'round ';
 /** What visiting a round costs, if deleting a row costs 1. */
 const roundCost = 8;
 
-/** Called when a run no longer waits for a call, which may be that of a round. */
+/** Withdraws the round of a call, if it has one, because the run no longer waits for it. */
 export function leaveRound(change: Change, run: Run, call: number): void {
   const round = roundAt(change.rows, run.number, call);
   if (round === undefined) return;
@@ -87,7 +87,7 @@ export function dropRound(change: Change, number: number): void {
   rows.delete(keptRounds, [asker.roundKey, number]);
   rows.delete(roundOfCall, [asker.number, asker.call]);
   round.isDropped = true;
-  // The run that has passed it on may not have withdrawn it yet.
+  // It may still be open, because a stopped run withdraws its rounds in portions.
   if (isOpen(round)) endRound(change, round, 'withdrawn');
   else sweep(change, round);
 }

@@ -1,4 +1,4 @@
-/** The rows of rounds. Each response rewrites only its seat and the round's head, so the head holds no values. */
+/** The rows of rounds. Each response rewrites its participant's row and the head, so the head holds no values. */
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
@@ -30,16 +30,19 @@ export interface RoundHead {
   /** An upper bound of the size of all seats, with their values. */
   bytes: number;
   decisions: number;
-  /** A sealed round awaits this many commitments, or once their set is `closed` with this digest, this many answers. */
+  /**
+   * For a sealed round. `awaited` counts the missing commitments. Once no more are taken, `closed` is the digest of
+   * those that came, and `awaited` counts the missing answers.
+   */
   sealing?: { readonly awaited: number; readonly closed?: string };
   ended?: { readonly end: NonNullable<RoundNews['end']>; readonly at: number };
   /** A person was erased after the end. The round then keeps neither a verdict nor decisions. */
   isRedacted?: true;
-  /** The next seat to ask, or after the end, to close (`sweep.ts`). */
+  /** The index of the next participant to ask, or after the end, to add to `chain` (`sweep.ts`). */
   cursor: number;
-  /** The hash chain over the closed seats. */
+  /** The hash chain over the participants' final states, which is built after the end. */
   chain: string;
-  /** Set once its run has passed it on (`retention.ts`). */
+  /** When the round is deleted. Set once its run has given its id to another (`retention.ts`). */
   expiry?: { readonly at: number; readonly kind: 'spare' | 'retention' };
   /** No command or query finds the round any more. Its rows are being deleted. */
   isDropped?: true;
@@ -59,7 +62,7 @@ interface Terms {
 
 export type OpenedRound = RoundHead & { readonly terms: Terms };
 
-/** A seat is never stored as `late`: it stays `missing`, so the end of a round takes one write. */
+/** A late participant stays `missing` here, so ending a round takes one write. `to` is the home of an agent. */
 export type Seat = SeatView & { readonly to?: string | undefined };
 
 export const roundHeads = table<[round: number], RoundHead>('rounds.head');
@@ -119,7 +122,7 @@ export const seatAt = (rows: RowReader, { number }: RoundHead, index: number): S
 export const allSeats = (rows: RowReader, { number }: RoundHead): Seat[] =>
   Array.from(rows.range(seats, [number, 'seat']), ([, seat]) => seat);
 
-/** Until its close, a sealed round waits for the seats without a commitment. Then it waits for those with one. */
+/** A sealed round first awaits those who have not committed, and then the answers of those who have. */
 export const isAwaited = ({ sealing }: RoundHead, { state, commitment }: Seat): boolean =>
   state === 'missing' && (commitment === undefined) === (sealing?.closed === undefined);
 
@@ -140,7 +143,7 @@ export function stopAsking(rows: Rows, { number }: RoundHead, { run, subject }: 
 export const participantOf = ({ agent, subject, weight }: Seat): Pick<Seat, 'agent' | 'subject' | 'weight'> =>
   agent === undefined ? { subject, weight } : { agent, weight };
 
-/** Returns a seat without what is needed only to ask it. */
+/** Leaves out the fields that are needed only while a participant is being asked. */
 export const withoutRoute = ({ run: _, to: __, ...seat }: Seat): SeatView => seat;
 
 /** Returns a seat as it is once its round has ended. */

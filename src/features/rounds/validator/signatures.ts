@@ -53,7 +53,7 @@ export const digestOfSet = (seats: readonly (Pick<Seat, 'commitment'> | null)[])
     seats.map((seat) => seat?.commitment),
   );
 
-/** One seat of one round. `terms` is a digest. */
+/** Identifies a participant: `terms` is the digest of its round's terms, and `seat` its index there. */
 export interface Place {
   readonly terms: string;
   readonly seat: number;

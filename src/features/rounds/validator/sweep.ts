@@ -1,5 +1,5 @@
 /**
- * The work on a round that grows with its participants: asking them, closing their seats after the end, and deleting
+ * The work on a round that grows with its participants: asking them, hashing their states after the end, and deleting
  * the rows. A change does a portion, and leaves the rest to a deadline. The head says what is left to do.
  */
 
@@ -53,7 +53,7 @@ export function sweepOn(change: Change, number: number): void {
   if (round !== undefined) sweep(change, round);
 }
 
-/** Returns true if no seat is left. */
+/** Asks the next participants, or after the end closes them. Returns true if none is left. */
 function visitSome(change: Change, round: OpenedRound): boolean {
   for (; round.cursor < round.participants; round.cursor += 1) {
     if (change.spentByParts >= budget) return false;
@@ -79,7 +79,7 @@ function ask(change: Change, round: OpenedRound, seat: Seat): void {
   const asking = askingOf(rows, round, seat);
   const input = asking.closed ? encodeValue(undefined) : (rows.get(roundValues, [number, 'question']) as Uint8Array);
   const outgoing = { agent, method: slugOf(terms.name), input, trace: terms.trace, route, unlessGone: true } as const;
-  // A restored asker opens its round with other terms, for which a site's earlier signature does not count.
+  // A site's question has the terms in its id. So a restored asker, whose terms differ, gets a new signature.
   const place = `round ${seat.key === undefined ? asker.call : terms.digest} ${index}`;
   const call = callOf(change, run, outgoing, place, asker.call);
   const sender = { ...call.sender, round: asking };
@@ -102,7 +102,7 @@ function askingOf(rows: RowReader, round: OpenedRound, { key }: Seat): NonNullab
   };
 }
 
-/** The id of a run keeps only a short and plain method readable. */
+/** Shortens a round's name to plain characters, so that it stays readable in the id of the answering run. */
 const slugOf = (name: string): string => `answers.${name.replace(/[^\w.@-]+/g, '-')}`.slice(0, 40);
 
 /** Adds a seat to the chain, and cancels the answer of a late agent. */
@@ -116,7 +116,7 @@ function close(change: Change, round: OpenedRound, seat: Seat): void {
   if (!isAsked) return;
   change.spentByParts += messageCost;
   if (withdraw(rows, id)) return;
-  // A site whose result was dropped sends no other.
+  // If a site's result was dropped for its signature, no other will come to end the channel's wait.
   if (seat.key !== undefined) stopAwaiting(rows, id);
   const { node, name } = payerOfRound(round);
   letters.push({ message: { kind: 'cancel', id, agent }, route: { from: round.terms.home, to }, node, name });
