@@ -3,7 +3,7 @@ import { segmentsSchema } from '../../agents/shared/states/commands.ts';
 import type { ExportedItem, SubjectItem } from '../../base/access/subjects.ts';
 import { ignoring, isOneOf } from '../../base/catching.ts';
 import type { Value } from '../../base/value.ts';
-import { seatsSchema } from '../../features/rounds/validator/replies.ts';
+import { participantsSchema } from '../../features/rounds/validator/replies.ts';
 import type { Stream } from '../../work/streams/streams.ts';
 import type { Inventory } from './inventory.ts';
 
@@ -69,7 +69,10 @@ async function* valuesOf(inventory: Inventory, { type, name, key = '' }: Subject
     const stored = (await inventory.message(key))?.value;
     if (stored !== undefined) yield await home.store.client.loadValue(stored, options);
   } else if (type === 'round') {
-    const { seats } = await inventory.ask({ kind: 'rounds.seats', id: name, subject: inventory.subject }, seatsSchema);
+    const { seats } = await inventory.ask(
+      { kind: 'rounds.seats', id: name, subject: inventory.subject },
+      participantsSchema,
+    );
     for (const { state, value } of seats)
       yield { state, ...(value && { value: await home.store.client.loadValue(value, options) }) };
   } else if (type === 'task') {

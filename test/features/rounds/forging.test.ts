@@ -6,7 +6,7 @@ import { createIdentity } from '../../../src/base/identity/identity.ts';
 import type { Value } from '../../../src/base/value.ts';
 import { certificateToJson, verifyRound } from '../../../src/certificates.ts';
 import { type FileValue, fileValueOf, type RoundFile } from '../../../src/features/rounds/records/file-format.ts';
-import { chainSeat, digestOfValue } from '../../../src/features/rounds/validator/statement.ts';
+import { digestOfValue, extendChain } from '../../../src/features/rounds/validator/statement.ts';
 import { localGroupId, statementBytes } from '../../../src/protocols/store/certificates/certificate.ts';
 
 const genuine: RoundFile = JSON.parse(readFileSync(new URL('../../cli/sealed-round-1.json', import.meta.url), 'utf8'));
@@ -26,7 +26,7 @@ function certified(change: Partial<RoundFile>): string {
     question: digestOf(file.question),
     schema: undefined,
     verdict: digestOf(file.verdict),
-    seats: file.seats.reduce((chain, seat) => chainSeat(chain, seat, digestOf(seat.value)), ''),
+    seats: file.seats.reduce((chain, seat) => extendChain(chain, seat, digestOf(seat.value)), ''),
     decisions: file.decisions.map(digestOf),
   });
   const signatures = [{ validator: hub.id, signature: hub.sign(statementBytes(group, 0, query, statement)) }];

@@ -2,8 +2,8 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
-import type { RoundNews, SeatView } from '../../../src/features/rounds/validator/replies.ts';
-import { chainSeat, digestOfValue } from '../../../src/features/rounds/validator/statement.ts';
+import type { ParticipantView, RoundNews } from '../../../src/features/rounds/validator/replies.ts';
+import { digestOfValue, extendChain } from '../../../src/features/rounds/validator/statement.ts';
 import { runs } from '../../simulation/seeds.ts';
 import { day } from '../../work/workflows/journal/journals.ts';
 import { judges, opening, question, Rounds } from './rounds.ts';
@@ -13,7 +13,7 @@ interface Model {
   /** Undefined once the run has continued as new. */
   call: number | undefined;
   readonly deadlineAt: number;
-  readonly seats: SeatView[];
+  readonly seats: ParticipantView[];
   /** The runs that answer, as far as they have been seen. */
   readonly runs: Map<number, string>;
   end?: RoundNews['end'];
@@ -38,7 +38,7 @@ class Scene {
     };
     const id = journal.open(call, participants, terms);
     if (pick % 4 === 0) journal.write(...opening(call, participants, terms));
-    const seats = participants.map((one): SeatView => ({ ...one, ...{ to: undefined }, state: 'missing' }));
+    const seats = participants.map((one): ParticipantView => ({ ...one, ...{ to: undefined }, state: 'missing' }));
     this.models.push({
       id,
       call,
@@ -167,7 +167,7 @@ it('a seat takes one response, nothing shows before the one end, and nothing is 
     for (const { id, end = 'withdrawn' } of models) {
       const seats = journal
         .seats(id)
-        .reduce((chain, seat) => chainSeat(chain, seat, seat.value && digestOfValue(seat.value)), '');
+        .reduce((chain, seat) => extendChain(chain, seat, seat.value && digestOfValue(seat.value)), '');
       expect(journal.ask({ kind: 'rounds.statement', id, decisions: 0 })).toMatchObject({ end, seats });
     }
 

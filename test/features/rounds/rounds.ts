@@ -9,10 +9,10 @@ import type { Participant } from '../../../src/features/rounds/validator/command
 import { type Asking, entriesToOpen } from '../../../src/features/rounds/validator/opening.ts';
 import { RoundsReducer } from '../../../src/features/rounds/validator/queries.ts';
 import type {
+  ParticipantView,
   RoundNews,
   RoundSummaryView,
   RoundView,
-  SeatView,
 } from '../../../src/features/rounds/validator/replies.ts';
 import { decodeStored } from '../../../src/protocols/store/client/answers.ts';
 import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
@@ -71,7 +71,7 @@ export class Rounds extends Journals {
     return this.ask({ kind: 'rounds.get', id }) as RoundView;
   }
 
-  seats(id: string, options: object = {}): SeatView[] {
+  seats(id: string, options: object = {}): ParticipantView[] {
     return this.all({ kind: 'rounds.seats', id, ...options }, 'seats');
   }
 

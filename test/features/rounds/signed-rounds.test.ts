@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { isSignedBy } from '../../../src/base/identity/foreign-signature.ts';
 import { nodeIdFromPublicKey } from '../../../src/base/identity/node-id.ts';
-import { maxSealedSeats } from '../../../src/work/workflows/journal/rows/attestation.ts';
+import { maxSealedParticipants } from '../../../src/work/workflows/journal/rows/attestation.ts';
 import { type Call, durationMs, Hub, type Result, Site } from '../../work/workflows/journal/sites.ts';
 
 function begin(isSealed: boolean) {
@@ -83,7 +83,7 @@ describe('a sealed answer', () => {
   }
 
   it('is revealed as soon as all have committed, in the largest round too', () => {
-    const sites = Array.from({ length: maxSealedSeats }, (_, index) => new Site(`site-${index}`));
+    const sites = Array.from({ length: maxSealedParticipants }, (_, index) => new Site(`site-${index}`));
     const hub = new Hub(sites, true);
     for (const [seat, call] of hub.calls().entries()) hub.receive((sites[seat] as Site).answer(call, seat));
     for (const [seat, call] of hub.calls().entries()) hub.receive((sites[seat] as Site).receive(call));

@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { verifyRound } from '../../../src/certificates.ts';
 import { beginning } from '../../../src/features/messages/channels/history.ts';
-import { readSeats } from '../../../src/features/rounds/records/reading.ts';
+import { readParticipants } from '../../../src/features/rounds/records/reading.ts';
 import { type AskRoundOptions, defineAgent, type Mesh } from '../../../src/index.ts';
 import { SimulatedLinkTransport } from '../../../src/p2p/link/simulated-transport.ts';
 import { simulateMesh } from '../../../src/testing.ts';
@@ -159,7 +159,7 @@ describe('a round with partners', () => {
       flow.step('deliver', async () => {
         const { client } = partsOfFlow(flow).store;
         const [round] = await member.rounds.list();
-        const id = (await readSeats(client, { id: round?.id as string }))[1]?.run;
+        const id = (await readParticipants(client, { id: round?.id as string }))[1]?.run;
         const message = {
           kind: 'result',
           id,

@@ -7,7 +7,7 @@ import { didYouMean } from '../../../base/checks/known-names.ts';
 import { agentIdProblem } from '../../../crdt/registry/record.ts';
 import { encodeInput, givenName, signalArguments } from '../../../protocols/store/store.ts';
 import { timeFrom } from '../../../work/workflows/flow/waits.ts';
-import { maxSealedSeats } from '../../../work/workflows/journal/rows/attestation.ts';
+import { maxSealedParticipants } from '../../../work/workflows/journal/rows/attestation.ts';
 import { agent as agentSchema, maxMethodLength } from '../../../work/workflows/journal/rows/message.ts';
 import type { AskRoundOptions } from '../api/rounds.ts';
 import { type AnyRule, ruleSchema } from '../records/answers.ts';
@@ -53,8 +53,10 @@ const askArguments = v.object({
 /** Returns a copy of the terms, because the code may change its values before the round opens. */
 export function checkTerms(name: string, options: AskRoundOptions): RoundTerms {
   const given = checkCall('flow.ask', askArguments, options, { name });
-  if (given.sealed && given.participants.length > maxSealedSeats)
-    throw invalid(`The round '${name}' cannot be opened`, { sealed: `takes at most ${maxSealedSeats} participants` });
+  if (given.sealed && given.participants.length > maxSealedParticipants)
+    throw invalid(`The round '${name}' cannot be opened`, {
+      sealed: `takes at most ${maxSealedParticipants} participants`,
+    });
   const listed = new Set<string>();
   let totalWeight = 0;
   const participants = given.participants.map((one, index) => {

@@ -18,16 +18,16 @@ import { isLargeValue, type Written } from '../../../work/workflows/journal/comm
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import { markSending } from '../../../work/workflows/run/spans.ts';
 import type { RoundAnswer } from '../api/round.ts';
-import { type AnyRule, answerOf, type Correction, type EndedRound, seatOf } from '../records/answers.ts';
-import { loadSeat, readSeats } from '../records/reading.ts';
+import { type AnyRule, answerOf, type Correction, type EndedRound, participantOf } from '../records/answers.ts';
+import { loadAnswer, readParticipants } from '../records/reading.ts';
 import { correctionOf, encodeJsonSchema } from '../records/schemas.ts';
 import { asWritten, entriesToOpen } from '../validator/opening.ts';
-import { type RoundNews, roundNewsSchema, type SeatView } from '../validator/replies.ts';
+import { type ParticipantView, type RoundNews, roundNewsSchema } from '../validator/replies.ts';
 import type { RoundTerms } from './ask-arguments.ts';
 import { mayLackKeys, seatingOf } from './participants.ts';
 
 interface CheckedSeat {
-  readonly seat: SeatView;
+  readonly seat: ParticipantView;
   readonly correction: Correction | undefined;
 }
 
@@ -41,7 +41,7 @@ function thresholdOf(rule: AnyRule, answers: readonly RoundAnswer[]): number | u
 }
 
 /** The answers become one value of the journal. This refuses them before they have filled the memory. */
-function checkSize(name: string, seats: readonly SeatView[]): void {
+function checkSize(name: string, seats: readonly ParticipantView[]): void {
   const bytes = seats.reduce((sum, { value }) => sum + (value === undefined ? 0 : valueBytes(value)), 0);
   if (bytes <= maxLargeValueBytes) return;
   const text = `The answers in the round '${name}' have ${bytes} bytes, and ${maxLargeValueBytes} is the limit. Ask fewer participants at once, or let them answer with a key to their data.`;
@@ -109,7 +109,7 @@ export class OpenRound implements Attendant {
 
   #opening(call: number): Written[] {
     const { name, participants, question, deadlineMs, schema, until } = this.#terms;
-    const unanswered = participants.map((one): RoundAnswer => ({ ...seatOf(one), state: 'late' }));
+    const unanswered = participants.map((one): RoundAnswer => ({ ...participantOf(one), state: 'late' }));
     const threshold = until && thresholdOf(until, unanswered);
     const entries = entriesToOpen({
       call,
@@ -168,7 +168,8 @@ export class OpenRound implements Attendant {
     // The validators keep no verdict of a round that was opened without a schema.
     const schema = isChecked && this.#terms.schema;
     const { token, run } = this.#execution;
-    const stored = seats ?? (await this.#persist((within) => readSeats(run.store.client, { id, token }, within)));
+    const stored =
+      seats ?? (await this.#persist((within) => readParticipants(run.store.client, { id, token }, within)));
     checkSize(this.#terms.name, stored);
     return Promise.all(
       stored.map((seat, index) => {
@@ -180,10 +181,10 @@ export class OpenRound implements Attendant {
     );
   }
 
-  async #check(stored: SeatView, index: number, schema: RoundTerms['schema']): Promise<CheckedSeat> {
+  async #check(stored: ParticipantView, index: number, schema: RoundTerms['schema']): Promise<CheckedSeat> {
     const { client } = this.#execution.run.store;
     const seat = isLargeValue(stored.value)
-      ? await this.#persist((within) => loadSeat(client, stored, within))
+      ? await this.#persist((within) => loadAnswer(client, stored, within))
       : stored;
     const answer = seat.state === 'answered' ? seat.value : undefined;
     return { seat, correction: schema && answer && (await correctionOf(schema, index, answer)) };

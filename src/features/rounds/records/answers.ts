@@ -8,7 +8,7 @@ import { bytes } from '../../../protocols/store/declare.ts';
 import { parseReply } from '../../../protocols/store/store.ts';
 import { decoded, failureOf } from '../../../work/workflows/failures.ts';
 import type { Round, RoundAnswer, RoundDecision, RoundOutcome, RoundRule, RoundSeat } from '../api/round.ts';
-import { roundNewsSchema, type SeatView } from '../validator/replies.ts';
+import { type ParticipantView, roundNewsSchema } from '../validator/replies.ts';
 
 /** What the asker's schema has made of one answer: it has refused it for a `cause`, or changed it to `value`. */
 const correctionSchema = v.object({ seat: v.number(), cause: v.optional(v.string()), value: v.optional(bytes()) });
@@ -36,31 +36,39 @@ const whyGone: Readonly<Record<string, string>> = {
   restored: 'Its question or answer was lost in the restore of a home.',
 };
 
-export const seatOf = ({ agent, subject, weight }: Pick<SeatView, 'agent' | 'subject' | 'weight'>): RoundSeat =>
+export const participantOf = ({
+  agent,
+  subject,
+  weight,
+}: Pick<ParticipantView, 'agent' | 'subject' | 'weight'>): RoundSeat =>
   agent === undefined ? { subject: subject as string, weight } : { agent, weight };
 
 export const correctionsIn = (verdict: Uint8Array | undefined): Correction[] =>
   parseReply(verdictSchema, decoded(verdict));
 
-/** The values of the seats and the verdict must be loaded. A participant that has not responded yet counts as `late`. */
+/** The answers and the verdict must be loaded. A participant that has not responded yet counts as `late`. */
 export function answersOf({ seats, verdict }: Pick<EndedRound, 'seats' | 'verdict'>): RoundAnswer[] {
   const corrections = new Map(correctionsIn(verdict).map((one) => [one.seat, one]));
-  return seats.map((seat, index) => answerOf(seat, corrections.get(index)));
+  return seats.map((participant, index) => answerOf(participant, corrections.get(index)));
 }
 
-export function answerOf(view: SeatView, correction?: Correction): RoundAnswer {
+export function answerOf(view: ParticipantView, correction?: Correction): RoundAnswer {
   const { state, why = '' } = view;
-  const seat = seatOf(view);
-  if (state === 'abstained') return { ...seat, state };
+  const participant = participantOf(view);
+  if (state === 'abstained') return { ...participant, state };
   if (state === 'gone')
-    return { ...seat, state, cause: isRefusalReason(why) ? refusals[why].text : (whyGone[why] ?? 'It is gone.') };
-  if (state !== 'answered' && state !== 'failed') return { ...seat, state: 'late' };
+    return {
+      ...participant,
+      state,
+      cause: isRefusalReason(why) ? refusals[why].text : (whyGone[why] ?? 'It is gone.'),
+    };
+  if (state !== 'answered' && state !== 'failed') return { ...participant, state: 'late' };
   // The validators never read a value, so one participant may have stored any bytes.
   const read = decodeLarge(correction?.value ?? view.value ?? new Uint8Array());
-  if (!read.ok) return { ...seat, state: 'failed', cause: 'Its response cannot be decoded.' };
-  if (state === 'failed') return { ...seat, state, cause: failureOf(read.value).message };
-  if (correction?.cause === undefined) return { ...seat, state, value: read.value };
-  return { ...seat, state: 'failed', cause: correction.cause, refused: read.value };
+  if (!read.ok) return { ...participant, state: 'failed', cause: 'Its response cannot be decoded.' };
+  if (state === 'failed') return { ...participant, state, cause: failureOf(read.value).message };
+  if (correction?.cause === undefined) return { ...participant, state, value: read.value };
+  return { ...participant, state: 'failed', cause: correction.cause, refused: read.value };
 }
 
 export type AnyRule = RoundRule<unknown, RoundOutcome>;

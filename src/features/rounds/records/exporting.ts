@@ -7,9 +7,9 @@ import type { Home } from '../../../work/homes/homes.ts';
 import { proofOf } from '../../../work/homes/proving.ts';
 import { decoded } from '../../../work/workflows/failures.ts';
 import type { RoundView } from '../validator/replies.ts';
-import { chainSeat, digestOfValue, roundStatementSchema } from '../validator/statement.ts';
+import { digestOfValue, extendChain, roundStatementSchema } from '../validator/statement.ts';
 import { type FileValue, fileFormat, fileValueOf } from './file-format.ts';
-import { readDecisions, readSeats } from './reading.ts';
+import { readDecisions, readParticipants } from './reading.ts';
 
 /**
  * The question, answers and decisions of an exported round together, since its file is one string. More is refused with
@@ -25,12 +25,15 @@ export async function exportRound(round: RoundView, home: Home, root: Home, with
     const text = `The round '${id}' is still open, or its answers are being checked. Export it when it has ended.`;
     throw new QuorateError('NOT_SETTLED', text, { id });
   }
-  const [seats, decisions] = await Promise.all([readSeats(client, { id }, within), readDecisions(client, id, within)]);
+  const [seats, decisions] = await Promise.all([
+    readParticipants(client, { id }, within),
+    readDecisions(client, id, within),
+  ]);
   requireRoom(id, [question, schema, verdict, ...decisions, ...seats.map(({ value }) => value)]);
 
   const certificate = await client.certify({ kind: 'rounds.statement', id, decisions: decisions.length }, within);
   const statement = parseReply(roundStatementSchema, decoded(certificate.statement));
-  const chain = seats.reduce((before, seat) => chainSeat(before, seat, seat.value && digestOfValue(seat.value)), '');
+  const chain = seats.reduce((before, one) => extendChain(before, one, one.value && digestOfValue(one.value)), '');
   if (chain !== statement.seats) {
     throw new QuorateError('CONFLICT', `The round '${id}' changed while it was read. Export it again.`, { id });
   }
@@ -43,7 +46,7 @@ export async function exportRound(round: RoundView, home: Home, root: Home, with
     ...statement,
     question: await load(question),
     schema: await load(schema),
-    seats: await Promise.all(seats.map(async ({ run: _, value, ...seat }) => ({ ...seat, value: await load(value) }))),
+    seats: await Promise.all(seats.map(async ({ run: _, value, ...one }) => ({ ...one, value: await load(value) }))),
     verdict: await load(verdict),
     decisions: await Promise.all(decisions.map(load)),
     proof: await proofOf(root, { home, name: run, certificate }, within),

@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { decodeLarge } from '../../../base/encoding/codec.ts';
 import { proofSchema } from '../../../work/homes/proof.ts';
-import { roundEndSchema, signedSeat } from '../validator/replies.ts';
+import { roundEndSchema, signedFields } from '../validator/replies.ts';
 
 export const fileFormat = 'quorate/round/1';
 
@@ -36,7 +36,7 @@ export const fileSchema = v.strictObject({
       state: v.picklist(['answered', 'abstained', 'failed', 'gone', 'late']),
       why: v.optional(v.string()),
       value: v.optional(valueSchema),
-      ...signedSeat,
+      ...signedFields,
     }),
   ),
   verdict: v.optional(valueSchema),

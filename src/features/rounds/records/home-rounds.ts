@@ -17,9 +17,9 @@ import type { RoundDecision, RoundStatus } from '../api/round.ts';
 import type { AnswerRoundOptions, GetRoundOptions, ListRoundsOptions, RoundSummary, Rounds } from '../api/rounds.ts';
 import { parseRoundId } from '../validator/commands.ts';
 import { type RoundSummaryView, type RoundView, roundsSchema } from '../validator/replies.ts';
-import { answersOf, seatOf } from './answers.ts';
+import { answersOf, participantOf } from './answers.ts';
 import { exportRound } from './exporting.ts';
-import { findRound, loadSeat, readDecisions, readSeats } from './reading.ts';
+import { findRound, loadAnswer, readDecisions, readParticipants } from './reading.ts';
 import { misfitOf } from './schemas.ts';
 
 const byId = { id: v.string('must be the id of a round'), ...orderingOptions };
@@ -152,19 +152,19 @@ async function statusOf(
 ): Promise<RoundStatus> {
   const { id, name, run, openedAt, deadlineAt, end } = round;
   const [stored, question, schema] = await Promise.all([
-    readSeats(client, { id }, within),
+    readParticipants(client, { id }, within),
     largeValues || valueBytes(round.question) <= maxValueBytes ? client.loadValue(round.question, within) : undefined,
     round.schema && client.loadValue(round.schema, within),
   ]);
-  const participants = stored.map(seatOf);
-  const missing = stored.filter(({ state }) => state === 'missing').map(seatOf);
+  const participants = stored.map(participantOf);
+  const missing = stored.filter(({ state }) => state === 'missing').map(participantOf);
   const open = { id, name, run, question, schema, openedAt, deadlineAt, participants, missing, decisions: [] };
   if (end === undefined) return open;
   // Answers that the asker's schema has yet to judge could still change.
   if (round.isChecked && round.verdict === undefined && !round.isFinal) return { ...open, end };
   const noted = round.decisions === 0 ? [] : await readDecisions(client, id, within);
   const [seats, verdict, decisions] = await Promise.all([
-    Promise.all(stored.map((seat) => loadSeat(client, seat, within))),
+    Promise.all(stored.map((participant) => loadAnswer(client, participant, within))),
     round.verdict && client.load(round.verdict, within),
     Promise.all(noted.map((one) => client.loadValue<RoundDecision>(one, within))),
   ]);

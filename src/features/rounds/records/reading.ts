@@ -3,7 +3,13 @@ import { ignoring } from '../../../base/catching.ts';
 import type { OrderingOptions, ReadOptions } from '../../../protocols/store/options.ts';
 import { type CommandClient, parseReply } from '../../../protocols/store/store.ts';
 import { accepted } from '../../../work/workflows/journal/refusals.ts';
-import { decisionsSchema, type RoundView, roundSchema, type SeatView, seatsSchema } from '../validator/replies.ts';
+import {
+  decisionsSchema,
+  type ParticipantView,
+  participantsSchema,
+  type RoundView,
+  roundSchema,
+} from '../validator/replies.ts';
 
 const nextOf = ({ next }: { readonly next?: number | undefined }): number | undefined => next;
 
@@ -17,13 +23,15 @@ export async function findRound(
   return !answer.ok && answer.code === 'NOT_FOUND' ? undefined : parseReply(roundSchema, accepted(answer));
 }
 
-/** Resolves with all seats, in order. Only the `token` of the asker's owner unseals those of an open round. */
-export async function readSeats(
+/** Resolves with all participants, in order. Only the `token` of the asker's owner unseals those of an open round. */
+export async function readParticipants(
   client: CommandClient,
   which: { readonly id: string; readonly token?: number },
   options?: ReadOptions,
-): Promise<SeatView[]> {
-  const pages = await Array.fromAsync(client.pages({ kind: 'rounds.seats', ...which }, seatsSchema, nextOf, options));
+): Promise<ParticipantView[]> {
+  const pages = await Array.fromAsync(
+    client.pages({ kind: 'rounds.seats', ...which }, participantsSchema, nextOf, options),
+  );
   return pages.flatMap(({ seats }) => seats);
 }
 
@@ -33,10 +41,10 @@ export async function firstMissing(
   id: string,
   count: number,
   options?: ReadOptions,
-): Promise<SeatView[]> {
+): Promise<ParticipantView[]> {
   const query = { kind: 'rounds.seats', id, onlyMissing: true };
-  const missing: SeatView[] = [];
-  for await (const { seats } of client.pages(query, seatsSchema, nextOf, options)) {
+  const missing: ParticipantView[] = [];
+  for await (const { seats } of client.pages(query, participantsSchema, nextOf, options)) {
     if (missing.push(...seats) >= count) break;
   }
   return missing.sort((a, b) => Number(a.run === undefined) - Number(b.run === undefined)).slice(0, count);
@@ -47,8 +55,12 @@ export async function readDecisions(client: CommandClient, id: string, options?:
   return pages.flatMap(({ decisions }) => decisions);
 }
 
-/** Fetches the value of a seat, if it is large. One that is malformed is left out, and so fails only its own seat. */
-export async function loadSeat(client: CommandClient, seat: SeatView, options?: OrderingOptions): Promise<SeatView> {
-  if (seat.value === undefined) return seat;
-  return { ...seat, value: await client.load(seat.value, options).catch(ignoring('UNSUPPORTED_VALUE')) };
+/** Fetches a participant's answer, if it is large. A malformed one is left out, so that it fails nobody else. */
+export async function loadAnswer(
+  client: CommandClient,
+  participant: ParticipantView,
+  options?: OrderingOptions,
+): Promise<ParticipantView> {
+  if (participant.value === undefined) return participant;
+  return { ...participant, value: await client.load(participant.value, options).catch(ignoring('UNSUPPORTED_VALUE')) };
 }

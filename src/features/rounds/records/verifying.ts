@@ -13,8 +13,8 @@ import { decoded } from '../../../work/workflows/failures.ts';
 import type { Round, RoundAnswer, RoundDecision, RoundSeat, RoundStatus } from '../api/round.ts';
 import { builtInRule } from '../rules/built-in.ts';
 import { parseRoundId } from '../validator/commands.ts';
-import { chainSeat, digestOfValue, roundStatementSchema } from '../validator/statement.ts';
-import { answersOf, correctionsIn, roundOf, seatOf } from './answers.ts';
+import { digestOfValue, extendChain, roundStatementSchema } from '../validator/statement.ts';
+import { answersOf, correctionsIn, participantOf, roundOf } from './answers.ts';
 import { type FileValue, fileFormat, fileSchema, fileValueOf, plainJson, type RoundFile } from './file-format.ts';
 import { confirmKeys, requireSignatures } from './site-signatures.ts';
 
@@ -101,7 +101,7 @@ export function verifyRound<Answer = unknown>(
   }
   requireSigned(content, statement);
 
-  const seats = content.seats.map((seat) => ({ ...seat, value: seat.value && bytesOf(seat.value) }));
+  const seats = content.seats.map((one) => ({ ...one, value: one.value && bytesOf(one.value) }));
   const confirmed = confirmKeys(seats, new Map(Object.entries(ids.keys)));
   requireSignatures(content, bytesOf(content.question), seats);
   // A hub could otherwise forge an answer by claiming that its schema has changed it.
@@ -124,7 +124,7 @@ export function verifyRound<Answer = unknown>(
     altered,
     erased,
     isSealed: content.sealed === true,
-    unconfirmed: seats.filter((_, seat) => !confirmed[seat]).map(seatOf),
+    unconfirmed: seats.filter((_, index) => !confirmed[index]).map(participantOf),
     ...(home !== undefined && { home }),
     signers,
     epoch,
@@ -155,7 +155,7 @@ function requireSigned(
     sealed: content.sealed,
     question: digestOf(content.question, 'question'),
     schema: digestOf(content.schema, 'schema'),
-    seats: content.seats.reduce((chain, seat, at) => chainSeat(chain, seat, digestOf(seat.value, `seats.${at}`)), ''),
+    seats: content.seats.reduce((chain, one, at) => extendChain(chain, one, digestOf(one.value, `seats.${at}`)), ''),
     verdict: digestOf(content.verdict, 'verdict'),
     decisions: content.decisions.map((decision, at) => digestOf(decision, `decisions.${at}`)),
   };

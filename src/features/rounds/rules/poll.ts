@@ -41,13 +41,13 @@ export function pollOf<Vote>(
   const spoiled: SpoiledAnswer[] = [];
   for (const answer of answers) {
     if (answer.state !== 'answered') continue;
-    const { state: _, value, ...seat } = answer;
+    const { state: _, value, ...participant } = answer;
     const reading = checkNames(field === undefined ? read(value) : readField(value, field, read), allowed);
     if ('cause' in reading) {
-      spoiled.push({ ...seat, cause: reading.cause });
+      spoiled.push({ ...participant, cause: reading.cause });
       continue;
     }
-    ballots.push({ vote: reading.vote, weight: scale.toUnits(seat.weight) });
+    ballots.push({ vote: reading.vote, weight: scale.toUnits(participant.weight) });
     for (const name of reading.named) named.add(name as RoundChoice);
   }
   const total = sum(weights.map((weight) => scale.toUnits(weight)));

@@ -6,7 +6,7 @@ import type { WholeEntry } from '../../../work/workflows/journal/commands.ts';
 import type { Change } from '../../../work/workflows/journal/rows/change.ts';
 import { add, isStale } from '../../../work/workflows/journal/rows/entries.ts';
 import type { Run } from '../../../work/workflows/journal/rows/run.ts';
-import { bytesOfSeat, maxDecisions, type Opening, type RoundEntry } from './commands.ts';
+import { bytesOfParticipant, maxDecisions, type Opening, type RoundEntry } from './commands.ts';
 import { checkThreshold, endRound } from './progress.ts';
 import { leaveRound } from './retention.ts';
 import {
@@ -14,6 +14,7 @@ import {
   decisions,
   findRound,
   idOf,
+  indexOfPerson,
   isOpen,
   keptRounds,
   openRounds,
@@ -22,9 +23,8 @@ import {
   roundAt,
   roundOfCall,
   roundValues,
+  saveParticipant,
   saveRound,
-  saveSeat,
-  seatOfPerson,
 } from './rows.ts';
 import { digestOfTerms } from './signatures.ts';
 import { sweep } from './sweep.ts';
@@ -39,7 +39,7 @@ export function openRound(change: Change, run: Run, wait: WholeEntry, opening: O
   const draft = draftOf(change, run, call as number);
   if (opening.from !== draft.participants || timeoutMs === undefined || question === undefined)
     throw new Error('A round needs its question, its deadline and all its participants.');
-  addSeats(change, draft, opening);
+  addParticipants(change, draft, opening);
   const terms = { name, home, trace, isChecked, openedAt: at, deadlineAt: at + timeoutMs };
   const signed = signing && { signing, digest: digestOfTerms({ ...terms, ...signing, id: idOf(draft), question }) };
   const round = { ...draft, terms: { ...terms, ...signed }, threshold };
@@ -78,7 +78,7 @@ function prepare(change: Change, run: Run, entry: Act<'prepares'>): void {
   const draft = draftOf(change, run, entry.call);
   if (entry.value !== undefined)
     change.rows.put(roundValues, [draft.number, 'schema'], entry.value, payerOfRound(draft));
-  if (entry.from === draft.participants) addSeats(change, draft, entry);
+  if (entry.from === draft.participants) addParticipants(change, draft, entry);
   saveRound(change.rows, draft);
 }
 
@@ -105,16 +105,16 @@ function draftOf(change: Change, run: Run, call: number): RoundHead {
   return draft;
 }
 
-function addSeats({ rows }: Change, draft: RoundHead, { seats }: Pick<Opening, 'seats'>): void {
+function addParticipants({ rows }: Change, draft: RoundHead, { seats }: Pick<Opening, 'seats'>): void {
   for (const participant of seats) {
     const index = draft.participants;
-    saveSeat(rows, draft, index, { ...participant, state: 'missing' });
+    saveParticipant(rows, draft, index, { ...participant, state: 'missing' });
     if ('subject' in participant) {
       const { subject } = participant;
-      rows.put(seatOfPerson, [draft.number, 'person', subject], index, payerOfRound(draft, subject));
+      rows.put(indexOfPerson, [draft.number, 'person', subject], index, payerOfRound(draft, subject));
     }
     draft.participants += 1;
-    draft.bytes += bytesOfSeat(participant);
+    draft.bytes += bytesOfParticipant(participant);
   }
 }
 

@@ -16,7 +16,7 @@ export const maxParticipants = 10_000;
  */
 export const maxDecisions = 64;
 /** The most participants in one entry. Each takes one row. */
-export const maxSeatsAtOnce = 256;
+export const maxListedAtOnce = 256;
 
 export const roundIdOf = (run: string, number: number): string => `${run}/round-${number}`;
 
@@ -42,15 +42,15 @@ export type Participant = v.InferOutput<typeof participant>;
 const signedBytes = 512;
 
 /** Returns an upper bound of the size of a participant, also with a state. */
-export function bytesOfSeat(one: Participant): number {
+export function bytesOfParticipant(one: Participant): number {
   if ('subject' in one) return 64 + Buffer.byteLength(one.subject);
   return 64 + Buffer.byteLength(one.agent + (one.to ?? '')) + (one.key === undefined ? 0 : signedBytes);
 }
 
 /** A portion of the participants. `from` is the index of its first. */
-const seating = {
+const portion = {
   from: whole(0, maxParticipants),
-  seats: v.pipe(v.array(participant), v.maxLength(maxSeatsAtOnce)),
+  seats: v.pipe(v.array(participant), v.maxLength(maxListedAtOnce)),
 };
 
 /** The field `round` of a `waits` entry. That entry's value is the question, and its timeout is the deadline. */
@@ -59,7 +59,7 @@ export const opening = v.strictObject({
   /** The name of the asker's home. */
   home: homeName,
   trace: v.optional(trace),
-  ...seating,
+  ...portion,
   /** The asker has a schema. The run's owner checks the answers against it, and then ends the wait itself. */
   isChecked: flag,
   /** The owner is told when this much weight has responded. */
@@ -74,7 +74,7 @@ const call = whole();
 /** What the owner of a run writes about a round. None of these is added to the journal. */
 export const roundEntry = v.variant('act', [
   /** Brings participants that do not fit into the opening entry, or as its value the JSON Schema of an answer. */
-  v.strictObject({ kind, act: v.literal('prepares'), call, ...seating, value: v.optional(storedValue) }),
+  v.strictObject({ kind, act: v.literal('prepares'), call, ...portion, value: v.optional(storedValue) }),
   /** The owner has `seen` this many responses. It is told when there are more, and they weigh `threshold` in all. */
   v.strictObject({ kind, act: v.literal('awaits'), call, seen: whole(), threshold: weight, value: none }),
   v.strictObject({ kind, act: v.literal('settles'), call, value: none }),

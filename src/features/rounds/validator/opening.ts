@@ -3,10 +3,10 @@
 import { storedApart } from '../../../base/encoding/value-reference.ts';
 import { maxValueBytes } from '../../../protocols/store/declare.ts';
 import type { Written } from '../../../work/workflows/journal/commands.ts';
-import { bytesOfSeat, maxSeatsAtOnce, type Opening, type Participant, type RoundEntry } from './commands.ts';
+import { bytesOfParticipant, maxListedAtOnce, type Opening, type Participant, type RoundEntry } from './commands.ts';
 
 /** The most bytes of participants in one entry, which leaves room for the question. */
-const maxSeatBytes = maxValueBytes / 2;
+const maxListBytes = maxValueBytes / 2;
 /** Each answering run gets a copy of the question. If one copy and their sum exceed these sizes, it is stored once. */
 const maxCopyBytes = 1024;
 const maxCopiedBytes = 256 * 1024;
@@ -23,7 +23,7 @@ export interface Asking extends Omit<Opening, 'from' | 'seats'> {
 /** Wraps an entry of rounds, so that the owner's journal can queue it. */
 export function asWritten(entry: RoundEntry): Written {
   const { act, value } = entry;
-  const bytes = act === 'prepares' ? entry.seats.reduce((sum, one) => sum + bytesOfSeat(one), 0) : 0;
+  const bytes = act === 'prepares' ? entry.seats.reduce((sum, one) => sum + bytesOfParticipant(one), 0) : 0;
   return {
     kind: 'ofPart',
     ...(value && { value }),
@@ -41,8 +41,8 @@ export function entriesToOpen(asking: Asking): Written[] {
   let from = 0;
   let bytes = 0;
   for (const [index, participant] of participants.entries()) {
-    const size = bytesOfSeat(participant);
-    if (bytes + size > maxSeatBytes || index - from === maxSeatsAtOnce) {
+    const size = bytesOfParticipant(participant);
+    if (bytes + size > maxListBytes || index - from === maxListedAtOnce) {
       entries.push(asWritten({ kind: 'round', act: 'prepares', call, from, seats: participants.slice(from, index) }));
       from = index;
       bytes = 0;

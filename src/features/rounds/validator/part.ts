@@ -6,7 +6,7 @@ import type { JournalPart } from '../../../work/workflows/journal/rows/change.ts
 import type { MessageHooks } from '../../messages/validator/hooks.ts';
 import { actOnRound, openRound } from './asker.ts';
 import { type Opening, opening, type PersonCommand, personCommands, type RoundEntry, roundEntry } from './commands.ts';
-import { answerRound, vacateSeat } from './people.ts';
+import { answerRound, erasePerson } from './people.ts';
 import { endAtDeadline } from './progress.ts';
 import { receiveAnswer } from './results.ts';
 import { dropRound, leaveRound, passRounds, releaseRounds, roundExpiryPrefix } from './retention.ts';
@@ -17,7 +17,7 @@ export const roundsPart: JournalPart<PersonCommand, RoundEntry, Opening> & Messa
     schemas: personCommands.options,
     quotaClasses: { 'journal.answer': 'open', 'journal.vacate': 'end' },
     apply(change, command, context) {
-      if (command.kind === 'journal.vacate') return vacateSeat(change, command);
+      if (command.kind === 'journal.vacate') return erasePerson(change, command);
       context.limitTo(command.subject);
       return answerRound(change, command);
     },

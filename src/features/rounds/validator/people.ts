@@ -10,11 +10,11 @@ import {
   decisionDigests,
   decisions,
   findRound,
+  indexOfPerson,
   type OpenedRound,
+  participantAt,
   roundValues,
-  saveSeat,
-  seatAt,
-  seatOfPerson,
+  saveParticipant,
   stopAsking,
 } from './rows.ts';
 import { sweep } from './sweep.ts';
@@ -26,9 +26,9 @@ export function answerRound(change: Change, command: PersonCommand & { kind: 'jo
   const { rows } = change;
   const { id, subject } = command;
   const round = findRound(rows, id);
-  const index = round && rows.get(seatOfPerson, [round.number, 'person', subject]);
+  const index = round && rows.get(indexOfPerson, [round.number, 'person', subject]);
   if (round === undefined || index === undefined) return refused('NOT_FOUND', { id });
-  const { state, value } = seatAt(rows, round, index);
+  const { state, value } = participantAt(rows, round, index);
   const response = responseWith(command.value);
   if (state !== 'missing') {
     const isRepeat = value && response.value ? isSameStored(value, response.value) : state === response.state;
@@ -40,18 +40,18 @@ export function answerRound(change: Change, command: PersonCommand & { kind: 'jo
 }
 
 /** Erases all of a person but their weight. An open round stops waiting for them. */
-export function vacateSeat(change: Change, { id, subject }: PersonCommand): Answer {
+export function erasePerson(change: Change, { id, subject }: PersonCommand): Answer {
   const { rows } = change;
   const round = findRound(rows, id);
-  const index = round && rows.get(seatOfPerson, [round.number, 'person', subject]);
+  const index = round && rows.get(indexOfPerson, [round.number, 'person', subject]);
   if (round === undefined || index === undefined) return done();
-  const seat = seatAt(rows, round, index);
+  const participant = participantAt(rows, round, index);
   const erased = { state: 'gone', why: 'erased' } as const;
-  stopAsking(rows, round, seat);
-  rows.delete(seatOfPerson, [round.number, 'person', subject]);
-  saveSeat(rows, round, index, { subject: nobody, weight: seat.weight, ...erased });
+  stopAsking(rows, round, participant);
+  rows.delete(indexOfPerson, [round.number, 'person', subject]);
+  saveParticipant(rows, round, index, { subject: nobody, weight: participant.weight, ...erased });
   if (round.ended !== undefined) redact(change, round);
-  else if (seat.state === 'missing') respond(change, round, index, erased);
+  else if (participant.state === 'missing') respond(change, round, index, erased);
   return done();
 }
 

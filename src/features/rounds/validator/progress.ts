@@ -19,26 +19,26 @@ import { hasStopped, payerOf, type Run } from '../../../work/workflows/journal/r
 import { calls, part, timeouts } from '../../../work/workflows/journal/rows/tables.ts';
 import type { RoundNews } from './replies.ts';
 import {
-  allSeats,
+  allParticipants,
   endOfReveals,
-  finalSeat,
+  finalView,
   idOf,
   isOpen,
   type OpenedRound,
   openRounds,
+  type ParticipantRow,
+  participantAt,
   roundAt,
   roundOfCall,
-  type Seat,
+  saveParticipant,
   saveRound,
-  saveSeat,
-  seatAt,
   stopAsking,
   withoutRoute,
 } from './rows.ts';
 import { digestOfSet } from './signatures.ts';
 import { sweep } from './sweep.ts';
 
-export type Response = Pick<Seat, 'state' | 'value' | 'why' | 'commitment' | 'seal' | 'salt' | 'signature'>;
+export type Response = Pick<ParticipantRow, 'state' | 'value' | 'why' | 'commitment' | 'seal' | 'salt' | 'signature'>;
 
 const nothing = encodeValue(undefined);
 /** Allows for rounding, since the owner sums the weights in another order. Telling it too early costs only a read. */
@@ -50,17 +50,17 @@ export const responseWith = (value: Uint8Array | undefined): Response =>
 /** Stores the response of a participant for whom an open round still waits. */
 export function respond(change: Change, round: OpenedRound, index: number, response: Response): void {
   const { rows } = change;
-  const seat = seatAt(rows, round, index);
-  stopAsking(rows, round, seat);
-  saveSeat(rows, round, index, { ...withoutRoute(seat), ...response });
+  const participant = participantAt(rows, round, index);
+  stopAsking(rows, round, participant);
+  saveParticipant(rows, round, index, { ...withoutRoute(participant), ...response });
   round.responded += 1;
-  round.weight += seat.weight;
+  round.weight += participant.weight;
   round.bytes += response.value === undefined ? 0 : valueBytes(response.value);
   moveOn(change, round);
 }
 
 export function commit(change: Change, round: OpenedRound, index: number, commitment: Response): void {
-  saveSeat(change.rows, round, index, { ...seatAt(change.rows, round, index), ...commitment });
+  saveParticipant(change.rows, round, index, { ...participantAt(change.rows, round, index), ...commitment });
   moveOn(change, round);
 }
 
@@ -74,13 +74,14 @@ function moveOn(change: Change, round: OpenedRound): void {
 
 /** Ends a round. A sealed one first takes no more commitments, and gets its duration again to collect the answers. */
 function stopWaiting(change: Change, round: OpenedRound): void {
-  const seats = round.sealing !== undefined && round.sealing.closed === undefined ? allSeats(change.rows, round) : [];
-  const awaited = seats.filter(({ commitment }) => commitment !== undefined).length;
+  const participants =
+    round.sealing !== undefined && round.sealing.closed === undefined ? allParticipants(change.rows, round) : [];
+  const awaited = participants.filter(({ commitment }) => commitment !== undefined).length;
   if (awaited === 0) {
     endRound(change, round, 'deadline');
     return;
   }
-  round.sealing = { awaited, closed: digestOfSet(seats) };
+  round.sealing = { awaited, closed: digestOfSet(participants) };
   round.cursor = 0;
   moveTimeout(change, round, endOfReveals(round));
   sweep(change, round);
@@ -138,7 +139,7 @@ function tellEnd(change: Change, round: OpenedRound, news: RoundNews): void {
   const { asker, terms, bytes } = round;
   const isSmall = bytes <= maxToldBytes;
   const endsWait = isSmall && !terms.isChecked;
-  const all = isSmall && { seats: allSeats(rows, round).map(finalSeat) };
+  const all = isSmall && { seats: allParticipants(rows, round).map(finalView) };
   tell(change, round, endsWait ? 'done' : 'began', { ...news, ...all, isChecked: terms.isChecked });
   if (endsWait) rows.delete(roundOfCall, [asker.number, asker.call]);
 }

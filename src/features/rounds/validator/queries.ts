@@ -13,26 +13,26 @@ import {
 import { refused } from '../../../work/workflows/journal/refusals.ts';
 import { findRun, readRun } from '../../../work/workflows/journal/rows/run.ts';
 import { type RoundQuery, roundQueries } from './commands.ts';
-import type { RoundSummaryView, RoundView, SeatView } from './replies.ts';
+import type { ParticipantView, RoundSummaryView, RoundView } from './replies.ts';
 import {
   askedPeople,
   awaitsVerdict,
   decisions,
   endOfReveals,
-  finalSeat,
+  finalView,
   findRound,
   idOf,
+  indexOfPerson,
   isAwaited,
   isOpened,
   keptRounds,
   type OpenedRound,
   openRounds,
+  type ParticipantRow,
   participantOf,
+  participantRows,
   roundHeads,
   roundValues,
-  type Seat,
-  seatOfPerson,
-  seats,
 } from './rows.ts';
 import { digestOfValue, type RoundStatement } from './statement.ts';
 
@@ -40,7 +40,7 @@ type Query<Verb extends string> = RoundQuery & { kind: `rounds.${Verb}` };
 
 /** A page ends when it has this many bytes. Its last item may exceed that. */
 const maxPageBytes = 64 * 1024;
-const maxPageSeats = 1_000;
+const maxPageParticipants = 1_000;
 const maxPageRounds = 100;
 
 /** Only reads. A round changes together with its run, so the journal has its commands. */
@@ -65,7 +65,7 @@ export class RoundsReducer implements RowReducer<never, RoundQuery> {
       case 'rounds.get':
         return viewOf(rows, round, query);
       case 'rounds.seats':
-        return pageOfSeats(rows, round, query);
+        return pageOfParticipants(rows, round, query);
       case 'rounds.decisions':
         return done(pageOfDecisions(rows, round, query));
       case 'rounds.statement':
@@ -108,7 +108,7 @@ const isFinal = (rows: RowReader, round: OpenedRound): boolean =>
   round.ended !== undefined && round.cursor === round.participants && !awaitsVerdict(rows, round);
 
 function viewOf(rows: RowReader, round: OpenedRound, { id, subject }: Query<'get'>): Answer {
-  if (subject !== undefined && !rows.has(seatOfPerson, [round.number, 'person', subject]))
+  if (subject !== undefined && !rows.has(indexOfPerson, [round.number, 'person', subject]))
     return refused('NOT_FOUND', { id });
   return done({
     ...summaryOf(round),
@@ -160,24 +160,24 @@ function pageOf<Item extends Value>(
   return { items, next: undefined };
 }
 
-function pageOfSeats(rows: RowReader, round: OpenedRound, query: Query<'seats'>): Answer {
+function pageOfParticipants(rows: RowReader, round: OpenedRound, query: Query<'seats'>): Answer {
   const { number, asker, ended } = round;
   const { after = -1, onlyMissing, subject, token } = query;
   if (ended === undefined && token !== undefined && token !== readRun(rows, asker.number)?.token)
     return refused('STALE_TOKEN', { id: asker.id, token });
-  const shown = (seat: Seat): SeatView | undefined => {
-    if (ended !== undefined) return onlyMissing ? undefined : finalSeat(seat);
-    if (isAwaited(round, seat)) return { ...participantOf(seat), state: 'missing', run: seat.run };
+  const shown = (participant: ParticipantRow): ParticipantView | undefined => {
+    if (ended !== undefined) return onlyMissing ? undefined : finalView(participant);
+    if (isAwaited(round, participant)) return { ...participantOf(participant), state: 'missing', run: participant.run };
     if (onlyMissing) return undefined;
-    return token === undefined ? { ...participantOf(seat), state: 'sealed' } : seat;
+    return token === undefined ? { ...participantOf(participant), state: 'sealed' } : participant;
   };
-  const only = subject === undefined ? undefined : rows.get(seatOfPerson, [number, 'person', subject]);
+  const only = subject === undefined ? undefined : rows.get(indexOfPerson, [number, 'person', subject]);
   if (subject !== undefined && only === undefined) return refused('NOT_FOUND', { id: query.id });
-  const left = rows.range(seats, only === undefined ? [number, 'seat'] : [number, 'seat', only], {
+  const left = rows.range(participantRows, only === undefined ? [number, 'seat'] : [number, 'seat', only], {
     after: [number, 'seat', after],
   });
-  const candidates = left.map(([[, , index], seat]) => [index, shown(seat)] as const);
-  const { items, next } = pageOf(candidates, maxPageSeats);
+  const candidates = left.map(([[, , index], participant]) => [index, shown(participant)] as const);
+  const { items, next } = pageOf(candidates, maxPageParticipants);
   return done({ seats: items, end: ended?.end, next });
 }
 

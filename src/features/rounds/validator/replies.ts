@@ -7,8 +7,8 @@ const flag = v.optional(v.literal(true));
 
 export const roundEndSchema = v.picklist(['complete', 'deadline', 'settled', 'withdrawn']);
 
-/** The fields of a seat at a site. `seal` signs the commitment, and `signature` the answer. */
-export const signedSeat = {
+/** The fields of a participant at a site. `seal` signs the commitment, and `signature` the answer. */
+export const signedFields = {
   key: v.optional(v.string()),
   commitment: v.optional(v.string()),
   seal: v.optional(v.string()),
@@ -16,7 +16,7 @@ export const signedSeat = {
   signature: v.optional(v.string()),
 };
 
-const seatSchema = v.object({
+const participantSchema = v.object({
   agent: v.optional(v.string()),
   subject: v.optional(v.string()),
   weight: v.number(),
@@ -28,9 +28,9 @@ const seatSchema = v.object({
   why: v.optional(v.string()),
   /** For a missing agent that has been asked: the id of the run that answers. */
   run: v.optional(v.string()),
-  ...signedSeat,
+  ...signedFields,
 });
-export type SeatView = v.InferOutput<typeof seatSchema>;
+export type ParticipantView = v.InferOutput<typeof participantSchema>;
 
 const summary = {
   id: v.string(),
@@ -64,8 +64,8 @@ export const roundsSchema = v.object({ rounds: v.array(v.object(summary)), next:
 export type RoundSummaryView = v.InferOutput<typeof roundsSchema>['rounds'][number];
 
 /** The round may end between two pages. `end` says whether it had when this one was read. */
-export const seatsSchema = v.object({
-  seats: v.array(seatSchema),
+export const participantsSchema = v.object({
+  seats: v.array(participantSchema),
   end: v.optional(roundEndSchema),
   next: v.optional(integer),
 });
@@ -79,6 +79,6 @@ export const roundNewsSchema = v.object({
   id: v.string(),
   end: v.optional(roundEndSchema),
   isChecked: flag,
-  seats: v.optional(v.array(seatSchema)),
+  seats: v.optional(v.array(participantSchema)),
 });
 export type RoundNews = v.InferOutput<typeof roundNewsSchema>;

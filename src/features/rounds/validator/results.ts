@@ -8,7 +8,15 @@ import type { Change } from '../../../work/workflows/journal/rows/change.ts';
 import type { MessageOf } from '../../../work/workflows/journal/rows/message.ts';
 import { stopAwaiting } from '../../messages/channels/rows.ts';
 import { commit, type Response, respond, responseWith } from './progress.ts';
-import { askedRuns, isAwaited, isOpen, type OpenedRound, roundHeads, type Seat, seatAt } from './rows.ts';
+import {
+  askedRuns,
+  isAwaited,
+  isOpen,
+  type OpenedRound,
+  type ParticipantRow,
+  participantAt,
+  roundHeads,
+} from './rows.ts';
 import { isGenuine, sealText } from './signatures.ts';
 
 /** Returns false if the result is not the answer to a question. */
@@ -23,8 +31,8 @@ export function receiveAnswer(change: Change, result: MessageOf<'result'>): bool
     rows.delete(askedRuns, [result.id]);
     return true;
   }
-  const seat = seatAt(rows, round, index);
-  const response = isAwaited(round, seat) ? responseIn(result, round, seat, index) : undefined;
+  const participant = participantAt(rows, round, index);
+  const response = isAwaited(round, participant) ? responseIn(result, round, participant, index) : undefined;
   if (response === undefined) return true;
   stopAwaiting(rows, result.id);
   if (response.state === 'missing') commit(change, round, index, response);
@@ -32,19 +40,24 @@ export function receiveAnswer(change: Change, result: MessageOf<'result'>): bool
   return true;
 }
 
-/** Returns undefined if a signature is wrong or lacking. A commitment leaves its seat `missing`. */
-function responseIn(result: MessageOf<'result'>, round: OpenedRound, seat: Seat, index: number): Response | undefined {
+/** Returns undefined if a signature is wrong or lacking. A commitment leaves its participant `missing`. */
+function responseIn(
+  result: MessageOf<'result'>,
+  round: OpenedRound,
+  participant: ParticipantRow,
+  index: number,
+): Response | undefined {
   const { state, value, attestation } = result;
   if (state !== 'done') return state === 'failed' ? { state, value } : { state: 'gone', why: state };
-  if (seat.key === undefined) return responseWith(value);
+  if (participant.key === undefined) return responseWith(value);
   const { terms, sealing } = round;
   if (attestation === undefined || terms.digest === undefined) return undefined;
   const { signature, commitment, salt } = attestation;
   const place = { terms: terms.digest, seat: index };
   if (sealing !== undefined && sealing.closed === undefined) {
-    const isValid = commitment !== undefined && isSignedBy(seat.key, sealText(place, commitment), signature);
+    const isValid = commitment !== undefined && isSignedBy(participant.key, sealText(place, commitment), signature);
     return isValid ? { state: 'missing', commitment, seal: signature } : undefined;
   }
   const response = { ...responseWith(value), signature, ...(sealing && { salt }) };
-  return isGenuine(place, { ...seat, ...response }, sealing?.closed) ? response : undefined;
+  return isGenuine(place, { ...participant, ...response }, sealing?.closed) ? response : undefined;
 }

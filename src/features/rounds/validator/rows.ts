@@ -5,7 +5,7 @@ import type { Value } from '../../../base/value.ts';
 import { type Payer, type RowReader, type Rows, shareOf, table } from '../../../protocols/store/declare.ts';
 import type { Signing } from '../../../work/workflows/journal/rows/attestation.ts';
 import { parseRoundId, roundIdOf } from './commands.ts';
-import type { RoundNews, SeatView } from './replies.ts';
+import type { ParticipantView, RoundNews } from './replies.ts';
 
 /** The head of a round. Without `terms` it is a *draft*, whose participants are still being written. */
 export interface RoundHead {
@@ -27,7 +27,7 @@ export interface RoundHead {
   /** The weight of those who have responded, and the weight at which the owner is told. */
   weight: number;
   threshold?: number | undefined;
-  /** An upper bound of the size of all seats, with their values. */
+  /** An upper bound of the size of all participants, with their values. */
   bytes: number;
   decisions: number;
   /**
@@ -63,14 +63,15 @@ interface Terms {
 export type OpenedRound = RoundHead & { readonly terms: Terms };
 
 /** A late participant stays `missing` here, so ending a round takes one write. `to` is the home of an agent. */
-export type Seat = SeatView & { readonly to?: string | undefined };
+export type ParticipantRow = ParticipantView & { readonly to?: string | undefined };
 
 export const roundHeads = table<[round: number], RoundHead>('rounds.head');
 
 const ofRounds = 'rounds.part';
 export const roundParts = table<[round: number], Value>(ofRounds);
-export const seats = table<[round: number, 'seat', index: number], Seat>(ofRounds);
-export const seatOfPerson = table<[round: number, 'person', subject: string], number>(ofRounds);
+/** Stored rows and replies call a participant a `seat`. */
+export const participantRows = table<[round: number, 'seat', index: number], ParticipantRow>(ofRounds);
+export const indexOfPerson = table<[round: number, 'person', subject: string], number>(ofRounds);
 export const roundValues = table<[round: number, 'question' | 'schema' | 'verdict'], Uint8Array>(ofRounds);
 export const decisions = table<[round: number, 'decision', index: number], Uint8Array>(ofRounds);
 export const decisionDigests = table<[round: number, 'digest', digest: string]>(ofRounds);
@@ -81,7 +82,7 @@ export const roundOfCall = table<[run: number, call: number], number>('rounds.ca
 /** The rounds that go when a run is forgotten. */
 export const keptRounds = table<[roundKey: number, round: number]>('rounds.kept');
 /** The missing participants that have been asked: an agent by the run that answers, and a person by their subject. */
-export const askedRuns = table<[id: string], readonly [round: number, seat: number]>('rounds.askedRun');
+export const askedRuns = table<[id: string], readonly [round: number, index: number]>('rounds.askedRun');
 export const askedPeople = table<[subject: string, round: number]>('rounds.askedPerson');
 
 export const idOf = ({ asker, number }: RoundHead): string => roundIdOf(asker.id, number);
@@ -116,39 +117,43 @@ export function saveRound(rows: Rows, round: RoundHead): void {
   rows.put(roundHeads, [round.number], round, payerOfRound(round));
 }
 
-export const seatAt = (rows: RowReader, { number }: RoundHead, index: number): Seat =>
-  rows.get(seats, [number, 'seat', index]) as Seat;
+export const participantAt = (rows: RowReader, { number }: RoundHead, index: number): ParticipantRow =>
+  rows.get(participantRows, [number, 'seat', index]) as ParticipantRow;
 
-export const allSeats = (rows: RowReader, { number }: RoundHead): Seat[] =>
-  Array.from(rows.range(seats, [number, 'seat']), ([, seat]) => seat);
+export const allParticipants = (rows: RowReader, { number }: RoundHead): ParticipantRow[] =>
+  Array.from(rows.range(participantRows, [number, 'seat']), ([, participant]) => participant);
 
 /** A sealed round first awaits those who have not committed, and then the answers of those who have. */
-export const isAwaited = ({ sealing }: RoundHead, { state, commitment }: Seat): boolean =>
+export const isAwaited = ({ sealing }: RoundHead, { state, commitment }: ParticipantRow): boolean =>
   state === 'missing' && (commitment === undefined) === (sealing?.closed === undefined);
 
 export const endOfReveals = ({ terms: { openedAt, deadlineAt } }: OpenedRound): number =>
   Math.min(Number.MAX_SAFE_INTEGER, deadlineAt + (deadlineAt - openedAt));
 
-export function saveSeat(rows: Rows, round: RoundHead, index: number, seat: Seat): void {
-  const person = seat.why === 'erased' ? undefined : seat.subject;
-  rows.put(seats, [round.number, 'seat', index], seat, payerOfRound(round, person));
+export function saveParticipant(rows: Rows, round: RoundHead, index: number, participant: ParticipantRow): void {
+  const person = participant.why === 'erased' ? undefined : participant.subject;
+  rows.put(participantRows, [round.number, 'seat', index], participant, payerOfRound(round, person));
 }
 
-/** Takes a seat out of the indexes of those who have been asked. */
-export function stopAsking(rows: Rows, { number }: RoundHead, { run, subject }: Seat): void {
+/** Takes a participant out of the indexes of those who have been asked. */
+export function stopAsking(rows: Rows, { number }: RoundHead, { run, subject }: ParticipantRow): void {
   if (run !== undefined) rows.delete(askedRuns, [run]);
   if (subject !== undefined) rows.delete(askedPeople, [subject, number]);
 }
 
-export const participantOf = ({ agent, subject, weight }: Seat): Pick<Seat, 'agent' | 'subject' | 'weight'> =>
+export const participantOf = ({
+  agent,
+  subject,
+  weight,
+}: ParticipantRow): Pick<ParticipantRow, 'agent' | 'subject' | 'weight'> =>
   agent === undefined ? { subject, weight } : { agent, weight };
 
 /** Leaves out the fields that are needed only while a participant is being asked. */
-export const withoutRoute = ({ run: _, to: __, ...seat }: Seat): SeatView => seat;
+export const withoutRoute = ({ run: _, to: __, ...participant }: ParticipantRow): ParticipantView => participant;
 
-/** Returns a seat as it is once its round has ended. */
-export function finalSeat(seat: Seat): SeatView {
-  if (seat.state !== 'missing') return seat;
-  if (seat.commitment === undefined) return { ...withoutRoute(seat), state: 'late' };
-  return { ...withoutRoute(seat), state: 'gone', why: 'unrevealed' };
+/** Returns a participant as it is once its round has ended. */
+export function finalView(participant: ParticipantRow): ParticipantView {
+  if (participant.state !== 'missing') return participant;
+  if (participant.commitment === undefined) return { ...withoutRoute(participant), state: 'late' };
+  return { ...withoutRoute(participant), state: 'gone', why: 'unrevealed' };
 }

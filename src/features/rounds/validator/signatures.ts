@@ -8,8 +8,8 @@ import { atOnce } from '../../../base/runtime/slices.ts';
 import { cut } from '../../../protocols/store/store.ts';
 import type { Signing } from '../../../work/workflows/journal/rows/attestation.ts';
 
-/** What the signatures cover of a seat. */
-interface Seat {
+/** What the signatures cover of a participant. */
+interface Signed {
   readonly weight: number;
   readonly state: string;
   readonly value?: Uint8Array | undefined;
@@ -30,10 +30,10 @@ export const rootOf = (stored: Uint8Array = encodeValue(undefined)): string =>
   (referenceIn(stored) ?? atOnce(cut(stored)).reference).hash;
 
 /** A person counts only by their weight, so that erasing them leaves the signatures valid. */
-export const rosterOf = (seats: readonly Pick<Seat, 'agent' | 'weight' | 'key'>[]): string =>
+export const rosterOf = (participants: readonly Pick<Signed, 'agent' | 'weight' | 'key'>[]): string =>
   digestOf(
     'roster',
-    seats.map(({ agent, weight, key }) => [agent, weight, key]),
+    participants.map(({ agent, weight, key }) => [agent, weight, key]),
   );
 
 interface Terms extends Signing {
@@ -47,10 +47,10 @@ interface Terms extends Signing {
 export const digestOfTerms = ({ hub, id, name, question, openedAt, deadlineAt, roster, keys }: Terms): string =>
   digestOf('terms', hub, id, name, rootOf(question), openedAt, deadlineAt, roster, keys);
 
-export const digestOfSet = (seats: readonly (Pick<Seat, 'commitment'> | null)[]): string =>
+export const digestOfSet = (participants: readonly (Pick<Signed, 'commitment'> | null)[]): string =>
   digestOf(
     'set',
-    seats.map((seat) => seat?.commitment),
+    participants.map((participant) => participant?.commitment),
   );
 
 /** Identifies a participant: `terms` is the digest of its round's terms, and `seat` its index there. */
@@ -65,7 +65,7 @@ export interface Ballot extends Place {
   readonly answer: string | undefined;
 }
 
-/** A commitment names its seat, so a copy is useless to a rival. */
+/** A commitment names its participant, so a copy is useless to a rival. */
 export const commitmentTo = ({ terms, seat, agent, answer }: Ballot, salt: string | undefined): string =>
   digestOf('commitment', terms, seat, agent, answer, salt);
 
@@ -76,10 +76,10 @@ export const sealText = ({ terms, seat }: Place, commitment: string): Uint8Array
 export const answerText = ({ terms, seat, agent, answer }: Ballot, closed: string | undefined): Uint8Array =>
   textOf('answer', terms, seat, agent, answer, closed);
 
-/** Returns whether the site of a seat has signed its answer, and in a sealed round has committed to it. */
-export function isGenuine(place: Place, seat: Seat, closed: string | undefined): boolean {
-  const ballot = { ...place, agent: seat.agent, answer: rootOf(seat.value) };
-  if (seat.state !== (ballot.answer === rootOf(undefined) ? 'abstained' : 'answered')) return false;
-  if (closed !== undefined && commitmentTo(ballot, seat.salt) !== seat.commitment) return false;
-  return isSignedBy(seat.key, answerText(ballot, closed), seat.signature);
+/** Returns whether the site of a participant has signed its answer, and in a sealed round has committed to it. */
+export function isGenuine(place: Place, participant: Signed, closed: string | undefined): boolean {
+  const ballot = { ...place, agent: participant.agent, answer: rootOf(participant.value) };
+  if (participant.state !== (ballot.answer === rootOf(undefined) ? 'abstained' : 'answered')) return false;
+  if (closed !== undefined && commitmentTo(ballot, participant.salt) !== participant.commitment) return false;
+  return isSignedBy(participant.key, answerText(ballot, closed), participant.signature);
 }

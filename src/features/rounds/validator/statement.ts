@@ -3,7 +3,7 @@
 import { hash } from 'node:crypto';
 import * as v from 'valibot';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
-import { roundEndSchema, type SeatView } from './replies.ts';
+import { type ParticipantView, roundEndSchema } from './replies.ts';
 
 export const roundStatementSchema = v.object({
   id: v.string(),
@@ -15,7 +15,7 @@ export const roundStatementSchema = v.object({
   /** Set if sites take part: the id under which they know the hub. */
   hub: v.optional(v.string()),
   sealed: v.optional(v.literal(true)),
-  /** The last digest of the chain over all seats. */
+  /** The last digest of the chain over all participants. */
   seats: v.string(),
   // The rest are digests of values.
   question: v.string(),
@@ -31,9 +31,13 @@ export function digestOfValue(stored: Uint8Array): string {
   return reference === undefined ? hash('sha256', stored, 'hex') : `tree:${reference.hash}`;
 }
 
-/** Adds a seat to a hash chain, which begins with the empty text. `valueDigest` is set if the seat has a value. */
-export function chainSeat(chain: string, seat: Omit<SeatView, 'value'>, valueDigest: string | undefined): string {
-  const { agent, subject, weight, state, why, key, commitment, seal, salt, signature } = seat;
+/** Adds a participant to a hash chain, which begins with the empty text. `valueDigest` is set if it has a value. */
+export function extendChain(
+  chain: string,
+  participant: Omit<ParticipantView, 'value'>,
+  valueDigest: string | undefined,
+): string {
+  const { agent, subject, weight, state, why, key, commitment, seal, salt, signature } = participant;
   const signed = [key, commitment, seal, salt, signature];
   const ofSite = signed.some((field) => field !== undefined) ? signed : [];
   return hash('sha256', JSON.stringify([chain, agent, subject, weight, state, why, valueDigest, ...ofSite]), 'hex');

@@ -12,26 +12,26 @@ import type { Run } from '../../../work/workflows/journal/rows/run.ts';
 import { stopAwaiting, withdraw } from '../../messages/channels/rows.ts';
 import { callOf } from '../../messages/validator/send.ts';
 import {
-  allSeats,
+  allParticipants,
   askedPeople,
   askedRuns,
-  finalSeat,
+  finalView,
   idOf,
   isAwaited,
   isOpened,
   type OpenedRound,
+  type ParticipantRow,
+  participantAt,
   payerOfRound,
   type RoundHead,
   roundHeads,
   roundParts,
   roundValues,
-  type Seat,
+  saveParticipant,
   saveRound,
-  saveSeat,
-  seatAt,
   stopAsking,
 } from './rows.ts';
-import { chainSeat, digestOfValue } from './statement.ts';
+import { digestOfValue, extendChain } from './statement.ts';
 
 export const sweepPrefix = 'sweep ';
 
@@ -58,17 +58,17 @@ function visitSome(change: Change, round: OpenedRound): boolean {
   for (; round.cursor < round.participants; round.cursor += 1) {
     if (change.spentByParts >= budget) return false;
     change.spentByParts += 1;
-    const seat = seatAt(change.rows, round, round.cursor);
-    if (round.ended !== undefined) close(change, round, seat);
-    else if (isAwaited(round, seat)) ask(change, round, seat);
+    const participant = participantAt(change.rows, round, round.cursor);
+    if (round.ended !== undefined) close(change, round, participant);
+    else if (isAwaited(round, participant)) ask(change, round, participant);
   }
   return true;
 }
 
-function ask(change: Change, round: OpenedRound, seat: Seat): void {
+function ask(change: Change, round: OpenedRound, participant: ParticipantRow): void {
   const { rows, runs, letters } = change;
   const { number, asker, terms, cursor: index } = round;
-  const { agent, subject, to } = seat;
+  const { agent, subject, to } = participant;
   if (agent === undefined) {
     rows.put(askedPeople, [subject as string, number], true, payerOfRound(round, subject));
     return;
@@ -76,48 +76,48 @@ function ask(change: Change, round: OpenedRound, seat: Seat): void {
   change.spentByParts += messageCost;
   const run = runs.get(asker.number) as Run;
   const route = { from: terms.home, to };
-  const asking = askingOf(rows, round, seat);
+  const asking = askingOf(rows, round, participant);
   const input = asking.closed ? encodeValue(undefined) : (rows.get(roundValues, [number, 'question']) as Uint8Array);
   const outgoing = { agent, method: slugOf(terms.name), input, trace: terms.trace, route, unlessGone: true } as const;
   // A site's question has the terms in its id. So a restored asker, whose terms differ, gets a new signature.
-  const place = `round ${seat.key === undefined ? asker.call : terms.digest} ${index}`;
+  const place = `round ${participant.key === undefined ? asker.call : terms.digest} ${index}`;
   const call = callOf(change, run, outgoing, place, asker.call);
   const sender = { ...call.sender, round: asking };
   letters.push(letterOf(run, { ...call, method: terms.name, sender }, route));
-  saveSeat(rows, round, index, { ...seat, run: call.id });
+  saveParticipant(rows, round, index, { ...participant, run: call.id });
   rows.put(askedRuns, [call.id], [number, index], payerOfRound(round));
 }
 
-/** Returns what the seat at the cursor is told about its round. */
-function askingOf(rows: RowReader, round: OpenedRound, { key }: Seat): NonNullable<Sender['round']> {
+/** Returns what the participant at the cursor is told about its round. */
+function askingOf(rows: RowReader, round: OpenedRound, { key }: ParticipantRow): NonNullable<Sender['round']> {
   const { signing, openedAt, deadlineAt } = round.terms;
   const asking = { id: idOf(round), deadlineAt };
   if (signing === undefined || key === undefined) return asking;
   if (round.sealing?.closed === undefined)
     return { ...asking, terms: { ...signing, openedAt, seat: round.cursor, key: key as NodeId } };
-  const seats = allSeats(rows, round);
+  const participants = allParticipants(rows, round);
   return {
     ...asking,
-    closed: seats.map(({ commitment, seal }) => (commitment && seal ? { commitment, signature: seal } : null)),
+    closed: participants.map(({ commitment, seal }) => (commitment && seal ? { commitment, signature: seal } : null)),
   };
 }
 
 /** Shortens a round's name to plain characters, so that it stays readable in the id of the answering run. */
 const slugOf = (name: string): string => `answers.${name.replace(/[^\w.@-]+/g, '-')}`.slice(0, 40);
 
-/** Adds a seat to the chain, and cancels the answer of a late agent. */
-function close(change: Change, round: OpenedRound, seat: Seat): void {
+/** Adds a participant to the chain, and cancels the answer of a late agent. */
+function close(change: Change, round: OpenedRound, participant: ParticipantRow): void {
   const { rows, letters } = change;
-  const { agent, run: id, to, value } = seat;
-  round.chain = chainSeat(round.chain, finalSeat(seat), value && digestOfValue(value));
-  if (seat.state !== 'missing') return;
+  const { agent, run: id, to, value } = participant;
+  round.chain = extendChain(round.chain, finalView(participant), value && digestOfValue(value));
+  if (participant.state !== 'missing') return;
   const isAsked = agent !== undefined && id !== undefined && rows.has(askedRuns, [id]);
-  stopAsking(rows, round, seat);
+  stopAsking(rows, round, participant);
   if (!isAsked) return;
   change.spentByParts += messageCost;
   if (withdraw(rows, id)) return;
   // If a site's result was dropped for its signature, no other will come to end the channel's wait.
-  if (seat.key !== undefined) stopAwaiting(rows, id);
+  if (participant.key !== undefined) stopAwaiting(rows, id);
   const { node, name } = payerOfRound(round);
   letters.push({ message: { kind: 'cancel', id, agent }, route: { from: round.terms.home, to }, node, name });
 }

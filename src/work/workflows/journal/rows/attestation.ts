@@ -7,7 +7,7 @@ import { maxNameLength, name, node, whole } from '../../../../protocols/store/de
  * Participants of a sealed round, each of which checks the commitments of all. More are refused with `INVALID_ARGUMENT`.
  * @limit Workflows
  */
-export const maxSealedSeats = 64;
+export const maxSealedParticipants = 64;
 
 /** The id of its run, and a number. */
 export const roundId = v.pipe(v.string(), v.maxLength(maxNameLength + 24));
@@ -22,13 +22,16 @@ export const signing = v.object({
   hub: name,
   /** The digest of all participants, with their weights and keys. */
   roster: digest,
-  /** Set if the round is sealed: the key of each seat. */
-  keys: v.optional(v.pipe(v.array(node), v.maxLength(maxSealedSeats))),
+  /** Set if the round is sealed: the key of each participant. */
+  keys: v.optional(v.pipe(v.array(node), v.maxLength(maxSealedParticipants))),
 });
 export type Signing = v.InferOutput<typeof signing>;
 
-/** For each seat of a sealed round: its signed commitment, or null if none has come in time. */
-const closedSet = v.pipe(v.array(v.nullable(v.object({ commitment: digest, signature }))), v.maxLength(maxSealedSeats));
+/** For each participant of a sealed round: its signed commitment, or null if none has come in time. */
+const closedSet = v.pipe(
+  v.array(v.nullable(v.object({ commitment: digest, signature }))),
+  v.maxLength(maxSealedParticipants),
+);
 export type ClosedSet = v.InferOutput<typeof closedSet>;
 
 export const askingRound = v.object({
