@@ -1,4 +1,4 @@
-"""The ways to the results of 0.2.0 that docs/operations/upgrading.md gives."""
+"""The ways to the results of 0.2.0 that docs/contributing/compatibility.md gives."""
 
 import asyncio
 

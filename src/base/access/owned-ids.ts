@@ -38,7 +38,7 @@ export const generatedOffer = (random: string): string => offeredKey(`00${random
 
 export const isGeneratedKey = (key: string): boolean => /^(auto\.|\t00)[\da-f]{32}$/.test(key);
 
-export const withoutMark = (key: string): string =>
+const withoutMark = (key: string): string =>
   key.startsWith('\t') && isGeneratedKey(key) ? offeredKey(key.slice(3)) : key;
 
 /** Returns a call's idempotency key. Hashing keeps it apart from the keys of other subjects, members and outboxes. */

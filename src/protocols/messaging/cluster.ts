@@ -30,9 +30,6 @@ import type { Located } from './router.ts';
 import { laneHeaderBytes, SharedChannel } from './shared-channel.ts';
 import { StreamChannels } from './stream-channels.ts';
 
-/** The format that the first release with marked keys and causes announces. */
-const marksFormat = 9;
-
 /** Making this many small calls or replies takes longer than the extra write that lets the peer begin. */
 const earlyFrames = 32;
 
@@ -234,7 +231,6 @@ export class ClusterMessaging extends LocalMessaging {
       calls: new PeerQuotas(this.limits.maxInboundCallsPerPeer),
       streams: new PeerQuotas(this.limits.maxInboundStreamsPerPeer),
       dispatcher: this.dispatcher,
-      readsMarks: (peer) => (membership.get(peer)?.formats?.state ?? 0) >= marksFormat,
       catchUp: (peer, head, signal) => heads?.reached(peer, head, signal),
       follow: (agent, from, hint) => {
         const node = this.#whereTo(agent, from, hint);

@@ -1,6 +1,5 @@
 /** A call or cast to an agent of another node, from sending until its promise is settled. */
 
-import { withoutMark } from '../../base/access/owned-ids.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
@@ -43,8 +42,6 @@ export interface RemoteCallHost {
   readonly dispatcher: Dispatcher;
   readonly limits: MessagingLimits;
   readonly clock: Clock;
-  /** Returns false for a peer of 0.3.0, which would take the mark of a generated key for a part of it, and refuse an origin. */
-  readsMarks(peer: NodeId): boolean;
   /** Reports that the peer replied, and is therefore alive. */
   onHeard(peer: NodeId): void;
   /** Resolves when the peer's registry feed is replicated up to `head`. Returns undefined if it already is. */
@@ -121,14 +118,7 @@ export class RemoteCall implements LinkedCall {
         this.isCast ? frameType.cast : frameType.request,
         id,
         outgoing.agent,
-        (outgoing.idempotencyKey ?? outgoing.cause) === undefined || this.#host.readsMarks(link.peer)
-          ? outgoing
-          : {
-              ...outgoing,
-              cause: undefined,
-              dependent: undefined,
-              idempotencyKey: outgoing.idempotencyKey && withoutMark(outgoing.idempotencyKey),
-            },
+        outgoing,
         remaining,
         outgoing.message,
         this.#host.limits.maxMessageBytes,

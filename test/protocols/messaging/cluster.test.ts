@@ -528,7 +528,7 @@ test('a peer is told that a call comes from a run', async () => {
   const told: boolean[] = [];
   b.messaging.dispatcher.refusalOfSubject = ({ hasBegun }) => void told.push(hasBegun === true);
   const tenure = {
-    run: { id: 'run', subject: 'ada', token: 1, store: { home: '', client: { isKnownToSupport: () => true } } },
+    run: { id: 'run', subject: 'ada', token: 1, store: { home: '' } },
     isOfAgent: false,
     over: { aborted: false },
     beforeEffect: () => undefined,

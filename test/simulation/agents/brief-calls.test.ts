@@ -7,7 +7,6 @@ import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { checkInput } from '../../../src/control/operation.ts';
 import { type ActionContext, defineAgent, type Mesh } from '../../../src/index.ts';
 import { operationAt } from '../../../src/integrations/http/routes.ts';
-import { CommandClient } from '../../../src/protocols/store/client/client.ts';
 import { type SimulationOptions, simulateMesh } from '../../../src/testing.ts';
 import type { HomeWorkflows } from '../../../src/work/workflows/home-workflows.ts';
 import { count } from '../round-trips/count.ts';
@@ -169,17 +168,6 @@ describe('commits', () => {
     void all.signAll(['slow', ...Array(19).fill('short')]);
     await all.sim.advance(150);
     expect(await open()).toHaveLength(20);
-  });
-
-  it('validators without the feature get a start and an end', async () => {
-    using _ = vi.spyOn(CommandClient.prototype, 'isKnownToSupport').mockReturnValue(false);
-    await using all = await scene();
-    using sent = vi.spyOn(CommandClient.prototype, 'repeat');
-    await all.book.sign('a');
-    const [start, end] = sent.mock.calls.map(([command]) => command);
-    expect([start, end]).toMatchObject([{ kind: 'journal.start' }, { ends: { kind: 'journal.append' } }]);
-    expect(start).not.toHaveProperty('at');
-    expect(end).not.toHaveProperty('ends.claim');
   });
 });
 

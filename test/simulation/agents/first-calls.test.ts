@@ -1,9 +1,8 @@
 /** A wake stores the call that has caused it, and callers cannot tell. Node 0 validates, and node 3 only calls. */
 import * as v from 'valibot';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import type { PlacementCandidate } from '../../../src/agents/api/placement.ts';
 import { defineAgent, type Mesh } from '../../../src/index.ts';
-import { CommandClient } from '../../../src/protocols/store/client/client.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { count } from '../round-trips/count.ts';
 
@@ -181,11 +180,9 @@ it.each(['zone', 'spread'] as const)('stores the call of an agent whose home is 
   expect(await agent.sell()).toBe(3);
 });
 
-it('drops a copy that is old or large, or that the validators would not understand', async () => {
-  const { mesh, caller, host, agentOf } = await scene();
+it('drops a copy that is old or large', async () => {
+  const { mesh, caller, agentOf } = await scene();
   expect(await startsOf(() => agentOf('large').add('x'.repeat(10_000)))).toBe(1);
   mesh.stepClock(caller, -20_000);
   expect(await startsOf(() => agentOf('old').add('a'))).toBe(1);
-  using _older = vi.spyOn(CommandClient.prototype, 'isKnownToSupport').mockReturnValue(false);
-  expect(await startsOf(() => agentOf('unknown', host).add('a'))).toBe(1);
 });

@@ -1,6 +1,6 @@
 /** When space is short, idempotency keys are forgotten last, and health warns before. */
 import { describe, expect, it } from 'vitest';
-import { callKeyOf, generatedKey, runIdOf, withoutMark } from '../../../src/base/access/owned-ids.ts';
+import { callKeyOf, generatedKey, runIdOf } from '../../../src/base/access/owned-ids.ts';
 import { defineAgent } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
@@ -132,6 +132,6 @@ it('a key that was passed over leaves nothing behind when its agent is deleted',
 
 it('the mark of a generated key does not change the id of its run', () => {
   const marked = callKeyOf('ada', generatedKey('0'.repeat(32)));
-  expect(withoutMark(marked)).toMatch(/^\t[\da-f]{32}$/);
-  expect(runIdOf('a/b', 'm', marked)).toBe(runIdOf('a/b', 'm', withoutMark(marked)));
+  expect(marked).toMatch(/^\t00[\da-f]{32}$/);
+  expect(runIdOf('a/b', 'm', marked)).toBe(runIdOf('a/b', 'm', `\t${marked.slice(3)}`));
 });

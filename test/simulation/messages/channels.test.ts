@@ -1,8 +1,6 @@
 /** Messages between homes, through cuts, crashes, restores and full quotas. */
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { defineAgent, type Mesh } from '../../../src/index.ts';
-import { createMachine } from '../../../src/migrate/machine.ts';
-import { clientFormat } from '../../../src/protocols/store/machine/formats.ts';
 import { resolveSimulation } from '../../../src/testing/options.ts';
 import type { SimulatedDisk } from '../../../src/testing/simulated-disk.ts';
 import { startSimulation } from '../../../src/testing/simulated-mesh.ts';
@@ -131,21 +129,6 @@ describe('a channel', () => {
     sim.crash(forwarder);
     await sim.advance(30_000);
     expect(await itemsAt(bank)).toEqual([0, 1]);
-  });
-
-  it('waits for a receiver whose validators are not upgraded yet', async () => {
-    await using all = await shopAndBank();
-    const { sim, shop } = all;
-    const machines = Object.getPrototypeOf(createMachine(() => true, []));
-    using declared = vi.spyOn(machines, 'declaredFormat').mockReturnValue(clientFormat);
-    const branch = (await sim.add({ home: 'branch' })).agents.host(ledger).get('branch/all');
-    await tillAt(shop).sellTo('branch/all');
-    await sim.advance(20_000);
-    expect(shop.health().channels).toMatchObject([{ backlog: 1, why: expect.stringContaining('run this release') }]);
-    declared.mockRestore();
-    await branch.count(0);
-    await sim.advance(15_000);
-    expect(await branch.items()).toEqual([0, 0]);
   });
 
   it('waits for a full receiver, and for an operator if a message can never fit', async () => {

@@ -59,8 +59,6 @@ export class HostedKinds {
     const { own } = this.#parts.homes;
     this.#parts.hosts.offer(name, {
       ...sleep,
-      // A host of 0.3.0 names the keys of steps only if every host says this.
-      ...('mayBeDurable' in sleep && { namedKeys: true }),
       ...(publishes !== undefined && { publishes }),
       // The kind keeps its rule when a rollback brings a definition without one.
       ...(('home' in sleep || (own && 'sleeps' in sleep)) && { servesHome: own?.name ?? rootName }),

@@ -34,10 +34,6 @@ export const featureFormats = {
   stamps: 7,
   /** The events of tasks say whether a task is still open, and carry small results. */
   taskOutcomes: 7,
-  /** An exchange of tasks can wait, and an event can bring its task. */
-  taskDelivery: 7,
-  /** The result of a step can bring its own time. */
-  optimisticSteps: 7,
   /** A schedule names the old work that its ticks wait for. */
   blockers: 7,
   /** An agent that falls asleep and has kept nothing leaves no record. */
@@ -78,10 +74,6 @@ export const featureFormats = {
   dates: 9,
   /** A restored group grants no lock until it knows the holders, and a home keeps the requests of its stand-ins. */
   reclaims: 9,
-  /** A run that votes or bids in another home goes on beside its agent's calls, and is told of the end. */
-  invitees: 9,
-  /** A worker from outside a shard gets only the children of spread agents. */
-  outsideWorkers: 9,
   /** A tick for the queue of a zone has an event. */
   zoneTicks: 9,
   /** A forgotten home is dissolved, and never listed again. */
@@ -90,24 +82,14 @@ export const featureFormats = {
   keysLast: 9,
   /** A worker takes only so many runs, and can park the run of a workflow. */
   backlogs: 9,
-  /** The validators say on whom each run waits, and for which agent a stand-in takes a lock. */
-  deadlocks: 9,
   /** A map that stays empty leaves no row. */
   dropsEmptyMaps: 9,
-  /** The end of a durable call brings the next one, and a call without a step can be stored with its end. */
-  briefCalls: 9,
   /** The call of a free agent never waits in an index, and opens no account beside that of its method. */
   leanCalls: 9,
-  /** The command that takes an agent's record can store the call that has woken the agent. */
-  firstCalls: 9,
   /** Runs call agents and send them messages through the journal, also between homes. */
   messages: 9,
   /** A deleted agent leaves a tombstone, and nothing waits for a participant that is gone. */
   gone: 9,
-  /** A run asks many participants one question, and the validators keep their answers. */
-  rounds: 9,
-  /** A hub keeps its sites, and a site its link. */
-  links: 9,
   /** A worker without runs can stay registered without a lease. */
   restingWorkers: 9,
   /** A vote, auction or barrier can disregard a deletion that came before it. */

@@ -32,7 +32,7 @@ export const sorts = [
 ] as const;
 /**
  * - `message`: it is on its way to an agent, or kept after its delivery. It needs the feature `messages`.
- * - `seat`: a person's place in a round. It needs the feature `rounds`.
+ * - `seat`: a person's place in a round.
  */
 export type Sort = (typeof sorts)[number] | 'message' | 'seat';
 

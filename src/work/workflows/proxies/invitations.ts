@@ -191,7 +191,7 @@ function nextTurn({ store, coordinator, isInvitee }: Answering, bidding: Bidding
   if (store.home === coordinator.store.home) return hold({ kind: 'auction.await', ...bidding });
   const of = { home: store.home, id, opening };
   if (isInvitee) return hold({ kind: 'invitees.add', id: coordinator.tenure.run.id, agent, of, most });
-  // A run that began without the feature `invitees` has no row, so its agent stays awake.
+  // A run that 0.3.0 began has no row, so its agent stays awake.
   return coordinator.step('wait for its turn', (signal) =>
     store.client.until({ topic: topics.auction(id), signal, read: (within) => readTurn(store, bidding, within) }),
   );

@@ -4,7 +4,7 @@ import { type RowReader, type RunCall, table } from '../../../../protocols/store
 export interface Delegation {
   /** The id of the present stand-in. A stand-in that has ended is replaced by one with another id. */
   readonly standIn: string;
-  /** An encoded `StandInRequest`. A host of 0.3.0 gives none, so its stand-ins cannot be replaced. */
+  /** An encoded `StandInRequest`. Release 0.3.0 stored none, so its stand-ins cannot be replaced. */
   readonly request?: Uint8Array | undefined;
   /** The name of the lock or semaphore, until the stand-in has answered with a refusal. */
   readonly lock?: string | undefined;
