@@ -18,10 +18,10 @@ from states import opened, saved, woken
 from typing_extensions import TypedDict
 
 import quorate
+from quorate._signature import result_type
 from quorate._storing import check_storable
 from quorate._types import convert
 from quorate._values import dumps, loads, strip_hints
-from quorate.serving._signature import result_type
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -1,5 +1,6 @@
 """Call and host the agents, tasks and workflows of a Quorate mesh. Begin with `connect`."""
 
+from . import sync
 from .access import Access, Ban, Erasure, ExportedItem, Limits, Permission, Permissions, Usage
 from .agents import AgentInfo, AgentRef, Agents, Answer, FoundAgent, KeyedAgent, Method
 from .auctions import Auction, AuctionResult, AuctionState, AuctionSummary
@@ -76,9 +77,6 @@ from .settings import Explanation, RateLimit, Variable, VariableInfo, Variables
 from .streams import Stream, StreamEntry, StreamInfo, Streams
 from .tasks import Queue, TaskStatus, TypedQueue
 from .votes import Ballot, Decision, Proposal, Subject, Vote
-
-# isort: split
-from . import sync  # It derives its classes from those above.
 
 __all__ = [
     "AcceptedAward",

@@ -4,10 +4,9 @@ import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import Any, TypeVar, cast
 
-if TYPE_CHECKING:
-    from .serving._signature import Signature
+from ._signature import Signature, result_type
 
 Code = TypeVar("Code", bound=Callable[..., Any])
 
@@ -18,7 +17,7 @@ _DECORATORS = {"agent": "agent", "kind": "agent", "workflow": "workflow", "queue
 @dataclass
 class Definition:
     offer: dict[str, Any]
-    methods: Mapping[str, "Signature"]
+    methods: Mapping[str, Signature]
     kind: type | None = None
     state_type: Any = Any
     migrate: Callable[[Any, int], Any] | None = None
@@ -41,8 +40,6 @@ class Definition:
         return "version" not in offer or bool(offer["since"] <= message["version"] <= offer["version"])
 
     def result_type(self, method: str = "") -> Any:
-        from .serving._signature import result_type  # Serving builds on the modules of callers.
-
         return result_type(self.methods[method].function)
 
 

@@ -13,7 +13,7 @@ from ._records import Named, names_in, record
 from ._requests import Requests
 from .errors import QuorateError, from_code
 from .handles import Action, P, Query, R, StreamingQuery
-from .runs import Run
+from .handles import Method as Method  # Programs import it from here too.
 
 _PAGE = 512
 
@@ -61,57 +61,6 @@ class Answer(Generic[T]):
     agent: str
     value: T | None
     error: QuorateError | None
-
-
-class Method:
-    """A method of an agent. It takes one message, or none."""
-
-    def __init__(self, requests: Requests, target: dict[str, Any], name: str | None) -> None:
-        self._requests = requests
-        self._target = target
-        self._name = name
-
-    @one_message
-    async def __call__(
-        self,
-        message: object = ...,
-        /,
-        *,
-        returns: type[T] | None = None,
-        timeout: Duration | None = None,
-        idempotency_key: str | None = None,
-    ) -> T:
-        """Return the reply. A durable method runs once for each `idempotency_key`, and others ignore that."""
-        reply = await self._requests.ask(
-            "agents/call", self._fields(message, timeout), timeout=timeout, key=idempotency_key
-        )
-        return typed(reply.get("result"), returns)
-
-    @one_message
-    async def stream(
-        self, message: object = ..., /, *, of: type[T] | None = None, timeout: Duration | None = None
-    ) -> AsyncGenerator[T, None]:
-        """Yield the items of a streamed reply."""
-        async with aclosing(self._requests.loop("agents/stream", self._fields(message, timeout))) as items:
-            async for item in items:
-                yield typed(item, of)
-
-    @one_message
-    async def start(
-        self, message: object = ..., /, *, returns: type[T] | None = None, idempotency_key: str | None = None
-    ) -> Run[T]:
-        """Start a durable method, and return once the call is stored."""
-        start = Method(self._requests, self._target, f"{self._name}.start")
-        return Run(self._requests, await start(message, idempotency_key=idempotency_key), returns)
-
-    async def attach(self, idempotency_key: str, *, returns: type[T] | None = None) -> Run[T]:
-        """Return the run of the durable call that has this key."""
-        run = await self._requests.ask("agents/attach", {**self._target, "method": self._name, "key": idempotency_key})
-        return Run(self._requests, run["id"], returns)
-
-    def _fields(self, message: object, timeout: Duration | None) -> dict[str, Any]:
-        sent: dict[str, object] = {"noMessage": True} if message is ... else {"message": message}
-        return {**self._target, **sent, **given(method=self._name, timeoutMs=milliseconds(timeout))}
 
 
 class AgentRef:

@@ -1,25 +1,74 @@
-"""The typed methods of a definition. On its class each marks a function, and on a handle it calls the agent."""
+"""The methods of agents. A typed one marks a function on the class of a definition, and calls the agent on a handle."""
 
 import inspect
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Self, TypeVar, cast, get_args
+from typing import Any, Generic, ParamSpec, Self, TypeVar, cast, get_args
 
-from ._fields import Duration
+from ._fields import Duration, T, given, milliseconds, one_message, typed
+from ._requests import Requests
 from .runs import Run
-
-if TYPE_CHECKING:
-    from .agents import Method
 
 P = ParamSpec("P")
 R = TypeVar("R")
 
 
+class Method:
+    """A method of an agent. It takes one message, or none."""
+
+    def __init__(self, requests: Requests, target: dict[str, Any], name: str | None) -> None:
+        self._requests = requests
+        self._target = target
+        self._name = name
+
+    @one_message
+    async def __call__(
+        self,
+        message: object = ...,
+        /,
+        *,
+        returns: type[T] | None = None,
+        timeout: Duration | None = None,
+        idempotency_key: str | None = None,
+    ) -> T:
+        """Return the reply. A durable method runs once for each `idempotency_key`, and others ignore that."""
+        reply = await self._requests.ask(
+            "agents/call", self._fields(message, timeout), timeout=timeout, key=idempotency_key
+        )
+        return typed(reply.get("result"), returns)
+
+    @one_message
+    async def stream(
+        self, message: object = ..., /, *, of: type[T] | None = None, timeout: Duration | None = None
+    ) -> AsyncGenerator[T, None]:
+        """Yield the items of a streamed reply."""
+        async with aclosing(self._requests.loop("agents/stream", self._fields(message, timeout))) as items:
+            async for item in items:
+                yield typed(item, of)
+
+    @one_message
+    async def start(
+        self, message: object = ..., /, *, returns: type[T] | None = None, idempotency_key: str | None = None
+    ) -> Run[T]:
+        """Start a durable method, and return once the call is stored."""
+        start = Method(self._requests, self._target, f"{self._name}.start")
+        return Run(self._requests, await start(message, idempotency_key=idempotency_key), returns)
+
+    async def attach(self, idempotency_key: str, *, returns: type[T] | None = None) -> Run[T]:
+        """Return the run of the durable call that has this key."""
+        run = await self._requests.ask("agents/attach", {**self._target, "method": self._name, "key": idempotency_key})
+        return Run(self._requests, run["id"], returns)
+
+    def _fields(self, message: object, timeout: Duration | None) -> dict[str, Any]:
+        sent: dict[str, object] = {"noMessage": True} if message is ... else {"message": message}
+        return {**self._target, **sent, **given(method=self._name, timeoutMs=milliseconds(timeout))}
+
+
 @dataclass(frozen=True, repr=False)
 class TypedMethod:
     _function: Callable[..., Any]
-    _remote: "Method | None" = None
+    _remote: Method | None = None
     _returns: Any = Any
     _timeout: Duration | None = None
     _key: str | None = None
@@ -103,7 +152,7 @@ class Action(TypedMethod, Generic[P, R]):
         return await self._method.attach(idempotency_key, returns=self._returns)
 
     @property
-    def _method(self) -> "Method":
+    def _method(self) -> Method:
         if self._remote is None:
             raise TypeError(f"Only a handle has the runs of {self}. Get one from mesh.agents.get.")
         return self._remote

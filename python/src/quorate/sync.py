@@ -8,42 +8,58 @@ its handle of an agent's class, whose calls are checked when they run.
 
 from typing import Any
 
-import quorate as aio
-
+from . import (
+    access,
+    agents,
+    auctions,
+    barriers,
+    breakers,
+    handles,
+    homes,
+    locks,
+    maps,
+    mesh,
+    rounds,
+    runs,
+    schedules,
+    settings,
+    streams,
+    tasks,
+)
 from ._blocking import mirror, wait
 
-Access = mirror(aio.Access)
-Action = mirror(aio.Action)
-AgentRef = mirror(aio.AgentRef)
-Agents = mirror(aio.Agents)
-Auction = mirror(aio.Auction)
-Barrier = mirror(aio.Barrier)
-Breaker = mirror(aio.Breaker)
-Homes = mirror(aio.Homes)
-Lock = mirror(aio.Lock)
-Map = mirror(aio.Map)
-Mesh = mirror(aio.Mesh)
-Method = mirror(aio.Method)
-Query = mirror(aio.Query)
-Queue = mirror(aio.Queue)
-RateLimit = mirror(aio.RateLimit)
-Rounds = mirror(aio.Rounds)
-Run = mirror(aio.Run)
-Schedules = mirror(aio.Schedules)
-Stream = mirror(aio.Stream)
-StreamingQuery = mirror(aio.StreamingQuery)
-Streams = mirror(aio.Streams)
-TypedQueue = mirror(aio.TypedQueue)
-Variable = mirror(aio.Variable)
-Variables = mirror(aio.Variables)
-Workflows = mirror(aio.Workflows)
+Access = mirror(access.Access)
+Action = mirror(handles.Action)
+AgentRef = mirror(agents.AgentRef)
+Agents = mirror(agents.Agents)
+Auction = mirror(auctions.Auction)
+Barrier = mirror(barriers.Barrier)
+Breaker = mirror(breakers.Breaker)
+Homes = mirror(homes.Homes)
+Lock = mirror(locks.Lock)
+Map = mirror(maps.Map)
+Mesh = mirror(mesh.Mesh)
+Method = mirror(agents.Method)
+Query = mirror(handles.Query)
+Queue = mirror(tasks.Queue)
+RateLimit = mirror(settings.RateLimit)
+Rounds = mirror(rounds.Rounds)
+Run = mirror(runs.Run)
+Schedules = mirror(schedules.Schedules)
+Stream = mirror(streams.Stream)
+StreamingQuery = mirror(handles.StreamingQuery)
+Streams = mirror(streams.Streams)
+TypedQueue = mirror(tasks.TypedQueue)
+Variable = mirror(settings.Variable)
+Variables = mirror(settings.Variables)
+Workflows = mirror(runs.Workflows)
 
 
 def connect(*url: Any, **options: Any) -> Mesh:
     """Like `quorate.connect`, and returns when it is connected. `with` is optional."""
-    mesh = aio.connect(*url, **options)
+    opening = mesh.connect(*url, **options)
 
-    async def opened() -> aio.Mesh:
-        return await mesh
+    async def opened() -> mesh.Mesh:
+        return await opening
 
     return Mesh(wait(opened()))

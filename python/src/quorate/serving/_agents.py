@@ -6,11 +6,11 @@ from typing import Any, Concatenate, Generic, TypeVar, cast, get_args, get_origi
 
 from .._definition import Code
 from .._fields import T
+from .._signature import Signature
 from ..errors import NotPermittedError
 from ..handles import Action, P, Query, R, StreamingQuery, TypedMethod
 from ._flow import Flow
 from ._resources import Alarms, Lists, Streams, own_state, writable_state
-from ._signature import Signature
 from ._work import current
 
 Coroutines = TypeVar("Coroutines", bound=Callable[..., Awaitable[Any]])

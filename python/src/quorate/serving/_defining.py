@@ -6,11 +6,11 @@ from typing import Any, Literal, TypedDict, Unpack
 
 from .._definition import Code, Definition, marked
 from .._fields import Duration, given, milliseconds, refuse_unknown
+from .._signature import Signature
 from .._storing import check_storable
 from .._types import convert
 from .._values import ordered
 from ._agents import ANSWERS, Agent, Coroutines, is_durable, is_invited, methods_of, require_async, state_type
-from ._signature import Signature
 
 
 class AgentOptions(TypedDict, total=False):

@@ -12,6 +12,7 @@ from typing import Any, Literal, NoReturn, TypedDict, Unpack, overload
 from .._definition import name_of
 from .._fields import Duration, T, given, milliseconds, typed
 from .._records import record
+from .._signature import result_type
 from .._storing import check_storable
 from .._types import convert, schema_of
 from .._values import Exact, ordered, without_hints
@@ -31,7 +32,6 @@ from ._marks import marks_of
 from ._messages import CallOptions, Recipient, SendOptions
 from ._rounds import AskedRound, Round, round_of
 from ._run import Run
-from ._signature import result_type
 from ._work import Work, invoke
 
 _MISFIT = "quorate.misfit"

@@ -5,10 +5,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from .._fields import given
-from .._types import Unresolved, annotations_of, convert, schema_of
-from ..errors import InvalidArgumentError
-from ._link import Message
+from ._fields import given
+from ._types import Unresolved, annotations_of, convert, schema_of
+from .errors import InvalidArgumentError
 
 
 def resolved(annotation: Any, function: Any, otherwise: Any = None) -> Any:
@@ -52,7 +51,7 @@ class Signature:
         is_whole = len(parameters) == 1 and parameters[0].kind != inspect.Parameter.KEYWORD_ONLY
         self._whole = parameters[0].name if is_whole else None
 
-    def describe(self) -> Message:
+    def describe(self) -> dict[str, Any]:
         schemas = {name: schema_of(hint) for name, hint in self._hints.items()}
         fields = {"type": "object", "properties": schemas, "required": self._required}
         summary = (inspect.getdoc(self.function) or "").partition("\n\n")[0]
