@@ -117,6 +117,7 @@ export type {
   UnawardedLot,
 } from './features/allocation/api/allocation.ts';
 export type { InviteOptions, LinkGrant, LinkStatus, MeshLinks } from './features/links/node/mesh-links.ts';
+export type { Addressing, FlowCallOptions, MessageOptions, Recipient } from './features/messages/api/messages.ts';
 export type {
   Round,
   RoundAnswer,
@@ -393,7 +394,6 @@ export type {
   RunLock,
   RunLockOptions,
 } from './work/workflows/mesh-flow.ts';
-export type { Addressing, FlowCallOptions, MessageOptions, Recipient } from './work/workflows/messages.ts';
 export type { StepsOptions, WorkflowStep } from './work/workflows/step.ts';
 export type {
   HistoryOptions,

@@ -12,13 +12,14 @@ import type { AgentId, Value } from '../base/value.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
 import { checkAgentId, kindOfId } from '../crdt/registry/record.ts';
 import type { FindOptions, FoundAgents } from '../crdt/registry/search.ts';
-import { agentNamed, isAgentDefinition } from '../features/messages/flow/addressing.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
 import type { KindRules } from '../protocols/messaging/limits.ts';
 import type { AgentManager } from '../protocols/messaging/managed-agents.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { NamedValue } from '../protocols/replication/feed-journal.ts';
 import { acrossLink, needsRoot } from '../work/homes/across-link.ts';
+import { isAgentDefinition } from '../work/workflows/agent-definition.ts';
+import { agentNamed } from '../work/workflows/agent-named.ts';
 import type { HomeWorkflows } from '../work/workflows/home-workflows.ts';
 import type { MeshFlow } from '../work/workflows/mesh-flow.ts';
 import type {

@@ -11,13 +11,13 @@ import { QuorateError } from '../base/errors.ts';
 import { type DeployControl, deploysOf } from '../base/forwarding.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
 import { createMesh } from '../control/create-mesh.ts';
-import { isAgentDefinition } from '../features/messages/flow/addressing.ts';
 import { machinesArgument, type RecoverOptions } from '../node/backup/recover.ts';
 import type { Mesh } from '../node/mesh.ts';
 import type { Answer } from '../protocols/store/declare.ts';
 import { maxQueryBytes } from '../protocols/store/machine/limits.ts';
 import { otherVersion, type StateReader } from '../protocols/store/store.ts';
 import { encryptionKeyArgument } from '../storage/encryption/keys.ts';
+import { isAgentDefinition } from '../work/workflows/agent-definition.ts';
 
 /** A definition of an agent, or a function that defines workflows and kinds on the mesh that it is given. */
 export type DeployedCode = AgentDefinition<unknown, unknown> | ((mesh: Mesh) => unknown);

@@ -10,7 +10,7 @@ import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { FindOptions, FoundAgents } from '../../crdt/registry/search.ts';
 import type { AgentHandler, Messaging } from '../../protocols/messaging/messaging.ts';
 import type { AcrossHomes } from '../../work/homes/listing-options.ts';
-import type { AgentDefinition } from '../../work/workflows/messages.ts';
+import type { AgentDefinition } from '../../work/workflows/agent-definition.ts';
 import type { AgentContext, AgentFactory } from './factory.ts';
 import type { AgentKindOptions, HostOptions } from './options.ts';
 import type { Placement, Rebalancing } from './placement.ts';

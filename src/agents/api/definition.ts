@@ -2,10 +2,10 @@
 
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { MethodMetadata } from '../../crdt/registry/record.ts';
+import type { FeatureContext } from '../../features/api.ts';
 import type { AuctionState, Ballot, Proposal } from '../../protocols/coordination/coordination.ts';
-import type { ListStreamsOptions, Stream, StreamStatus, SubscribeOptions } from '../../work/streams/streams.ts';
+import type { ListStreamsOptions, Stream, StreamStatus } from '../../work/streams/streams.ts';
 import type { MeshFlow } from '../../work/workflows/mesh-flow.ts';
-import type { Addressing } from '../../work/workflows/messages.ts';
 import type { Agents } from './agents.ts';
 import type { AgentAlarms } from './alarms.ts';
 import type { DurableMethod } from './durable.ts';
@@ -37,39 +37,14 @@ export interface LocalContext<State>
 }
 
 /** The first argument of an action. */
-export interface ActionContext<State, Local = unknown> extends CommonContext, Pick<AgentContext, 'lists' | 'streams'> {
+export interface ActionContext<State, Local = unknown>
+  extends CommonContext,
+    FeatureContext,
+    Pick<AgentContext, 'lists' | 'streams'> {
   /** Change it freely, outside of steps. It is stored with the lists when the action returns, and not if it throws. */
   readonly state: State;
   /** The steps and waits of this call. After a crash or a sleep the action runs again, and skips its finished steps. */
   readonly flow: MeshFlow;
-  /**
-   * Sends an agent a message that runs once, in any home. It is stored with the state when the action returns, and not
-   * if it throws. The messages of one agent to another run in order.
-   *
-   * @example
-   * send(ledger, 'all').count(sale);
-   */
-  readonly send: Addressing<'send'>;
-  /**
-   * Has an action of this agent called with each item of a topic, once and in order. `topic` is a name in
-   * `mesh.streams`, in any home, and need not exist yet. The subscription commits with the state, as `send` does.
-   *
-   * @remarks
-   * An agent has one subscription to each topic. Subscribing again keeps its position, whatever `from` says, and
-   * names the action for the items that are still in the topic. To begin anew, unsubscribe first.
-   *
-   * Each call has the subject that has appended its item. In a kind with `hosts`, it has none unless only those hosts
-   * can append to the topic. No grant is checked, so check a topic that a client names.
-   *
-   * A subscription outlasts the deletion of its topic. It ends when the agent is deleted, or either home is forgotten.
-   * Of a stream with one writer, the agent gets the items of every attempt, and no notice of a restart or the end.
-   *
-   * @example
-   * subscribe('orders', 'onOrder');
-   */
-  readonly subscribe: (topic: string, action: string, options?: SubscribeOptions) => void;
-  /** Ends the subscription to a topic, if there is one, when the action returns. Its queued calls are cancelled. */
-  readonly unsubscribe: (topic: string) => void;
   /** Outside of a step, each call is a step of its own. So it takes effect at once, even if the action throws later. */
   readonly alarms: AgentAlarms;
   /** The subject of the client that called, or the one that a member has stated. */

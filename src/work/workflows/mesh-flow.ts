@@ -3,9 +3,7 @@
 import type { Value } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { FoundAgent } from '../../crdt/registry/search.ts';
-import type { AllocateOptions, Allocation } from '../../features/allocation/api/allocation.ts';
-import type { Round } from '../../features/rounds/api/round.ts';
-import type { AskRoundOptions } from '../../features/rounds/api/rounds.ts';
+import type { FeatureFlow } from '../../features/api.ts';
 import type { AuctionOptions, AuctionResult } from '../../protocols/coordination/primitives/auctions/auctions.ts';
 import type { BarrierOptions, BarrierPassage } from '../../protocols/coordination/primitives/barrier/barrier.ts';
 import type { Invitee } from '../../protocols/coordination/primitives/invitee.ts';
@@ -22,7 +20,6 @@ import type {
   TrialRequest,
 } from '../../protocols/variables/learning-types.ts';
 import type { Flow, WaitOptions } from './calls.ts';
-import type { Addressing } from './messages.ts';
 
 /**
  * The flow that the mesh gives to actions and workflows. `Flow` is the part that a test double must have.
@@ -31,36 +28,9 @@ import type { Addressing } from './messages.ts';
  * `home: 'byKey'`, `scope: 'home'` takes those of its home, which also work while that is cut off. Otherwise the call
  * waits for the link, and the deadline of a vote or auction begins only then.
  */
-export interface MeshFlow extends Flow {
+export interface MeshFlow extends Flow, FeatureFlow {
   patched(name: string, options: { readonly retired?: boolean }): boolean;
   patched(name: string): boolean;
-  /**
-   * Calls an action of an agent once, in any home, and resolves with its result. It needs no step or key. By default it
-   * waits without a time limit, and the caller can sleep meanwhile.
-   *
-   * Rejects with `HANDLER_FAILED` if the action throws, is cancelled, or is deleted with its agent. The `cause` says which.
-   *
-   * @remarks
-   * - The action is cancelled when nobody waits for it any more: after `timeoutMs`, an abort or a lost `flow.race`, and
-   *   when the caller ends in any way or continues as new. It may have ended by then, and an action that is done stays done.
-   * - A caller's undos wait up to a minute for those of its callees.
-   * - An agent runs one action at a time, so an action cannot call its own agent. It can `send` to it.
-   * - A mistake throws at once. Only a definition shows that an action does not exist: with the name of a kind, the call
-   *   is stuck until a host has that action.
-   * - If two definitions return each other's results, write the return type of those actions.
-   *
-   * @example
-   * const text = await flow.call(writer, 'ada').summarize(document, { timeoutMs: 86_400_000 });
-   */
-  readonly call: Addressing<'flow.call'>;
-  /**
-   * Sends an agent a message that runs once, and resolves when this run's own home has stored it. It leaves now, and
-   * stays sent if this run fails or is cancelled. In an action, the context's `send` commits with the state instead.
-   *
-   * @example
-   * await flow.send(ledger, 'all').count(sale);
-   */
-  readonly send: Addressing<'flow.send'>;
   /**
    * Resolves with all agents that match, awake or asleep, ordered by id. It is one step over `agents.find`, so a replay
    * gets the same agents. It wakes none, and waits while a new `metadata` is being indexed.
@@ -77,40 +47,6 @@ export interface MeshFlow extends Flow {
     criteria: Criteria,
     options?: { readonly first?: number; readonly partial?: boolean } & InScope,
   ): Promise<readonly FoundAgent[]>;
-  /**
-   * Asks agents and people one question, and resolves with what each has answered. An agent answers with the function of
-   * this `name` in its `answers`. The asker can sleep meanwhile, and nobody is shown an answer before the end.
-   *
-   * @remarks
-   * - The round ends when all have responded, at its deadline, or when `until` is certain of its winner. A participant
-   *   that fails, is gone or is late does not fail it.
-   * - All answers together may have 64 MiB. Beyond that, it rejects with `PAYLOAD_TOO_LARGE`.
-   * - An action that asks keeps its agent busy, so an answer that calls that agent's actions is late.
-   * - It is withdrawn after an abort or a lost `flow.race`, and when this run ends first.
-   * - A replay compares only the name. An open round keeps its participants, question and deadline, and one that was
-   *   opened without `schema` or `until` may end without them.
-   *
-   * @example
-   * const round = await flow.ask('rank', { participants: jury, question: drafts, schema: z.array(z.string()) });
-   * const { winner, reason } = round.decide(schulze());
-   */
-  ask<Answer = unknown>(name: string, options: AskRoundOptions<Answer>): Promise<Round<Answer>>;
-  /**
-   * Shares out lots to the lowest costs or the highest bids, within each bidder's capacity and budget. A bidder's function
-   * `name` in `answers` gets the lots, and returns an `AllocationBid`. Each winner's action `award` then gets an `Award`.
-   * If that returns `false` or throws, the lot goes to another bidder.
-   *
-   * @remarks
-   * Accepted awards stand if this run later fails or is cancelled. After a lost `flow.race`, no further awards are sent,
-   * but you do not learn of the earlier ones. So limit the time with `deadlineMs` and `awardMs` instead.
-   *
-   * @example
-   * const { awards, unawarded } = await flow.allocate('jobs', { bidders: workers, lots: jobs, goal: 'lowestCost' });
-   */
-  allocate<Lot = string, Result = unknown>(
-    name: string,
-    options: AllocateOptions<Lot>,
-  ): Promise<Allocation<Lot, Result>>;
   /**
    * Opens a vote, wakes the agents that take part, and resolves with the decision. That stays in the journal with its
    * certificate. If this run ends or is cancelled first, the proposal is withdrawn. It rejects like `coordination.propose`.

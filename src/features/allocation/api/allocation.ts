@@ -84,3 +84,22 @@ export interface Allocation<Lot = string, Result = unknown> extends RoundOutcome
   /** Has each bid, or the reason why there is none. */
   readonly round: Round<AllocationBid>;
 }
+
+export interface AllocationFlow {
+  /**
+   * Shares out lots to the lowest costs or the highest bids, within each bidder's capacity and budget. A bidder's function
+   * `name` in `answers` gets the lots, and returns an `AllocationBid`. Each winner's action `award` then gets an `Award`.
+   * If that returns `false` or throws, the lot goes to another bidder.
+   *
+   * @remarks
+   * Accepted awards stand if this run later fails or is cancelled. After a lost `flow.race`, no further awards are sent,
+   * but you do not learn of the earlier ones. So limit the time with `deadlineMs` and `awardMs` instead.
+   *
+   * @example
+   * const { awards, unawarded } = await flow.allocate('jobs', { bidders: workers, lots: jobs, goal: 'lowestCost' });
+   */
+  allocate<Lot = string, Result = unknown>(
+    name: string,
+    options: AllocateOptions<Lot>,
+  ): Promise<Allocation<Lot, Result>>;
+}

@@ -1,45 +1,15 @@
 /** The form `send(kind, key).action(message, options)`, and the mistakes that can be found in it at once. */
 
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import * as v from 'valibot';
-import { checked, invalid, text } from '../../../base/checks/arguments.ts';
 import { didYouMean } from '../../../base/checks/known-names.ts';
 import { copyPayload } from '../../../base/encoding/payload-copy.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { extraArgument, hasExtraArgument } from '../../../base/extra-argument.ts';
 import { type Addressed, type Messaging, messaging } from '../../../base/forwarding.ts';
-import { checkAgentId } from '../../../crdt/registry/record.ts';
 import { handlerFailed, invalidMessage } from '../../../protocols/messaging/outcome.ts';
-import { type AgentDefinition, definitionMark, type Way } from '../../../work/workflows/messages.ts';
-
-const keyText = 'must be a number, or a string that is not empty';
-const nameArguments = v.object({
-  kind: text(128),
-  key: v.union([v.pipe(v.string(), v.nonEmpty(keyText)), v.number(), v.bigint()], keyText),
-});
-
-export const isAgentDefinition = (value: unknown): value is AgentDefinition =>
-  typeof value === 'object' && value !== null && definitionMark in value;
-
-/** Returns the kind and the id of the agent that the arguments of the function `caller` name. */
-export function agentNamed(caller: string, of: string | AgentDefinition, which: unknown): { kind: string; id: string } {
-  const kind = isAgentDefinition(of) ? of.name : of;
-  const key = isAgentDefinition(of) ? keyIn(kind, which) : which;
-  checked(nameArguments, { kind, key }, `${caller} needs a key and a kind`);
-  const id = `${kind}/${key}`;
-  checkAgentId(id);
-  return { kind, id };
-}
-
-/** Returns the key of an agent that a result names by `id` or `agent`. Anything else stays as it is. */
-function keyIn(kind: string, which: unknown): unknown {
-  const { agent, id = agent } = (which ?? {}) as { readonly id?: unknown; readonly agent?: unknown };
-  if (typeof id !== 'string') return which;
-  if (id.startsWith(`${kind}/`)) return id.slice(kind.length + 1);
-  throw invalid(`'${id}' is no agent of the kind '${kind}'`, {
-    key: 'must name one. Pass the definition of its own kind',
-  });
-}
+import { type AgentDefinition, definitionMark, isAgentDefinition } from '../../../work/workflows/agent-definition.ts';
+import { agentNamed } from '../../../work/workflows/agent-named.ts';
+import type { Way } from '../api/messages.ts';
 
 /** The arguments of `send`, `flow.send` and `flow.call`. */
 export type Naming = [of: string | AgentDefinition, key: unknown, extra?: unknown];

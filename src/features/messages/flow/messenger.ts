@@ -11,6 +11,7 @@ import { reviveThrown } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
 import { handlerFailed } from '../../../protocols/messaging/outcome.ts';
 import { encodeInput, signalArguments } from '../../../protocols/store/store.ts';
+import { agentNamed } from '../../../work/workflows/agent-named.ts';
 import { encodeFailure, waitedTooLong } from '../../../work/workflows/failures.ts';
 import { timeFrom, type Wait, type Waits } from '../../../work/workflows/flow/waits.ts';
 import type { Written } from '../../../work/workflows/journal/commands.ts';
@@ -25,11 +26,10 @@ import {
   type Route,
   topic as topicName,
 } from '../../../work/workflows/journal/rows/message.ts';
-import type { Way } from '../../../work/workflows/messages.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import { traced } from '../../../work/workflows/run/spans.ts';
+import type { Way } from '../api/messages.ts';
 import { maxStaged, stagingEntry } from '../validator/commands.ts';
-import { agentNamed } from './addressing.ts';
 
 /** The end of an action carries this many bytes of messages, beside its result and its state. */
 const maxEndBytes = 16 * 1024;

@@ -2,7 +2,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import type { AcrossHomes } from '../../../work/homes/listing-options.ts';
-import type { RoundAnswer, RoundOutcome, RoundParticipant, RoundRule, RoundStatus } from './round.ts';
+import type { Round, RoundAnswer, RoundOutcome, RoundParticipant, RoundRule, RoundStatus } from './round.ts';
 
 export interface AskRoundOptions<Answer = unknown> {
   /** Each may be listed once, also by its answer in an earlier round. With an empty list, the round ends at once. */
@@ -88,4 +88,25 @@ export interface Rounds {
    * await writeFile('round.json', await mesh.rounds.export(round.id));
    */
   export(id: string, options?: OrderingOptions): Promise<string>;
+}
+
+export interface RoundsFlow {
+  /**
+   * Asks agents and people one question, and resolves with what each has answered. An agent answers with the function of
+   * this `name` in its `answers`. The asker can sleep meanwhile, and nobody is shown an answer before the end.
+   *
+   * @remarks
+   * - The round ends when all have responded, at its deadline, or when `until` is certain of its winner. A participant
+   *   that fails, is gone or is late does not fail it.
+   * - All answers together may have 64 MiB. Beyond that, it rejects with `PAYLOAD_TOO_LARGE`.
+   * - An action that asks keeps its agent busy, so an answer that calls that agent's actions is late.
+   * - It is withdrawn after an abort or a lost `flow.race`, and when this run ends first.
+   * - A replay compares only the name. An open round keeps its participants, question and deadline, and one that was
+   *   opened without `schema` or `until` may end without them.
+   *
+   * @example
+   * const round = await flow.ask('rank', { participants: jury, question: drafts, schema: z.array(z.string()) });
+   * const { winner, reason } = round.decide(schulze());
+   */
+  ask<Answer = unknown>(name: string, options: AskRoundOptions<Answer>): Promise<Round<Answer>>;
 }

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { isAgentDefinition } from '../../../../src/features/messages/flow/addressing.ts';
 import { createMesh, defineAgent, durable } from '../../../../src/index.ts';
+import { isAgentDefinition } from '../../../../src/work/workflows/agent-definition.ts';
 
 const add = (): void => {};
 
