@@ -24,14 +24,19 @@ import { loadMigrations } from './reducers.ts';
  * Converts the directory if that release was the last to run there. The caller must hold the lock.
  * Throws `DATA_DIR_LOCKED` while that release runs, and `DATA_DIR_UNUSABLE`, also if the data is not that of `mesh`.
  */
-export async function migrateFiles(dataDir: string, mesh?: string): Promise<void> {
+export async function migrateFiles(
+  dataDir: string,
+  mesh: string | undefined,
+  freshReducers: () => Reducers,
+): Promise<void> {
   try {
     const names = await readdir(dataDir);
     const hasOldLog = await isVersion1(join(dataDir, 'validator/pbft.log'));
     // Later releases write the layout before the epoch, and lock another file.
     const isOld =
       (names.includes('node.epoch') && !names.includes('layout')) || names.some((name) => /^lock-\d/.test(name));
-    if (hasOldLog || isOld) await (await import('./format-1/files.ts')).convertFiles(dataDir, mesh, hasOldLog);
+    if (hasOldLog || isOld)
+      await (await import('./format-1/files.ts')).convertFiles(dataDir, mesh, hasOldLog, freshReducers);
   } catch (error) {
     throw unusable(dataDir, error);
   }

@@ -3,19 +3,15 @@
  * So validators can be upgraded one at a time, and they all convert at one command.
  */
 
-import { createReducers } from '../agents/reducers.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
-import type { VerifySignature } from '../protocols/coordination/primitives/barrier/reducer.ts';
 import {
   formatMachineName,
   StateMachinesReducer,
 } from '../protocols/coordination/primitives/state-machines/reducer.ts';
-import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import type { Members } from '../protocols/membership/membership.ts';
 import type { CommandContext } from '../protocols/pbft/application.ts';
 import { newestFormat } from '../protocols/store/machine/formats.ts';
 import { CoordinationMachine, type MachineStorage, type Reducers } from '../protocols/store/machine/machine.ts';
-import type { RowTree } from '../storage/tree/row-tree.ts';
 import { declaredFormat } from './declaration.ts';
 import { converters, inFormat } from './reducers.ts';
 
@@ -66,13 +62,4 @@ export class UpgradingMachine extends CoordinationMachine {
 export function wouldDiverge(validator: NodeId, machine: CoordinationMachine, members: Pick<Members, 'get'>): boolean {
   if (!(machine instanceof UpgradingMachine) || !machine.hasPassedOver(validator)) return false;
   return (members.get(validator)?.formats?.state ?? 0) < machine.format;
-}
-
-/** Creates a validator's machine in its founding state. */
-export function createMachine(
-  verify: VerifySignature,
-  stateMachines: readonly AnyStateMachine[],
-  tree?: RowTree,
-): CoordinationMachine {
-  return new UpgradingMachine(() => createReducers(verify, stateMachines), { tree });
 }

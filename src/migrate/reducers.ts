@@ -13,7 +13,6 @@ import { convertBarriers, MemoryBarriers } from './format-6/barriers.ts';
 import { convertLocks, MemoryLockReducer } from './format-6/locks.ts';
 import { convertNumbers, MemoryNumberReducer } from './format-6/numbers.ts';
 import { convertProposals, MemoryProposals } from './format-6/proposals.ts';
-import { ConvertingChannelsReducer } from './format-9/channels.ts';
 import { Format9TasksReducer } from './format-9/tasks.ts';
 import { formatMachines } from './format-machine.ts';
 
@@ -65,7 +64,7 @@ export function inFormat(format: number, today: Reducers): Reducers {
     machines.define(formatMachines);
     machines.hasReservedSlots = format >= 7;
   }
-  if (format >= 10) return today.map((one) => (one.name === 'channels' ? new ConvertingChannelsReducer() : one));
+  if (format >= 10) return today;
   const in9 = today.map((one) => (one.name === 'tasks' ? new Format9TasksReducer() : one));
   if (format >= 7) return in9;
   const in6 = replaced(in9, inMemoryUpTo6(today));

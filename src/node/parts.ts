@@ -1,6 +1,6 @@
 /** The parts of a mesh in every mode. `assemble` returns them, and `mesh.ts` wraps them. */
 
-import type { Agents, FailedAgent, StuckAgents } from '../agents/api/agents.ts';
+import type { Agents, FailedAgent } from '../agents/api/agents.ts';
 import type { StoppedNode } from '../agents/supervised/resumption/last-run.ts';
 import type { Access } from '../base/access/access-control.ts';
 import { didYouMean } from '../base/checks/known-names.ts';
@@ -15,25 +15,23 @@ import type { Clock, Rng } from '../base/runtime/clock.ts';
 import type { Emitter } from '../base/runtime/emitter.ts';
 import type { FaultBoundary } from '../base/runtime/fault-boundary.ts';
 import type { Lifecycle } from '../base/runtime/lifecycle.ts';
-import { Deadline } from '../base/runtime/waiting.ts';
 import type { NodeLinks } from '../features/links/node/node-links.ts';
 import type { Rounds } from '../features/rounds/api/rounds.ts';
 import type { MeshLibp2p } from '../p2p/libp2p-options.ts';
 import type { LinkTransport } from '../p2p/link/transport.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
-import type { DocumentProblems, Documents } from '../protocols/documents/documents.ts';
+import type { Documents } from '../protocols/documents/documents.ts';
 import type { BreakerChange } from '../protocols/infrastructure/breaker/breaker.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
 import type { Alert } from '../protocols/infrastructure/monitor/monitor.ts';
 import type { Member, MemberState, Membership } from '../protocols/membership/membership.ts';
-import type { MessagingLimits } from '../protocols/messaging/limits.ts';
 import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import type { Registry } from '../protocols/registry/registry.ts';
 import type { Suspects } from '../protocols/store/client/suspects.ts';
 import type { Variables } from '../protocols/variables/variables.ts';
 import type { DiskRoom } from '../storage/disk-room.ts';
 import type { Outbox, Undelivered } from '../work/outbox/outbox.ts';
-import type { FailingCalls, Schedules } from '../work/schedules/schedules.ts';
+import type { Schedules } from '../work/schedules/schedules.ts';
 import type { Streams } from '../work/streams/streams.ts';
 import type { Workflows } from '../work/workflows/workflows.ts';
 import type { MeshHomes } from './health/mesh-homes.ts';
@@ -150,12 +148,8 @@ export interface MeshParts<Custom> extends PlatformReport {
   /** Returns the channels of the groups that this node validates. */
   channels(): readonly ChannelStatus[];
   readonly agents: Agents & { drain(): Promise<void> };
-  /** Why agents cannot run here yet, and what to do. Undefined if they can, or if the mesh has no kinds. */
-  readonly agentsHeld: () => string | undefined;
-  readonly agentsStuck: () => StuckAgents | undefined;
-  readonly alarmsFailing: () => FailingCalls | undefined;
-  /** The findings about runs that cannot go on, agents that cannot wake, and the hosts of kinds. */
-  readonly stuckWork: () => readonly Finding[];
+  /** Returns the problems that the services report. */
+  readonly findings: () => readonly Finding[];
   readonly workflows: Workflows;
   readonly rounds: Rounds;
   readonly schedules: Schedules;
@@ -164,7 +158,7 @@ export interface MeshParts<Custom> extends PlatformReport {
   /** @internal Its type would lead the published declarations to valibot. */
   readonly links: NodeLinks;
   readonly outbox: Outbox;
-  readonly documents: Documents & { problems(): DocumentProblems };
+  readonly documents: Documents;
   readonly variables: Variables;
   readonly infrastructure: Infrastructure;
   /** Undefined without a real network. */
@@ -225,26 +219,5 @@ export function partOf<Custom>(assembly: Assembly<Custom>, part: string): Assemb
     options: { ...options, logger: log.of(part) },
     clock: faultBoundary.clockOf(part),
     onError: log.errorsOf(part),
-  };
-}
-
-/** How long running calls may continue when the mesh stops, in milliseconds. A guess that covers most calls. */
-const drainMs = 5_000;
-
-/** Rejects new calls, waits up to `drainMs` for running ones, and then aborts them. */
-export async function drainAndStop(messaging: LocalMessaging, clock: Clock): Promise<void> {
-  using deadline = new Deadline(clock, drainMs);
-  await messaging.drain(deadline.signal);
-  messaging.stop();
-}
-
-export function messagingLimits(calls: ResolvedOptions['calls']): Partial<MessagingLimits> {
-  const { maxMessageBytes } = calls;
-  return {
-    defaultTimeoutMs: calls.timeoutMs,
-    retryRatio: calls.retryBudget,
-    concurrency: calls.concurrency,
-    mailboxSize: calls.mailboxSize,
-    ...(maxMessageBytes !== undefined && { maxMessageBytes }),
   };
 }

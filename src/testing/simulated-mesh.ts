@@ -7,7 +7,7 @@
 
 import { setTimeout as realPause } from 'node:timers/promises';
 import type { Deploys } from '../agents/durable/deploys/deploys.ts';
-import { createReducers } from '../agents/reducers.ts';
+import { createReducers } from '../node/reducers.ts';
 import { homesInWords } from '../base/absent-homes.ts';
 import { refuseUnknown } from '../base/checks/arguments.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';

@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { decodePayload, encodePayload } from '../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../src/base/identity/identity.ts';
 import type { Value } from '../../src/base/value.ts';
-import { createMachine } from '../../src/migrate/machine.ts';
 import { loadMigrations } from '../../src/migrate/reducers.ts';
+import { createMachine } from '../../src/node/reducers.ts';
 import { coordinationParameters } from '../../src/protocols/store/machine/limits.ts';
 
 await loadMigrations();

@@ -6,8 +6,9 @@ import { createIdentity } from '../../src/base/identity/identity.ts';
 import type { NodeId } from '../../src/base/identity/node-id.ts';
 import { defineStateMachine } from '../../src/index.ts';
 import { formatMachines, withoutAbsent as goingOnToday } from '../../src/migrate/format-machine.ts';
-import { createMachine, wouldDiverge } from '../../src/migrate/machine.ts';
+import { wouldDiverge } from '../../src/migrate/machine.ts';
 import { loadMigrations } from '../../src/migrate/reducers.ts';
+import { createMachine } from '../../src/node/reducers.ts';
 import { asStateMachine } from '../../src/protocols/coordination/primitives/state-machines/define.ts';
 import type { Member } from '../../src/protocols/membership/membership.ts';
 import { defineGroup } from '../../src/protocols/store/group/definition.ts';
@@ -43,7 +44,7 @@ function group() {
 
 test('the founding state is the same without the code of format 5, which its snapshots need', () => {
   // This process has loaded that code.
-  const program = `const { createMachine } = await import('${new URL('../../src/migrate/machine.ts', import.meta.url)}');
+  const program = `const { createMachine } = await import('${new URL('../../src/node/reducers.ts', import.meta.url)}');
     const machine = createMachine(() => true, []);
     console.log(Buffer.from(machine.snapshot()).toString('hex'));
     try { machine.restore(machine.snapshot()); } catch (error) { console.log(error.name); }`;

@@ -1,7 +1,6 @@
 /** Converts the files of release d54ad5b0. Its key, its epoch and its group need no change. */
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { createReducers } from '../../agents/reducers.ts';
 import { sameBytes } from '../../base/encoding/byte-fields.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
@@ -9,6 +8,7 @@ import { LogWriter, logName, nextLogName } from '../../protocols/pbft/driver/wri
 import type { LogRecord } from '../../protocols/pbft/effects.ts';
 import { encodeStable } from '../../protocols/pbft/encoding.ts';
 import { createReplicated, takeSnapshot } from '../../protocols/pbft/replicated.ts';
+import type { Reducers } from '../../protocols/store/declare.ts';
 import { decodeDefinition, type GroupDefinition } from '../../protocols/store/group/definition.ts';
 import { linkFile } from '../../storage/file-system.ts';
 import { openLogFiles } from '../../storage/log-files.ts';
@@ -19,7 +19,12 @@ import { MigratingMachine } from './machine.ts';
 const fallbackName = `${logName}.format-1`;
 
 /** Each step can be repeated, so a start that is killed here loses nothing. */
-export async function convertFiles(dataDir: string, mesh: string | undefined, hasOldLog: boolean): Promise<void> {
+export async function convertFiles(
+  dataDir: string,
+  mesh: string | undefined,
+  hasOldLog: boolean,
+  freshReducers: () => Reducers,
+): Promise<void> {
   await takeOverLock(dataDir);
   const remembered = await ifThere(readFile(join(dataDir, 'validators'), 'latin1'));
   const definition = decodeDefinition(Buffer.from(remembered ?? '', 'hex'));
@@ -35,7 +40,7 @@ export async function convertFiles(dataDir: string, mesh: string | undefined, ha
   if (definition === undefined) {
     throw new Error("its file 'validators' is missing or damaged. Copy that file from another node of the mesh");
   }
-  await convertLog(join(dataDir, 'validator'), definition);
+  await convertLog(join(dataDir, 'validator'), definition, freshReducers);
 }
 
 /** That release locked a directory with a file `lock-<pid>-<start of the process>-<uuid>`. */
@@ -66,7 +71,11 @@ async function isRunning(pid: number, startedAt: string): Promise<boolean> {
   }
 }
 
-async function convertLog(directory: string, definition: GroupDefinition): Promise<void> {
+async function convertLog(
+  directory: string,
+  definition: GroupDefinition,
+  freshReducers: () => Reducers,
+): Promise<void> {
   const files = await openLogFiles(directory);
   const content = (await files.read(logName)) ?? new Uint8Array(0);
   // The log of an earlier group is kept, and not opened.
@@ -78,7 +87,8 @@ async function convertLog(directory: string, definition: GroupDefinition): Promi
     );
   }
   const { records } = found;
-  if (!records.some(({ kind }) => kind === 'checkpoint')) records.unshift(foundingCheckpoint(definition));
+  if (!records.some(({ kind }) => kind === 'checkpoint'))
+    records.unshift(foundingCheckpoint(definition, freshReducers));
   await files.remove(fallbackName);
   await linkFile(join(directory, logName), join(directory, fallbackName));
   await files.sync();
@@ -94,8 +104,8 @@ async function convertLog(directory: string, definition: GroupDefinition): Promi
 }
 
 /** The empty state in format 1. Without a checkpoint, nothing in a log would say which rules its commands expect. */
-function foundingCheckpoint({ founders, parameters }: GroupDefinition): LogRecord {
-  const machine = new MigratingMachine(() => createReducers(() => false, []));
+function foundingCheckpoint({ founders, parameters }: GroupDefinition, freshReducers: () => Reducers): LogRecord {
+  const machine = new MigratingMachine(freshReducers);
   const { head, bytes: state } = takeSnapshot(createReplicated(machine, founders), parameters);
   const bytes = encodeStable({ proof: { epoch: 0, head, votes: [] }, epochs: [], state });
   return { kind: 'checkpoint', epoch: 0, seq: 0, view: 0, bytes };

@@ -3,7 +3,7 @@
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
-import { createReducers } from '../../agents/reducers.ts';
+import { createReducers } from '../reducers.ts';
 import { homesInWords } from '../../base/absent-homes.ts';
 import { ignoring } from '../../base/catching.ts';
 import { checkCall } from '../../base/checks/arguments.ts';

@@ -2,7 +2,7 @@
 import { constants } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { createReducers } from '../../agents/reducers.ts';
+import { createReducers } from '../reducers.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import type { Identity } from '../../base/identity/identity.ts';
 import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';

@@ -6,6 +6,7 @@ import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { markEncrypted, readDirectoryKey, saveDirectoryKey } from '../../storage/encryption/directory-key.ts';
 import type { EncryptionKeys } from '../../storage/encryption/keys.ts';
 import { unusable } from '../../storage/whole-file.ts';
+import { createReducers } from '../reducers.ts';
 
 export interface Opening {
   readonly mesh?: string;
@@ -25,7 +26,7 @@ export async function openDataDir(
 ): Promise<Cipher | undefined> {
   const stored = await readDirectoryKey(dataDir, keys);
   if (stored === undefined) {
-    await migrateFiles(dataDir, mesh);
+    await migrateFiles(dataDir, mesh, () => createReducers(() => false, []));
     await checkLayout(dataDir);
   }
   if (keys === undefined || (stored === undefined && isBorrowed)) return undefined;

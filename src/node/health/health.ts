@@ -5,19 +5,15 @@
  * checks have separate thresholds for starting and ending. Checks run only after the first call of `health()`.
  */
 
-import type { StuckAgents } from '../../agents/api/agents.ts';
 import type { Overload } from '../../base/load/load-control.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, fail, type NodeHealth, unready, warn } from '../../base/reporting/finding.ts';
-import { printable } from '../../base/reporting/printable.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
 import type { Emitter } from '../../base/runtime/emitter.ts';
 import type { FailingPart } from '../../base/runtime/fault-boundary.ts';
 import type { CoordinationStatus } from '../../protocols/coordination/coordination.ts';
-import type { DocumentProblems } from '../../protocols/documents/documents.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import type { DiskRoom } from '../../storage/disk-room.ts';
-import type { FailingCalls } from '../../work/schedules/schedules.ts';
 import type { MeshEvents } from '../parts.ts';
 import { ofAgreement, ofRivals, ofState, ofValidator } from './group.ts';
 import { aimedAt, inHome, ofOtherHomes, ofOwnWork } from './homes.ts';
@@ -27,7 +23,6 @@ import type { HomeStatus } from './mesh-homes.ts';
 import { ofOnlyCopy } from './only-copy.ts';
 import type { MeshStatus } from './status.ts';
 import { wantedDiskBytes } from './storage.ts';
-import { ofAlarms } from './stuck-work.ts';
 
 /** The inputs of the health checks. */
 export interface HealthFacts {
@@ -41,13 +36,8 @@ export interface HealthFacts {
   readonly homes?: readonly HomeStatus[];
   /** True if the options pin the group of validators. No other group then makes this node unready. */
   readonly isPinned?: boolean;
-  /** Why agents cannot run here yet. */
-  readonly agentsHeld?: string | undefined;
-  readonly agentsStuck?: StuckAgents | undefined;
-  readonly alarmsFailing?: FailingCalls | undefined;
-  readonly stuckWork?: readonly Finding[];
+  readonly ofServices?: readonly Finding[];
   readonly channels?: NodeHealth['channels'];
-  readonly documents?: DocumentProblems;
   readonly overload?: Overload | undefined;
   readonly failing: readonly FailingPart[];
   /** Why this node is alone although it expects other nodes. */
@@ -110,16 +100,7 @@ export function* symptoms(
   if (facts.overload !== undefined) yield ofOverload(facts.overload);
   const ofGroups = [...(mode === 'hybrid' ? ofEdgeNode : ofClusterNode)(facts, open)];
   yield* ofGroups;
-  if (facts.agentsHeld !== undefined) {
-    yield unready('agents', 'agents wait for saved states that this node may lack', facts.agentsHeld);
-  } else if (facts.agentsStuck !== undefined) {
-    const { count, id, why } = facts.agentsStuck;
-    const found = count === 1 ? 'an agent cannot start' : `${count} agents cannot start`;
-    yield warn('agents', found, printable(`Agent '${id}' does not run: ${why}`));
-  }
-  if (facts.alarmsFailing !== undefined) yield ofAlarms(facts.alarmsFailing);
-  yield* facts.stuckWork ?? [];
-  if (facts.documents !== undefined) yield* ofDocuments(facts.documents);
+  yield* facts.ofServices ?? [];
   for (const part of facts.failing) yield ofPart(part);
   if (isolation !== undefined && mode !== 'hybrid') {
     const advice = 'Are those nodes up, and the addresses right? This node tries them again for as long as it runs.';
@@ -171,15 +152,6 @@ function* ofClusterNode(facts: HealthFacts, open: Open): Generator<Finding> {
     }
   }
   yield* ofOtherHomes(homes);
-}
-
-function* ofDocuments({ content: [first, ...more], awareness: [state] }: DocumentProblems): Generator<Finding> {
-  if (first === undefined) {
-    if (state !== undefined) yield warn('documents', 'an awareness state is not shared', printable(state));
-    return;
-  }
-  const found = `documents cannot be saved or shared${more.length > 0 ? `, for ${more.length + 1} reasons` : ''}`;
-  yield fail('documents', found, printable(first));
 }
 
 /** The node stays ready: a load balancer that dropped it would overload the others. */

@@ -12,8 +12,6 @@ import type { Links } from '../../base/links/links.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import type { Value } from '../../base/value.ts';
-import type { Reasons } from '../../features/messages/channels/survey.ts';
-import { channelsOf } from '../../features/messages/node/home-channels.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
@@ -24,7 +22,7 @@ import { ofAgreement } from './group.ts';
 import { type HomeReport, readReport, reportKey } from './home-report.ts';
 import { aimedAt, ofAbsence, ofForgotten, ofUnhosted } from './homes.ts';
 import { ofMargin } from './margin.ts';
-import type { HomeGroup, HomeStatus, MeshHomes } from './mesh-homes.ts';
+import type { HomeChannels, HomeGroup, HomeStatus, MeshHomes } from './mesh-homes.ts';
 
 /** The hosts of each kind. */
 type Hosts = ReadonlyMap<string, readonly NodeId[]>;
@@ -37,7 +35,7 @@ export interface HomeDirectoryParts {
   /** Undefined on a node that holds only its zone. */
   readonly hosts: KindHosts | undefined;
   readonly isEdge: boolean;
-  readonly channels: ReadonlyMap<string, Reasons>;
+  readonly channels: { of(home: Home): HomeChannels };
   /** What this node has found about the runs and alarms of its own home. Its report leaves out the reasons. */
   readonly work: () => readonly Finding[];
 }
@@ -106,7 +104,7 @@ export class HomeDirectory implements MeshHomes {
       get coordination() {
         return home.coordination;
       },
-      channels: channelsOf(home, this.#parts.channels),
+      channels: this.#parts.channels.of(home),
       storage: (options) => home.coordination.storage(options),
       [latest]: async (options) => (await home.coordination[latest]?.(options)) ?? [],
     };

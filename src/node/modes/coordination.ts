@@ -18,12 +18,12 @@ import type { GroupOrdering } from '../../protocols/store/group/group-ordering.t
 import { validatorRole } from '../../protocols/store/group/reconfiguration.ts';
 import type { Home } from '../../work/homes/homes.ts';
 import { rootName } from '../../work/homes/names.ts';
-import type { PlatformCoordination } from '../assemble.ts';
 import { validatorFiles } from '../files/validator-files.ts';
 import type { Host } from '../host.ts';
 import { isRootless } from '../link-options.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
+import type { PlatformCoordination } from '../platform.ts';
 import { type ClusterCoordinationParts, type CommonParts, FollowedGroup } from './followed-group.ts';
 import { announcedHomes, entriesOf, homesOfMembers, onAnnouncement } from './home-entries.ts';
 import { HomeFounding, mayValidateHome } from './home-founding.ts';

@@ -1,6 +1,5 @@
 /** Connects one group of validators to the rest of a node. A member follows the root, and the group of its home. */
 
-import { createReducers } from '../../agents/reducers.ts';
 import { reportUnless } from '../../base/catching.ts';
 import { getOrInsert } from '../../base/collections/maps.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -10,7 +9,7 @@ import { within } from '../../base/runtime/waiting.ts';
 import { declareFormats } from '../../migrate/declaration.ts';
 import { validatorsBehind } from '../../migrate/format-machine.ts';
 import { loadMachine } from '../../migrate/load.ts';
-import { createMachine, wouldDiverge } from '../../migrate/machine.ts';
+import { wouldDiverge } from '../../migrate/machine.ts';
 import { reportLocations } from '../../protocols/coordination/primitives/barrier/location-reporter.ts';
 import { NetworkZoneLink } from '../../protocols/coordination/primitives/barrier/network-zone-link.ts';
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
@@ -48,6 +47,7 @@ import { usageLogger } from '../health/storage.ts';
 import type { Host } from '../host.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
+import { createMachine, createReducers } from '../reducers.ts';
 import { type Directory, stateMachines, storeFor, verifyWith, watchDeclaration } from '../wiring/store.ts';
 import { lastingSplitMs, reportEquivocation, reportGroupEvent, reportLastingSplit } from './group-events.ts';
 import { GroupTenure } from './group-tenure.ts';

@@ -3,7 +3,6 @@
  * It is a separate file so that such a mesh does not load the agreement protocol.
  */
 
-import { createReducers } from '../../agents/reducers.ts';
 import type { Identity } from '../../base/identity/identity.ts';
 import { reportLocations } from '../../protocols/coordination/primitives/barrier/location-reporter.ts';
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
@@ -18,9 +17,10 @@ import { LocalValidators } from '../../protocols/store/group/validators.ts';
 import { CoordinationMachine } from '../../protocols/store/machine/machine.ts';
 import { quotaFor } from '../../protocols/store/quota/quota-declaration.ts';
 import { memoryBytes } from '../../storage/memory-room.ts';
-import type { PlatformCoordination } from '../assemble.ts';
 import { usageLogger } from '../health/storage.ts';
 import type { Assembly } from '../parts.ts';
+import type { PlatformCoordination } from '../platform.ts';
+import { createReducers } from '../reducers.ts';
 import { type Directory, type NameOf, stateMachines, storeFor, verifyWith, watchDeclaration } from '../wiring/store.ts';
 
 export function localCoordination<Custom>(

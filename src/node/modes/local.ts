@@ -9,8 +9,8 @@ import { LocalMessaging } from '../../protocols/messaging/local.ts';
 import { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import { LocalEntries } from '../../protocols/sharing/local-entries.ts';
 import { MemoryChunkStore } from '../../storage/chunk-store.ts';
-import type { Platform } from '../assemble.ts';
 import type { Assembly } from '../parts.ts';
+import type { Platform } from '../platform.ts';
 import { localCoordination } from './local-coordination.ts';
 
 export function localPlatform<Custom>(assembly: Assembly<Custom>): Platform<Custom> {

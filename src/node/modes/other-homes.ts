@@ -2,7 +2,6 @@
 
 import { QuorateError, stopped } from '../../base/errors.ts';
 import { validatorsBehind } from '../../migrate/format-machine.ts';
-import { createMachine } from '../../migrate/machine.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import { type CoordinationParts, coordinationOver } from '../../protocols/coordination/primitives.ts';
 import { nameOfGroup } from '../../protocols/store/group/definition.ts';
@@ -13,6 +12,7 @@ import type { Store } from '../../protocols/store/store.ts';
 import type { Home } from '../../work/homes/homes.ts';
 import type { Host } from '../host.ts';
 import type { Assembly } from '../parts.ts';
+import { createMachine } from '../reducers.ts';
 import { stateMachines, storeFor, verifyWith } from '../wiring/store.ts';
 import type { CommonParts } from './followed-group.ts';
 import { entriesOf } from './home-entries.ts';

@@ -202,8 +202,8 @@ function standBy<Custom>(
     });
     return isFirst || own.zone === undefined ? failing(own) : { ...own, zone: failing(own.zone) };
   };
-  const stuckWork = () => [...parts.stuckWork(), ...standby.stuckWork()];
-  return { ...parts, coordination: { ...coordination, status }, stuckWork };
+  const findings = () => [...parts.findings(), ...standby.stuckWork()];
+  return { ...parts, coordination: { ...coordination, status }, findings };
 }
 
 /**

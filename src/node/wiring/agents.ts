@@ -1,50 +1,124 @@
-/** Builds the supervised agents on the shared entries, the registry and the members' announced capacities. */
+/** The service of `mesh.agents`: supervised and durable agents, and their saved states. */
 
-import { MeshAgents, type MeshAgentsParts } from '../../agents/mesh-agents.ts';
-import type { HomeAlarms } from '../../agents/shared/alarms/mesh-alarms.ts';
+import type { StuckAgents } from '../../agents/api/agents.ts';
+import { checkCallers } from '../../agents/durable/definition/callers.ts';
+import { RelayedWaker } from '../../agents/durable/sleep/relayed-waker.ts';
+import { MeshAgents } from '../../agents/mesh-agents.ts';
+import { alarmsOver } from '../../agents/shared/alarms/mesh-alarms.ts';
+import { byId, byKind, type Check, ofKind, ofName, open } from '../../agents/shared/guard/checks.ts';
+import { guardsOf } from '../../agents/shared/guard/guard.ts';
+import type { IndexCommand, Command as StatesCommand } from '../../agents/shared/states/commands.ts';
+import { HomeRecords } from '../../agents/shared/states/home-records.ts';
+import { StatesReducer } from '../../agents/shared/states/reducer.ts';
+import { voiceOf } from '../../agents/shared/states/voice.ts';
+import { noResumption } from '../../agents/supervised/resumption/resumption.ts';
 import { type Surroundings, surroundings } from '../../base/forwarding.ts';
+import { type Finding, unready, warn } from '../../base/reporting/finding.ts';
 import { stacksTo } from '../../base/reporting/log.ts';
-import type { Runtime } from '../../base/runtime/runtime.ts';
-import type { Membership } from '../../protocols/membership/membership.ts';
-import type { LocalMessaging } from '../../protocols/messaging/local.ts';
-import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
-import type { OwnedResources } from '../../work/owned-resources.ts';
+import { printable } from '../../base/reporting/printable.ts';
+import { warnOnce } from '../../base/reporting/warn-once.ts';
 import type { HomeStreams } from '../../work/streams/home-streams.ts';
 import type { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
 import type { Assembly } from '../parts.ts';
+import { defineService } from '../service.ts';
+import type { Needs, Parts } from '../service-parts.ts';
+import { noAgents } from './zone-only.ts';
 
-/** The parts that `agentsOver` adds. */
-type Added = keyof Runtime | 'onThrown' | 'onFailed' | 'isMeasured' | 'isSmallerSide' | 'isUnclear' | 'settleMs';
+const byRecord: Check<{ readonly id: string; readonly of: string }> = ({ id, of }, sender) =>
+  ofName(id, sender) ?? ofKind(of, sender);
 
-export interface AgentsParts extends Omit<MeshAgentsParts, Added | 'features'> {
-  readonly registry: LocalRegistry;
-  readonly messaging: LocalMessaging;
-  readonly membership: Membership & { readonly missing?: number };
-  readonly alarms: HomeAlarms;
-  readonly streams: HomeStreams;
-  readonly documents: OwnedResources;
+const guards = guardsOf<StatesCommand | IndexCommand>({
+  'states.take': { hosts: byRecord, creates: ({ id }) => [id] },
+  'states.keep': { hosts: byRecord, creates: ({ id }) => [id] },
+  'states.save': {
+    hosts: ({ id, save }, sender) => byRecord({ id, of: save.kind }, sender),
+    creates: ({ id, save }) => (save.state === undefined ? [] : [id]),
+  },
+  'states.delete': byId,
+  'states.describe': byKind,
+  'states.relist': byKind,
+  'states.clear': ({ of, prefix }, sender) => byRecord({ id: prefix, of }, sender),
+  // A node that a kind does not name as a host loses its records, so its fencing tokens are stale.
+  'states.write': open,
+  'states.trial': open,
+  'states.release': open,
+  'states.attend': open,
+  'states.close': open,
+});
+
+type Needed = Needs<'platform' | 'hlc' | 'registry' | 'entries' | 'settled' | 'policies' | 'updateLog' | 'messaging'> &
+  Needs<'coordination' | 'homes' | 'infrastructure' | 'streams' | 'deadlocks' | 'workflows' | 'warn'>;
+
+export const agentsService = defineService({
+  name: 'agents',
+  logsAs: 'agents',
+  reducers: ({ ownsRows }) => [Object.assign(new StatesReducer(ownsRows), { voiceOf })],
+  guards,
+  start(assembly, parts: Needed): Pick<Parts, 'agents' | 'hosts' | 'definitions'> {
+    const { options, clock } = assembly;
+    const { policies, registry, messaging } = parts;
+    const { membership } = parts.platform;
+    const warn = warnOnce(options.logger);
+    const agents = options.replicate === 'zone' ? noAgents() : agentsOver(assembly, parts, warn);
+    const hosts = 'hosts' in agents ? agents.hosts : undefined;
+    const definitions = checkCallers({ hosts, policies, registry, membership, messaging, warn });
+    if (options.replicate === 'zone')
+      messaging.sendQueues.waker = new RelayedWaker({ clock, membership, registry, messaging, policies });
+    return { agents, hosts, definitions };
+  },
+  stop: ({ agents }) => agents.close(),
+  findings: ({ platform, agents }) => agentFindings(platform.resumption?.warning, agents.stuck()),
+});
+
+/** `held` says why agents cannot run here yet, and what to do. */
+export function agentFindings(held: string | undefined, stuck: StuckAgents | undefined): Finding[] {
+  if (held !== undefined) return [unready('agents', 'agents wait for saved states that this node may lack', held)];
+  if (stuck === undefined) return [];
+  const found = stuck.count === 1 ? 'an agent cannot start' : `${stuck.count} agents cannot start`;
+  return [warn('agents', found, printable(`Agent '${stuck.id}' does not run: ${stuck.why}`))];
 }
 
-export function agentsOver<Custom>(
-  { options, clock, rng, events, load, onError }: Assembly<Custom>,
-  parts: AgentsParts,
+function agentsOver(
+  { options, clock, rng, events, load, onError }: Assembly<unknown>,
+  parts: Needed,
+  warn: Parts['warn'],
 ): MeshAgents {
-  const { messaging } = parts;
+  const { platform, hlc, policies, homes, messaging, coordination, infrastructure, deadlocks, workflows } = parts;
+  const { membership } = platform;
+  const alarms = alarmsOver(homes, (agent) => messaging.dispatcher.has(agent), parts.warn);
   const agents = new MeshAgents({
-    ...parts,
+    hlc,
+    policies,
+    homes,
+    messaging,
+    membership,
+    infrastructure,
+    warn,
+    deadlocks,
+    workflows,
+    entries: parts.entries,
+    registry: parts.registry,
+    settled: parts.settled,
+    former: () => platform.former,
+    resumption: platform.resumption ?? noResumption,
+    ...platform.states,
+    client: coordination.store.client,
+    records: new HomeRecords(homes),
+    suspects: coordination.store.suspects,
+    status: () => coordination.coordination.status(),
     clock,
     rng,
     onError,
     onThrown: stacksTo(options.logger),
     isMeasured: options.measureCapacity,
-    isSmallerSide: () => isSmallerSide(parts.membership),
-    isUnclear: () => parts.membership.members().some(({ state }) => state === 'suspect'),
+    isSmallerSide: () => isSmallerSide(membership),
+    isUnclear: () => membership.members().some(({ state }) => state === 'suspect'),
     // In a mesh of one process there are no other nodes to wait for.
     settleMs: options.mode === 'local' ? 0 : 1_000,
     features: {
-      membersOf: (context) => ({ alarms: parts.alarms.of(context), streams: parts.streams.of(context) }),
-      resources: [parts.alarms.resources, parts.streams.resources],
-      documents: parts.documents,
+      membersOf: (context) => ({ alarms: alarms.of(context), streams: parts.streams.of(context) }),
+      resources: [alarms.resources, parts.streams.resources],
+      documents: parts.updateLog.resources,
     },
     onFailed: (failed) => events.emit('agentFailed', failed),
   });
@@ -60,7 +134,7 @@ export function agentsOver<Custom>(
 }
 
 /** Reports whether at least half of the members are silent. Members that are known to have exited do not count. */
-function isSmallerSide(membership: AgentsParts['membership']): boolean {
+function isSmallerSide(membership: Parts['platform']['membership']): boolean {
   let balance = -(membership.missing ?? 0);
   for (const { id, state } of membership.members()) {
     if (state === 'alive' || state === 'suspect') balance += 1;

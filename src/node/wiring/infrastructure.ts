@@ -8,44 +8,37 @@ import type { AgentId } from '../../base/value.ts';
 import { equalValues } from '../../crdt/registry/criteria.ts';
 import type { AgentRecord } from '../../crdt/registry/record.ts';
 import { kindOfId } from '../../crdt/registry/record.ts';
-import type { Quotas } from '../../protocols/coordination/primitives/quotas/quotas.ts';
 import { Breakers } from '../../protocols/infrastructure/breaker/breakers.ts';
 import { Limiters } from '../../protocols/infrastructure/limiter/limiters.ts';
 import { MeshInfrastructure } from '../../protocols/infrastructure/mesh-infrastructure.ts';
 import { Monitors } from '../../protocols/infrastructure/monitor/monitors.ts';
 import type { InfrastructureTools } from '../../protocols/infrastructure/tools.ts';
 import { CapacityMeter } from '../../protocols/membership/capacity-meter.ts';
-import type { Membership } from '../../protocols/membership/membership.ts';
-import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import { Repeats } from '../../protocols/messaging/repeats.ts';
-import type { Registry } from '../../protocols/registry/registry.ts';
-import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import { type CommandClient, isExpected } from '../../protocols/store/store.ts';
-import type { Variables } from '../../protocols/variables/variables.ts';
-import type { Workflows } from '../../work/workflows/workflows.ts';
+import { isExpected } from '../../protocols/store/store.ts';
+import { announceUnready } from '../health/health.ts';
 import type { Assembly } from '../parts.ts';
+import { defineService } from '../service.ts';
+import type { Needs, Parts } from '../service-parts.ts';
 import { metricSources } from './metrics.ts';
 
-export interface InfrastructureParts {
-  readonly entries: SharedEntries;
-  readonly registry: Pick<Registry, 'lookup' | 'query'>;
-  readonly membership: Membership;
-  readonly messaging: LocalMessaging;
-  readonly variables: Variables;
-  readonly client: CommandClient;
-  /** These two are built later. A node that holds only its zone knows no kinds. */
-  readonly workflows: () => Pick<Workflows, 'get'>;
-  readonly kinds: () => SleepingKinds | undefined;
-  readonly quotas: Quotas | undefined;
-  /** Returns the number of neighbours whose feeds differ. Undefined in a single-process mesh. */
-  readonly replicationLag: (() => number) | undefined;
-}
+type Needed = Needs<'platform' | 'entries' | 'registry' | 'messaging' | 'variables' | 'coordination'>;
 
-export function infrastructureOver<Custom>(
-  { options, clock, rng, events, onError }: Assembly<Custom>,
-  parts: InfrastructureParts,
+export const infrastructureService = defineService({
+  name: 'infrastructure',
+  logsAs: 'infrastructure',
+  start: (assembly, parts: Needed, later) => ({ infrastructure: infrastructureOver(assembly, parts, later) }),
+  stop: ({ infrastructure }) => infrastructure.stop(),
+});
+
+function infrastructureOver(
+  { options, clock, rng, events, onError }: Assembly<unknown>,
+  { platform, entries, registry, messaging, variables, coordination }: Needed,
+  later: Parts,
 ): MeshInfrastructure {
-  const { entries, registry, membership, messaging, variables, quotas, replicationLag } = parts;
+  const { membership, replicationLag } = platform;
+  const { client } = coordination.store;
+  const kinds = () => ('sleepingKinds' in later.agents ? later.agents.sleepingKinds : undefined);
   // A breaker's wait for a run is no part of the step or the trace that has started it.
   const context = new OwnContext();
   const store: InfrastructureTools = {
@@ -53,9 +46,9 @@ export function infrastructureOver<Custom>(
     clock,
     rng,
     liars: options.membership.liars,
-    registry,
-    sleeping: (id) => (messaging.sendQueues.waker?.known.mayWake(id) ? knownAsleep(id, parts.kinds()) : undefined),
-    resultOf: (run, signal) => context.run(() => parts.workflows().get(run).result({ signal }), undefined),
+    registry: registry.forSenders,
+    sleeping: (id) => (messaging.sendQueues.waker?.known.mayWake(id) ? knownAsleep(id, kinds()) : undefined),
+    resultOf: (run, signal) => context.run(() => later.workflows.get(run).result({ signal }), undefined),
     messaging,
     onError,
   };
@@ -63,7 +56,7 @@ export function infrastructureOver<Custom>(
     clock,
     mailboxes: () => messaging.status().mailboxes,
     variableSkewMs: () => largest(variables.status().map(({ skewMs }) => skewMs)),
-    onCoordinationLatency: (listener) => parts.client.onLatency(listener),
+    onCoordinationLatency: (listener) => client.onLatency(listener),
     replicationLag,
   });
   return new MeshInfrastructure(
@@ -72,15 +65,15 @@ export function infrastructureOver<Custom>(
       limiters: new Limiters(
         {
           ...store,
-          quotas,
+          quotas: coordination.quotas,
           capacityOf: (node, name) => membership.get(node)?.capacity[name],
         },
         warnOnce(options.logger),
       ),
       monitors: new Monitors({ ...store, metrics, onAlert: (alert) => events.emit('alert', alert) }),
       repeats: new Repeats({
-        mayBeDurable: (id) => parts.kinds()?.mayBeDurable(kindOfId(id)) ?? messaging.sendQueues.takes(id),
-        isStored: (id) => parts.client.query({ kind: 'journal.get', id }).then(({ ok }) => ok, ignoring(isExpected)),
+        mayBeDurable: (id) => kinds()?.mayBeDurable(kindOfId(id)) ?? messaging.sendQueues.takes(id),
+        isStored: (id) => client.query({ kind: 'journal.get', id }).then(({ ok }) => ok, ignoring(isExpected)),
       }),
       clock,
       onError: (error) => onError(error, "listener of 'infrastructure.onCall'"),
@@ -101,14 +94,16 @@ function largest(values: readonly number[]): number | undefined {
   return values.length === 0 ? undefined : Math.max(...values);
 }
 
-/** With `measureCapacity`, keeps this node's announced free resources up to date. */
-export function keepCapacityFresh<Custom>(
-  { options, clock, lifecycle, onError }: Assembly<Custom>,
-  membership: { announce(changes: { readonly capacity: Readonly<Record<string, number>> }): void },
-): void {
-  if (!options.measureCapacity) return;
-  const announce = (capacity: Readonly<Record<string, number>>): void => membership.announce({ capacity });
-  const meter = new CapacityMeter({ clock, fixed: options.capacity, announce, onError });
-  lifecycle.add('capacity', () => meter.stop());
-  meter.start();
-}
+/** Tells the other members why this node is not ready and, with `measureCapacity`, what resources it has free. */
+export const announcementsService = defineService({
+  name: 'announcements',
+  logsAs: 'capacity',
+  start({ options, clock, events, lifecycle, onError }, { platform: { membership } }: Needs<'platform'>) {
+    announceUnready(events, (unready) => membership.announce({ unready }));
+    if (!options.measureCapacity) return;
+    const announce = (capacity: Readonly<Record<string, number>>): void => membership.announce({ capacity });
+    const meter = new CapacityMeter({ clock, fixed: options.capacity, announce, onError });
+    lifecycle.add('capacity', () => meter.stop());
+    meter.start();
+  },
+});

@@ -13,6 +13,22 @@ import type { AgentFacts, ReaderStore } from '../../work/workflows/handles/delay
 import { RunReader } from '../../work/workflows/handles/run-reader.ts';
 import { StuckWork, type StuckWorkParts } from '../health/stuck-work.ts';
 import type { Assembly } from '../parts.ts';
+import { defineService } from '../service.ts';
+import type { Needs } from '../service-parts.ts';
+
+/** Watches the root. `homeDirectoryService` does the same for this node's own home. */
+export const stuckWorkService = defineService({
+  name: 'stuck work',
+  logsAs: 'coordination',
+  start(
+    assembly,
+    { homes, runStoreOf, entries, coordination }: Needs<'homes' | 'runStoreOf' | 'entries' | 'coordination'>,
+  ) {
+    const status = () => coordination.coordination.status();
+    return { stuckWork: watchStuckWork(assembly, { store: runStoreOf(homes.root), entries, status }) };
+  },
+  findings: ({ stuckWork }) => stuckWork.findings(),
+});
 
 export const agentFactsIn = (entries: SharedEntries, home: string): AgentFacts => ({
   // A node that replicates only its zone does not see the hosts in others.

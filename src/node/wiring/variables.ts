@@ -1,15 +1,8 @@
 /** Builds the variables on the shared entries, the registry of affected agents, and coordination. */
 
 import { attempt } from '../../base/catching.ts';
-import type { NodeId } from '../../base/identity/node-id.ts';
 import { pause } from '../../base/runtime/clock.ts';
-import type { HybridClock } from '../../base/runtime/hlc.ts';
-import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import { ReleasedLogs, releasedTrialsMap } from '../../migrate/trial-lists/released-logs.ts';
-import type { Coordination } from '../../protocols/coordination/coordination.ts';
-import type { LocalMessaging } from '../../protocols/messaging/local.ts';
-import type { Registry } from '../../protocols/registry/registry.ts';
-import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { AgreementCopies } from '../../protocols/variables/agreed/agreement-copies.ts';
 import { MapAgreements } from '../../protocols/variables/agreed/map-agreements.ts';
 import { formerHints } from '../../protocols/variables/entries.ts';
@@ -18,31 +11,25 @@ import { sumsMap, TrialLogs } from '../../protocols/variables/learning/trial-log
 import { MeshVariables } from '../../protocols/variables/mesh-variables.ts';
 import type { VariableMirror } from '../../protocols/variables/mirror/mirror.ts';
 import { callerInRun } from '../../work/workflows/flow/flow-variable.ts';
-import type { FlowServices } from '../../work/workflows/flow-services.ts';
 import type { Assembly } from '../parts.ts';
+import { defineService } from '../service.ts';
+import type { Needs, Parts } from '../service-parts.ts';
 
 /** For so long after its start, a node may continue a run whose variable the application has yet to define. */
 const definingMs = 10_000;
 const lookAgainMs = 50;
 
-export interface VariablesParts {
-  readonly self: NodeId;
-  /** The store `variables`. */
-  readonly entries: SharedEntries;
-  readonly hlc: HybridClock;
-  readonly registry: Pick<Registry<unknown>, 'query' | 'watch'>;
-  readonly messaging: LocalMessaging;
-  readonly coordination: Coordination;
-  readonly former: readonly FormerFeed[];
-  readonly mirror: VariableMirror | undefined;
-}
+export const variablesService = defineService({ name: 'variables', logsAs: 'variables', start });
 
-export function variablesOver<Custom>(
-  { options, clock, rng, events, onError }: Assembly<Custom>,
-  parts: VariablesParts,
-): { readonly variables: MeshVariables; readonly observe: FlowServices['observe']; stop(): Promise<void> } {
-  const { self, entries, registry, messaging, former, mirror } = parts;
-  const { hlc, coordination } = mirror ?? parts;
+function start(
+  { options, clock, rng, events, lifecycle, onError }: Assembly<unknown>,
+  parts: Needs<'platform' | 'variableEntries' | 'hlc' | 'registry' | 'messaging' | 'coordination' | 'mirror'>,
+): Pick<Parts, 'variables' | 'observe'> {
+  const { variableEntries: entries, registry, messaging } = parts;
+  const { self, former } = parts.platform;
+  const mirror = parts.mirror?.variables();
+  const { hlc } = mirror ?? parts;
+  const { coordination } = mirror ?? parts.coordination;
   // Restore the hints: every node that published one may have ended, while the validators still hold the value.
   for (const key of formerHints(former, self)) if (entries.of(key).size === 0) entries.set(key, true);
   const copies = options.mode === 'hybrid' && !mirror ? new AgreementCopies(entries, former) : undefined;
@@ -75,6 +62,12 @@ export function variablesOver<Custom>(
       events.emit('definitionConflict', { variable: name, error });
     },
   });
+  lifecycle.add('variables', async () => {
+    variables.stop();
+    agreements?.stop();
+    seals.stop();
+    await Promise.all([logs.stop(), released?.stop()]);
+  });
   return {
     variables,
     async observe(name) {
@@ -84,12 +77,6 @@ export function variablesOver<Custom>(
         await pause(clock, lookAgainMs);
       }
       return variables.observe(name);
-    },
-    async stop() {
-      variables.stop();
-      agreements?.stop();
-      seals.stop();
-      await Promise.all([logs.stop(), released?.stop()]);
     },
   };
 }

@@ -68,4 +68,4 @@ export {
   whole,
 } from './machine/shapes.ts';
 export { mayOpenWork, nextThing, shareOf, someSharers } from './machine/shares.ts';
-export { since } from './machine/since.ts';
+export { kindsOf, since } from './machine/since.ts';

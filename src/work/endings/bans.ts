@@ -2,13 +2,15 @@
 import * as v from 'valibot';
 import { decodeValue } from '../../base/encoding/codec.ts';
 import { shortNameOf } from '../../base/links/users.ts';
-import { followBanOfPeer } from '../../features/links/validator/reducer.ts';
 import { decodedAs, name, type RowCommandContext } from '../../protocols/store/declare.ts';
 import { bans } from '../ended-work.ts';
 import { suspensions } from '../schedules/alarm-subjects.ts';
 import { bansTopic, type Command } from './commands.ts';
 
 export const banPrefix = 'ban/';
+
+/** Runs in the command that bans a subject, or lifts its ban. */
+export type OnBan = (subject: string, isBanned: boolean, context: RowCommandContext) => void;
 
 const maxEntryBytes = 2_048;
 const entrySchema = v.object({ banned: name, at: v.number(), workEndedAt: v.optional(v.number()) });
@@ -28,11 +30,12 @@ export function followBan(
   before: Uint8Array | undefined,
   now: Uint8Array | undefined,
   context: RowCommandContext,
+  onBan: OnBan,
 ): void {
   const { rows, time, client } = context;
   const banned = entryIn(now)?.banned;
   const subject = banned ?? entryIn(before)?.banned;
-  if (subject !== undefined) followBanOfPeer(subject, banned !== undefined, context);
+  if (subject !== undefined) onBan(subject, banned !== undefined, context);
   const former = banIn(before);
   const ban = banIn(now);
   if (former !== undefined && former.banned !== ban?.banned) lift(former.banned, context);

@@ -9,9 +9,16 @@ import {
 } from '../../protocols/coordination/primitives/atoms/map-reducer.ts';
 import { type Answer, done, type RowCommandContext, type RowReader } from '../../protocols/store/declare.ts';
 import { erasedAnswer, followAnswer } from './answers.ts';
-import { banPrefix, followBan } from './bans.ts';
+import { banPrefix, followBan, type OnBan } from './bans.ts';
 
 export class MeshMaps extends MapReducer {
+  readonly #onBan: OnBan;
+
+  constructor(onBan: OnBan) {
+    super();
+    this.#onBan = onBan;
+  }
+
   override apply(command: MapCommand, context: RowCommandContext): Answer {
     const { name, key } = command;
     const isBan = name === accessMap && key.startsWith(banPrefix);
@@ -19,7 +26,7 @@ export class MeshMaps extends MapReducer {
     const answer = super.apply(command, context);
     if (!answer.ok || !context.features.endings) return answer;
     const now = command.kind === 'map.set' ? command.value : undefined;
-    if (isBan) followBan(before, now, context);
+    if (isBan) followBan(before, now, context, this.#onBan);
     else if (isAnswersMap(name)) followAnswer([name, key], now, context);
     return answer;
   }

@@ -18,21 +18,11 @@ import {
   since,
 } from '../../protocols/store/declare.ts';
 import type { Sent } from '../../protocols/store/store.ts';
-import {
-  bans,
-  type Ending,
-  endings,
-  isOfEndedWork,
-  isOfErasedWork,
-  type Piece,
-  precedes,
-  type Scope,
-} from '../ended-work.ts';
+import { bans, type Ending, endings, type Piece, precedes, type Scope } from '../ended-work.ts';
 import { isOnlyFor, nextAlarm, ringOf, suspensions } from '../schedules/alarm-subjects.ts';
 import { schedules, suspended } from '../schedules/store.ts';
 import { findRun, type Run } from '../workflows/journal/rows/run.ts';
 import { type Command, commands, type Query, queries } from './commands.ts';
-import { cancelMessage, contentOf, erase, messageOf } from './messages.ts';
 
 const piecesAtOnce = 32;
 /** The pause before a piece is tried again that could not end yet. */
@@ -40,7 +30,8 @@ const againMs = 100;
 /** An ending outlasts the work that was on its way. Then it goes, so that an erased user leaves no row. */
 const keptMs = 3_600_000;
 
-interface Pass {
+/** One sweep of an ending over a subject's work of one sort. */
+export interface Pass {
   next(rows: RowReader, subject: string, after: Piece | undefined): Piece | undefined;
   /** Returns the commands that end a piece. There are none if it began after the ending. */
   commandsFor(context: RowContext, piece: Piece, ending: Ending, subject: string): readonly Sent[];
@@ -85,32 +76,22 @@ const ofTasks: Pass = {
     (rows.get(taskNumbers, [queue, key]) ?? token) < token ? [{ kind: 'tasks.cancel', queue, key }] : [],
 };
 
-/** A call for which a run waits is cancelled with that run. */
-const ofMessages: Pass = {
-  next: (rows, subject, after) => nextThing(rows, subject, 'message', after),
-  commandsFor(context, [id], _, subject) {
-    const message = messageOf(context.rows, subject, id);
-    if (message?.kind !== 'call' || message.sender.call !== undefined) return [];
-    if (!isOfEndedWork(context, subject, message.sender.since)) return [];
-    const staysOwed = context.features.debts && !isOfErasedWork(context, subject, message.sender.since);
-    return [{ kind: staysOwed ? 'endings.cancel' : 'endings.erase', of: subject, id }];
-  },
-};
-
 /** The queued calls go first. Otherwise the end of a running call would begin the next. */
 const isQueued = ({ token, continued, source }: Run): boolean => token === 0 && continued === 0 && source === undefined;
 const ofQueued = ofRuns(isQueued);
 const ofOthers = ofRuns(() => true);
 /** Children and callees end with the run that waits for them. */
 const isRequested = ({ sender, parent, isFollowUp }: Run): boolean => (sender ?? parent) === undefined && !isFollowUp;
-const passes: Record<Scope, readonly Pass[]> = {
+
+/** An ending stores the index of its pass, so these lists may change only with a new format. */
+const passesWith = (further: readonly Pass[]): Record<Scope, readonly Pass[]> => ({
   unstored: [],
   requests: [ofRuns((run) => isQueued(run) && isRequested(run)), ofRuns(isRequested)],
-  open: [ofQueued, ofOthers, ofTasks, ofMessages],
-  ban: [ofQueued, suspendingAlarms, ofOthers, ofTasks, ofMessages],
-  alarms: [ofQueued, deletingAlarms, ofOthers, ofTasks, ofMessages],
-  all: [ofQueued, deletingAlarms, ofOthers, ofTasks, ofMessages],
-};
+  open: [ofQueued, ofOthers, ofTasks, ...further],
+  ban: [ofQueued, suspendingAlarms, ofOthers, ofTasks, ...further],
+  alarms: [ofQueued, deletingAlarms, ofOthers, ofTasks, ...further],
+  all: [ofQueued, deletingAlarms, ofOthers, ofTasks, ...further],
+});
 
 type Guard = NonNullable<RowReducer['guard']>;
 
@@ -119,10 +100,12 @@ export class EndingsReducer implements RowReducer<Command, Query> {
   readonly commands = since(9, commands);
   readonly queries = since(9, queries);
   readonly #guard: Guard;
+  readonly #passes: Record<Scope, readonly Pass[]>;
 
   /** `guard` keeps a node from ending through its subject what it could not end directly. */
-  constructor(guard: Guard) {
+  constructor(guard: Guard, furtherPasses: readonly Pass[]) {
     this.#guard = guard;
+    this.#passes = passesWith(furtherPasses);
   }
 
   quotaClassOf(): QuotaClass {
@@ -130,8 +113,6 @@ export class EndingsReducer implements RowReducer<Command, Query> {
   }
 
   apply(command: Command, context: RowCommandContext): Answer {
-    if (command.kind === 'endings.erase') return erase(context, command.of, command.id);
-    if (command.kind === 'endings.cancel') return cancelMessage(context, command.of, command.id);
     if (command.kind === 'endings.lift') {
       resumeSome(context, command.of);
       return done();
@@ -143,16 +124,23 @@ export class EndingsReducer implements RowReducer<Command, Query> {
     // What has begun since a ban belongs to undos, and must go on.
     const ban = scope === 'unstored' || scope === 'open' ? undefined : rows.get(bans, [subject]);
     const { token, at } = ban ?? { token: context.nextToken(), at: time };
-    save(context, subject, scope, { token, at, by, pass: 0, after: undefined, sparedKind: undefined, dueAt: time });
+    this.#save(context, subject, scope, {
+      token,
+      at,
+      by,
+      pass: 0,
+      after: undefined,
+      sparedKind: undefined,
+      dueAt: time,
+    });
     return done();
   }
 
   query(query: Query, rows: RowReader): Answer {
-    if (query.kind === 'endings.message') return done(contentOf(rows, messageOf(rows, query.of, query.id)));
     if (query.kind === 'endings.revoked') return done(wasRevoked(rows, findRun(rows, query.id)));
     const { of, scope } = query;
     const ending = rows.get(endings, [of, scope]);
-    return done({ isDone: ending === undefined || isDone(scope, ending), sparedKind: ending?.sparedKind });
+    return done({ isDone: ending === undefined || this.#isDone(scope, ending), sparedKind: ending?.sparedKind });
   }
 
   expire({ key }: RowDeadline, context: RowContext): void {
@@ -162,11 +150,22 @@ export class EndingsReducer implements RowReducer<Command, Query> {
       return;
     }
     const ending = context.rows.get(endings, [subject, scope]) as Ending;
-    if (isDone(scope, ending)) context.rows.delete(endings, [subject, scope]);
+    if (this.#isDone(scope, ending)) context.rows.delete(endings, [subject, scope]);
     else {
-      ending.dueAt = context.time + this.#endSome(context, subject, passes[scope], ending);
-      save(context, subject, scope, ending);
+      ending.dueAt = context.time + this.#endSome(context, subject, this.#passes[scope], ending);
+      this.#save(context, subject, scope, ending);
     }
+  }
+
+  #isDone(scope: Scope, { pass }: Ending): boolean {
+    return pass === this.#passes[scope].length;
+  }
+
+  #save(context: RowContext, subject: string, scope: Scope, ending: Ending): void {
+    const payer = { node: ending.by, name: 'endings' };
+    if (this.#isDone(scope, ending)) ending.dueAt = context.time + keptMs;
+    context.rows.put(endings, [subject, scope], ending, payer);
+    context.schedule(deadlineOf(subject, scope, ending), payer);
   }
 
   /** Ends a portion, and returns the pause before the next. */
@@ -208,17 +207,8 @@ function wasRevoked(rows: RowReader, run: Run | undefined): boolean {
   return ending !== undefined && precedes(run, ending) && ending.token < run.token;
 }
 
-const isDone = (scope: Scope, { pass }: Ending): boolean => pass === passes[scope].length;
-
 const deadlineOf = (subject: string, scope: Scope, { dueAt }: Ending): RowDeadline => ({
   at: dueAt,
   key: JSON.stringify([scope, subject]),
   kind: 'timer',
 });
-
-function save(context: RowContext, subject: string, scope: Scope, ending: Ending): void {
-  const payer = { node: ending.by, name: 'endings' };
-  if (isDone(scope, ending)) ending.dueAt = context.time + keptMs;
-  context.rows.put(endings, [subject, scope], ending, payer);
-  context.schedule(deadlineOf(subject, scope, ending), payer);
-}

@@ -3,7 +3,6 @@
  *
  * An undo may need new work, such as a refund. It sends that with `hasBegun` and without a `cause`, so it passes.
  */
-import type { TaskCommand } from '../../protocols/coordination/primitives/tasks/commands.ts';
 import { type Answer, type GuardContext, type RowReader, refused } from '../../protocols/store/declare.ts';
 import { bans, endings, precedes } from '../ended-work.ts';
 import { isOnlyFor, ringOf, setterOf, suspensionOf } from '../schedules/alarm-subjects.ts';
@@ -22,36 +21,31 @@ interface NewWork {
 const ended = (rows: RowReader, subject: string): Answer =>
   refused('NOT_PERMITTED', { reason: 'revoked', subject, isBanned: rows.has(bans, [subject]) });
 
-export function refusalOfEnded(given: { readonly kind: string }, context: GuardContext): Answer | undefined {
-  const command = given as JournalCommand | ScheduleCommand | TaskCommand | (NewWork & { kind: 'journal.answer' });
+export function ofEndedStart(
+  command: Extract<JournalCommand, { kind: 'journal.start' }>,
+  context: GuardContext,
+): Answer | undefined {
   const { rows } = context;
-  switch (command.kind) {
-    case 'journal.start': {
-      // A child ends with its parent.
-      if (command.parent !== undefined) return undefined;
-      const refusal = command.subject === undefined ? ofRing(command.id, rows) : ofWork(command, context);
-      // A repeat of a stored start begins nothing, and its sender must hear that it was stored.
-      return refusal && findRun(rows, command.id) === undefined ? refusal : undefined;
-    }
-    case 'journal.rerun':
-      return ofWork({ subject: findRun(rows, command.id)?.subject }, context);
-    case 'journal.answer':
-      return ofWork(command, context);
-    case 'tasks.add':
-      return command.tasks.map((task) => ofWork(task, context)).find((refusal) => refusal !== undefined);
-    case 'schedules.set': {
-      const { name, cause } = command;
-      const subject = setterOf(rows, command);
-      if (subject === undefined || !isOnlyFor(rows, name, subject)) return undefined;
-      if (cause === undefined) return ofWork({ subject }, context);
-      return ofRing(cause, rows) ?? ofWork({ subject, cause, hasBegun: true }, context);
-    }
-    default:
-      return undefined;
-  }
+  // A child ends with its parent.
+  if (command.parent !== undefined) return undefined;
+  const refusal = command.subject === undefined ? ofRing(command.id, rows) : ofEndedWork(command, context);
+  // A repeat of a stored start begins nothing, and its sender must hear that it was stored.
+  return refusal && findRun(rows, command.id) === undefined ? refusal : undefined;
 }
 
-function ofWork(work: NewWork, { rows, time }: GuardContext): Answer | undefined {
+export function ofEndedAlarm(
+  command: Extract<ScheduleCommand, { kind: 'schedules.set' }>,
+  context: GuardContext,
+): Answer | undefined {
+  const { rows } = context;
+  const { name, cause } = command;
+  const subject = setterOf(rows, command);
+  if (subject === undefined || !isOnlyFor(rows, name, subject)) return undefined;
+  if (cause === undefined) return ofEndedWork({ subject }, context);
+  return ofRing(cause, rows) ?? ofEndedWork({ subject, cause, hasBegun: true }, context);
+}
+
+export function ofEndedWork(work: NewWork, { rows, time }: GuardContext): Answer | undefined {
   const { subject, hasBegun, cause, waitedMs, isRevocable } = work;
   if (subject === undefined) return undefined;
   if (!hasBegun && rows.has(bans, [subject])) return ended(rows, subject);

@@ -7,11 +7,14 @@ import { backupDataDir, recoverDataDir } from '../../../src/admin.ts';
 import { createMesh, defineStateMachine } from '../../../src/index.ts';
 import { migrateFiles } from '../../../src/migrate/load.ts';
 import { checkStoredFiles } from '../../../src/node/backup/stored-files.ts';
+import { createReducers } from '../../../src/node/reducers.ts';
 import { readLog } from '../../../src/protocols/pbft/driver/log-frames.ts';
 import { defineLedger, type Filled } from '../../releases/contents.ts';
 import { temporaryFolder, unpackCopy } from '../../releases/folders.ts';
 import { releases } from '../../releases/releases.ts';
 import { stored } from '../../releases/stored.ts';
+
+const freshReducers = () => createReducers(() => false, []);
 
 test.each(Object.entries(stored))('%s opens whole', async (name, { read }) => {
   using place = temporaryFolder();
@@ -40,7 +43,7 @@ describe.each(['d54ad5b0-killed', 'd54ad5b0-before-a-checkpoint'])('the files of
     for (const backup of ['before', 'after']) {
       expect((await checkStoredFiles(place.dataDir)).map(({ level }) => level)).toEqual(['ok']);
       await backupDataDir(place.dataDir, join(place.folder, backup));
-      await migrateFiles(place.dataDir, 'default');
+      await migrateFiles(place.dataDir, 'default', freshReducers);
     }
     expect(digestOf(`${place.log}.format-1`)).toBe(place.before);
     expect(digestOf(place.log)).not.toBe(place.before);
@@ -48,15 +51,17 @@ describe.each(['d54ad5b0-killed', 'd54ad5b0-before-a-checkpoint'])('the files of
 
   test('lose nothing if the migration fails halfway, and it is repeated', async () => {
     using whole = unpacked();
-    await migrateFiles(whole.dataDir, 'default');
+    await migrateFiles(whole.dataDir, 'default', freshReducers);
     using place = unpacked();
     // A folder in its place makes the new log fail after the fallback was made.
     mkdirSync(`${place.log}.next`);
-    await expect(migrateFiles(place.dataDir, 'default')).rejects.toMatchObject({ code: 'DATA_DIR_UNUSABLE' });
+    await expect(migrateFiles(place.dataDir, 'default', freshReducers)).rejects.toMatchObject({
+      code: 'DATA_DIR_UNUSABLE',
+    });
     expect([digestOf(place.log), digestOf(`${place.log}.format-1`)]).toEqual([place.before, place.before]);
     rmSync(`${place.log}.next`, { recursive: true });
     writeFileSync(`${place.log}.next`, 'half of a log');
-    await migrateFiles(place.dataDir, 'default');
+    await migrateFiles(place.dataDir, 'default', freshReducers);
     expect(recordsIn(place.log)).toEqual({ ...recordsIn(whole.log), ok: true });
     expect(digestOf(`${place.log}.format-1`)).toBe(place.before);
   });
@@ -89,7 +94,9 @@ describe.each(['d54ad5b0-killed', 'd54ad5b0-before-a-checkpoint'])('the files of
     const content = readFileSync(place.log);
     content.writeUInt8(content.readUInt8(600) ^ 1, 600);
     writeFileSync(place.log, content);
-    await expect(migrateFiles(place.dataDir, 'default')).rejects.toThrow(/cannot be migrated: at byte 512/);
+    await expect(migrateFiles(place.dataDir, 'default', freshReducers)).rejects.toThrow(
+      /cannot be migrated: at byte 512/,
+    );
     expect(readFileSync(place.log).equals(content)).toBe(true);
   });
 });

@@ -5,6 +5,7 @@ import { realClock } from '../../../src/base/runtime/clock.ts';
 import { Emitter } from '../../../src/base/runtime/emitter.ts';
 import { announceUnready, Findings, type HealthFacts, HealthWatch, symptoms } from '../../../src/node/health/health.ts';
 import type { MeshEvents } from '../../../src/node/parts.ts';
+import { agentFindings } from '../../../src/node/wiring/agents.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
 const group = {
@@ -70,7 +71,7 @@ describe('a node', () => {
       'copies the state from the others: 3 MiB',
       deciding({ awaitsSeat: true, copying: { bytes: 3 << 20 } }),
     ],
-    ['agents', 'saved states that this node may lack', { agentsHeld: 'Start b.' }],
+    ['agents', 'saved states that this node may lack', { ofServices: agentFindings('Start b.', undefined) }],
     ['validator', '65 batches behind', deciding({ replica })],
   ])('is not ready: %s, %s', (check, found, changes) => {
     const said = expect.stringContaining(found);

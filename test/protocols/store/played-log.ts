@@ -1,8 +1,8 @@
 /** Logs that the validators of a release have executed in its simulations (`scripts/freeze-logs.ts`), and their replay. */
 import { createHash } from 'node:crypto';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
-import { createMachine } from '../../../src/migrate/machine.ts';
 import { loadMigrations } from '../../../src/migrate/reducers.ts';
+import { createMachine } from '../../../src/node/reducers.ts';
 import type { CommandContext } from '../../../src/protocols/pbft/application.ts';
 
 await loadMigrations();

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import fc from 'fast-check';
 import { beforeEach, expect, test, vi } from 'vitest';
-import { createReducers } from '../../../src/agents/reducers.ts';
+import { createReducers } from '../../../src/node/reducers.ts';
 import { decodePayload, decodeValue } from '../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../src/base/value.ts';
 import { defineStateMachine } from '../../../src/index.ts';

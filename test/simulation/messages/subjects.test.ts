@@ -1,6 +1,6 @@
 /** Messages that carry a subject: revocation, bans, export and erasure, and the kinds that name their hosts. */
 import { expect, it } from 'vitest';
-import { createReducers } from '../../../src/agents/reducers.ts';
+import { createReducers } from '../../../src/node/reducers.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { beginning } from '../../../src/features/messages/channels/history.ts';

@@ -31,7 +31,6 @@ import {
   rulesTopic,
   tooMany,
 } from '../policy/host-commands.ts';
-import { guard } from './guard.ts';
 
 /** How long a vote counts. One that an operator has forgotten must not decide a year later. Milliseconds. */
 const voteMs = 86_400_000;
@@ -46,7 +45,11 @@ export class HostsReducer implements RowReducer<HostsCommand, HostsQuery> {
   readonly name = 'hosts';
   readonly commands = since(8, hostsCommands);
   readonly queries = since(8, hostsQueries);
-  readonly guard = guard;
+  readonly guard: NonNullable<RowReducer['guard']>;
+
+  constructor(guard: HostsReducer['guard']) {
+    this.guard = guard;
+  }
 
   /** A member that has filled the storage must not keep others from protecting their agents. */
   quotaClassOf({ kind }: HostsCommand): QuotaClass {

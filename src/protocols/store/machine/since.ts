@@ -16,6 +16,7 @@ interface Composite extends v.GenericSchema {
   readonly options?: readonly Composite[];
   /** The field that tells the options of a variant apart. */
   readonly key?: unknown;
+  readonly literal?: unknown;
 }
 
 /** Marks a request, its `kind`, a field or an option of a union as new in `format`. A marked field has no default. */
@@ -45,4 +46,14 @@ function optionsFor({ options = [], key }: Composite, value: unknown): readonly 
     typeof key !== 'string' || entries?.[key] === undefined || v.is(entries[key], Reflect.get(value as object, key));
   const candidates = options.filter(hasKey);
   return candidates.length === 1 ? candidates : candidates.filter((option) => v.is(option, value));
+}
+
+/** Returns every `kind` that a schema of requests accepts, in any format. Throws if the schema does not list them. */
+export function kindsOf(given: v.GenericSchema | string): string[] {
+  if (typeof given === 'string') return [given];
+  const { literal, entries, options, type }: Composite = given;
+  if (typeof literal === 'string') return [literal];
+  if (options !== undefined) return options.flatMap(kindsOf);
+  if (entries?.kind !== undefined) return kindsOf(entries.kind);
+  throw new Error(`A schema of the type '${type}' does not list the kinds of its requests.`);
 }

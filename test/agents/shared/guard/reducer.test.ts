@@ -1,10 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { checks } from '../../../../src/agents/shared/guard/guard.ts';
+import { joinGuards, requireGuards } from '../../../../src/agents/shared/guard/guard.ts';
 import { maxRulesOfNode } from '../../../../src/agents/shared/policy/host-commands.ts';
 import { fencedAfter } from '../../../../src/agents/shared/states/version-vector.ts';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
+import { services } from '../../../../src/node/services.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
 import { allReducers } from '../../../protocols/store/machine/everything.ts';
 import { attacksOn } from './attacks.ts';
@@ -41,42 +42,20 @@ function rig(format?: number) {
   return { machine, clock, send, ask, set, take, serve, call, startChild };
 }
 
-interface Schema {
-  readonly entries?: { readonly kind?: Schema };
-  readonly options?: readonly (Schema | string)[];
-  readonly literal?: string;
-}
-
-function kindsIn(schema: Schema | string): string[] {
-  if (typeof schema === 'string') return [schema];
-  const kinds = schema.options?.flatMap(kindsIn) ?? kindsIn(schema.entries?.kind ?? schema.literal ?? '');
-  expect(kinds).not.toContain('');
-  return kinds;
-}
-
-/** These keep nothing of an agent, or ask the machine for an agent's voice themselves. */
-const openReducers = [
-  // On a kind with hosts, a link can only call and read.
-  'links',
-  ...['counter', 'grant', 'machines', 'map', 'quotas', 'sequence', 'sessions', 'storage', 'totals', 'values'],
-  ...['auction', 'barrier', 'proposals', 'standIns', 'subjects'],
-  // It refuses the kinds with hosts itself.
-  'homes',
-  // It passes each of its own commands through this guard.
-  'endings',
-];
-
-/** Returns whether the guard has been told what to do with commands of this kind. */
-const isDecided = (kind: string): boolean =>
-  Object.hasOwn(checks, kind) || openReducers.includes(kind.slice(0, kind.indexOf('.')));
-
 describe('the guard', () => {
-  it('has been told what to do with every kind of command', () => {
-    const kinds = allReducers().flatMap(({ name, commands }) =>
-      isDecided(`${name}.`) ? [] : kindsIn(commands as Schema),
-    );
-    expect(kinds).toContain('states.take');
-    expect(kinds.filter((kind) => !isDecided(kind))).toEqual([]);
+  const guards = services.flatMap((service) => service.guards ?? []);
+
+  it('fails at once if any one decision is missing', () => {
+    const reducers = allReducers();
+    expect(guards.map(([kind]) => kind)).toContain('states.take');
+    for (const [missing] of guards) {
+      const others = guards.filter(([kind]) => kind !== missing);
+      expect(() => requireGuards(reducers, others)).toThrow(`a guard for ${missing.replace('*', '')}`);
+    }
+  });
+
+  it('takes no second decision about a command', () => {
+    expect(() => joinGuards([...guards, ...guards.slice(0, 1)])).toThrow('the same command');
   });
 
   const target = { kind: 'vault', call: 'vault/main/pay:1', child: 'child', token: 1 };

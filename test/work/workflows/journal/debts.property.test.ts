@@ -1,7 +1,7 @@
 /** One-way messages of two agents, in any order of delays, failures, endings, reruns and deletions. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { createReducers } from '../../../../src/agents/reducers.ts';
+import { createReducers } from '../../../../src/node/reducers.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { inFormat } from '../../../../src/migrate/reducers.ts';

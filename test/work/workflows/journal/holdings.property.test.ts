@@ -1,7 +1,7 @@
 /** What runs hold, against a plain model of the lock, with any order of claims, releases, timeouts and ends. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { createReducers } from '../../../../src/agents/reducers.ts';
+import { createReducers } from '../../../../src/node/reducers.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { noNode } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';

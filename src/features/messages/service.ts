@@ -1,0 +1,70 @@
+/** The service of messages: the channels that carry them between homes, and that keep the delayed ones. */
+import * as v from 'valibot';
+import { internal, ofName, ofNames, open, unlessValidator } from '../../agents/shared/guard/checks.ts';
+import { guardsOf } from '../../agents/shared/guard/guard.ts';
+import { defineService } from '../../node/service.ts';
+import type { Needs } from '../../node/service-parts.ts';
+import { validatorJobs } from '../../node/wiring/between-homes.ts';
+import { EndingsReducer } from '../../work/endings/reducer.ts';
+import { servedBy } from '../../work/homes/homes.ts';
+import { kindAbove } from '../../work/host-rules.ts';
+import { isFromHome, message } from '../../work/workflows/journal/rows/message.ts';
+import { hasSentToItself } from './channels/by-agent.ts';
+import type { ChannelCommand } from './channels/commands.ts';
+import { ConvertingChannelsReducer } from './channels/format-9.ts';
+import { ChannelDrivers } from './node/drivers.ts';
+import type { MessageCommand } from './validator/commands.ts';
+import { endingMessages, withMessages } from './validator/endings.ts';
+import { hasSubscriptions } from './validator/subscriptions.ts';
+
+/**
+ * Returns the runs and agents in whose name a delivered message acts. A kind that names its hosts lives in the root, so
+ * a genuine message from another home never acts for it.
+ */
+function namesSpokenFor({ message: given }: { readonly message: unknown }): readonly string[] {
+  if (!v.is(message, given)) return [];
+  if (given.kind === 'result') return [given.id];
+  if (given.kind !== 'call' && given.kind !== 'cancel') return [];
+  const { id, agent } = given;
+  const callee = isFromHome(id) && kindAbove(id) === kindAbove(agent) ? [] : [id, agent];
+  return given.kind === 'call' ? [...callee, given.sender.agent ?? given.sender.run] : callee;
+}
+
+const guards = guardsOf<ChannelCommand | MessageCommand>({
+  'journal.receive': internal,
+  'journal.bounce': internal,
+  'journal.post': internal,
+
+  'channels.post': internal,
+  'channels.amend': internal,
+  'channels.dropOwn': internal,
+  'channels.discard': ({ unit }, sender) => unlessValidator(sender, ofName(unit, sender)),
+  'channels.skip': ({ receiver }, sender) => unlessValidator(sender, ofName(receiver, sender)),
+  // No group knows the validators of another. So any member may deliver what a home could have sent.
+  'channels.deliver': ({ envelopes }, sender) => ofNames(envelopes.flatMap(namesSpokenFor), sender),
+  'channels.dismiss': open,
+  'channels.retry': open,
+  // The reducer takes these only from validators.
+  'channels.route': open,
+  'channels.return': open,
+  'channels.acknowledge': open,
+  'channels.replace': open,
+  'channels.abandon': open,
+});
+
+export const messagesService = defineService({
+  name: 'messages',
+  reducers: () => [new ConvertingChannelsReducer()],
+  extend: (reducer) => (reducer instanceof EndingsReducer ? withMessages(reducer) : undefined),
+  guards,
+  ownsRows: (rows, agent) => hasSentToItself(rows, agent) || hasSubscriptions(rows, agent),
+  endingPass: endingMessages,
+  start({ lifecycle }, { homes, coordination }: Needs<'homes' | 'coordination'>) {
+    const channels = new ChannelDrivers(homes);
+    const whileValidator = validatorJobs(lifecycle, coordination.groups);
+    for (const home of servedBy(homes)) whileValidator(home, () => channels.drive(home));
+    return { channels };
+  },
+  findings: ({ channels, homes }) => channels.findingsIn(homes.root),
+  homeFindings: ({ channels, homes }) => (homes.own === undefined ? [] : channels.findingsIn(homes.own)),
+});

@@ -1,0 +1,74 @@
+/** The parts that services make for the core, in the order of their start. A part that only its maker uses is not here. */
+
+import type { Definitions } from '../agents/durable/definition/callers.ts';
+import type { MeshAgents } from '../agents/mesh-agents.ts';
+import type { OrderedDocuments } from '../agents/shared/documents/ordered-documents.ts';
+import type { KnownHomes } from '../agents/shared/homes/known-homes.ts';
+import type { KindHosts } from '../agents/shared/hosts/kind-hosts.ts';
+import type { Policies } from '../agents/shared/policy/policies.ts';
+import type { Access } from '../base/access/access-control.ts';
+import type { Links } from '../base/links/links.ts';
+import type { Finding } from '../base/reporting/finding.ts';
+import type { HybridClock } from '../base/runtime/hlc.ts';
+import type { MeshDocuments } from '../protocols/documents/mesh-documents.ts';
+import type { MeshInfrastructure } from '../protocols/infrastructure/mesh-infrastructure.ts';
+import type { LocalMessaging } from '../protocols/messaging/local.ts';
+import type { LocalRegistry } from '../protocols/registry/local-registry.ts';
+import type { SharedEntries } from '../protocols/sharing/shared-entries.ts';
+import type { MeshVariables } from '../protocols/variables/mesh-variables.ts';
+import type { VariableMirror } from '../protocols/variables/mirror/mirror.ts';
+import type { Home } from '../work/homes/homes.ts';
+import type { MeshOutbox } from '../work/outbox/mesh-outbox.ts';
+import type { SharedReceipts } from '../work/outbox/shared-receipts.ts';
+import type { HomeStreams } from '../work/streams/home-streams.ts';
+import type { Deadlocks } from '../work/workflows/deadlocks/deadlocks.ts';
+import type { FlowServices } from '../work/workflows/flow-services.ts';
+import type { ReaderStore } from '../work/workflows/handles/delay-reader.ts';
+import type { HomeWorkflows } from '../work/workflows/home-workflows.ts';
+import type { RunStore } from '../work/workflows/run/tenure.ts';
+import type { HomeChannels } from './health/mesh-homes.ts';
+import type { Platform, PlatformCoordination } from './platform.ts';
+import type { SubjectParts } from './subjects/parts.ts';
+import type { noAgents } from './wiring/zone-only.ts';
+
+export interface Parts {
+  readonly platform: Platform<unknown>;
+  /** Returns the `homeFindings` of all services that have started. */
+  readonly homeFindings: () => Finding[];
+  readonly hlc: HybridClock;
+  /** Typed without the application's metadata, because services use only the common fields of agents. */
+  readonly registry: LocalRegistry;
+  readonly entries: SharedEntries;
+  readonly variableEntries: SharedEntries;
+  /** As `Platform.settled`. On a disk that ends with its container, it also waits until the validator can archive. */
+  readonly settled: Platform<unknown>['settled'];
+  readonly receipts: SharedReceipts;
+  readonly policies: Policies;
+  readonly updateLog: OrderedDocuments;
+  readonly documents: MeshDocuments;
+  readonly messaging: LocalMessaging;
+  readonly coordination: PlatformCoordination;
+  readonly links: Links;
+  readonly homes: KnownHomes;
+  /** Set on a site without a root, whose variables are those of its hub. */
+  readonly mirror: { variables(): VariableMirror } | undefined;
+  readonly variables: MeshVariables;
+  readonly observe: FlowServices['observe'];
+  readonly infrastructure: MeshInfrastructure;
+  readonly streams: HomeStreams;
+  readonly deadlocks: Deadlocks;
+  readonly runStoreOf: (home: Home) => RunStore & ReaderStore;
+  readonly workflows: HomeWorkflows;
+  /** Logs each text once. */
+  readonly warn: (text: string) => void;
+  /** A node that holds only its zone refuses all operations on agents, and knows no `hosts`. */
+  readonly agents: MeshAgents | ReturnType<typeof noAgents>;
+  readonly hosts: KindHosts | undefined;
+  readonly definitions: Definitions;
+  readonly outbox: MeshOutbox;
+  readonly channels: { of(home: Home): HomeChannels };
+  readonly subjects: Omit<SubjectParts, 'clock'>;
+  readonly access: Access;
+}
+
+export type Needs<Name extends keyof Parts> = Pick<Parts, Name>;

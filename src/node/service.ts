@@ -1,0 +1,63 @@
+/** What a service consists of. Those of the core are in `wiring/`, and those of a feature in its `service.ts`. */
+
+import type { Guards } from '../agents/shared/guard/guard.ts';
+import type { OwnsRows } from '../agents/shared/states/reducer.ts';
+import type { Finding } from '../base/reporting/finding.ts';
+import type { ReducerParts } from '../protocols/coordination/primitives/primitive.ts';
+import type { Reducers, RowReducer } from '../protocols/store/declare.ts';
+import type { OnBan } from '../work/endings/bans.ts';
+import type { Pass } from '../work/endings/reducer.ts';
+import type { Assembly } from './parts.ts';
+import type { Parts } from './service-parts.ts';
+
+/** `Needed` are the parts that it takes from earlier services, and `Made` those that it adds. */
+export interface Service<Needed = Parts, Made = unknown> extends ValidatorSide {
+  /** Appears in the log if the service fails to stop. */
+  readonly name: string;
+  /** The part of the node under whose name it logs, and to which its failing timers are attributed. Default: `node`. */
+  readonly logsAs?: string;
+  /** `later` gains the parts of the following services as they start, so read it only in callbacks. */
+  start?(assembly: Assembly<unknown>, needed: Needed, later: Parts): Made | Promise<Made>;
+  /**
+   * Services stop in the reverse order of their start. This is called only if `start` has succeeded. A service that
+   * starts several things, or may fail halfway, adds each to `assembly.lifecycle` instead.
+   */
+  stop?(parts: NoInfer<Needed & Made>, assembly: Assembly<unknown>): Promise<void> | void;
+  /** Returns the present problems, for `mesh.health()`. It is called every second. */
+  findings?(parts: NoInfer<Needed & Made>): Iterable<Finding>;
+  /** Returns the problems with the work of this node's own home, which its validators also report to other nodes. */
+  homeFindings?(parts: NoInfer<Needed & Made>): Iterable<Finding>;
+}
+
+/** What a service adds to the validators' state machine. It must be deterministic, and also runs without a node. */
+interface ValidatorSide {
+  /** Returns fresh reducers, for one machine. */
+  reducers?(parts: ValidatorParts): Reducers;
+  /** Sees each reducer of all services. To add requests to one, it returns a reducer that wraps it. */
+  extend?(reducer: Reducers[number]): Reducers[number] | undefined;
+  /** Who may give each command. No machine can be built while a command lacks a guard. */
+  readonly guards?: Guards;
+  /** Returns whether the service stores anything for an agent. */
+  readonly ownsRows?: OwnsRows;
+  readonly onBan?: OnBan;
+  /** Ends the service's share of a subject's work, after the subject's runs and tasks. */
+  readonly endingPass?: Pass;
+}
+
+/** What reducers get, with the declarations of all services joined. */
+export interface ValidatorParts extends ReducerParts {
+  readonly guard: NonNullable<RowReducer['guard']>;
+  readonly ownsRows: OwnsRows;
+  readonly onBan: OnBan;
+  readonly endingPasses: readonly Pass[];
+}
+
+/** Infers `Needed` and `Made` from `start`. */
+export const defineService = <Needed, Made>(service: Service<Needed, Made>): Service<Needed, Made> => service;
+
+/** The parts after the start of a list of services. If one is listed too early, this names what it lacks instead. */
+export type PartsAfter<List, Present> = List extends readonly [Service<infer Needed, infer Made>, ...infer Rest]
+  ? Present extends Needed
+    ? PartsAfter<Rest, Made extends object ? Present & Made : Present>
+    : { readonly neededBeforeItIsMade: Exclude<keyof Needed, keyof Present> }
+  : Present;

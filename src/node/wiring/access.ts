@@ -1,0 +1,42 @@
+/** The service of `mesh.access`: tokens and bans, and the export and erasure of a subject's data. */
+
+import { unguarded } from '../../agents/shared/guard/guard.ts';
+import { stopped } from '../../base/errors.ts';
+import { EndingsReducer } from '../../work/endings/reducer.ts';
+import { accessOver } from '../access/mesh-access.ts';
+import { defineService } from '../service.ts';
+import type { Needs } from '../service-parts.ts';
+
+type Needed = Needs<'platform' | 'coordination' | 'policies' | 'homes' | 'links' | 'definitions'> &
+  Needs<'agents' | 'workflows' | 'streams' | 'documents' | 'warn'>;
+
+export const accessService = defineService({
+  name: 'access',
+  logsAs: 'coordination',
+  reducers: ({ guard, endingPasses }) => [new EndingsReducer(guard, endingPasses)],
+  // The reducer passes each command that it causes through the guard.
+  guards: unguarded('endings'),
+  start(assembly, parts: Needed) {
+    const { options, lifecycle } = assembly;
+    const { platform, coordination, policies, homes, links, definitions } = parts;
+    const { agents, workflows, streams, documents, warn } = parts;
+    const subjects = { homes, links, agents, workflows, streams, documents, warn };
+    const stopping = new AbortController();
+    lifecycle.add('access', () => stopping.abort(stopped()));
+    const access = accessOver({
+      ...assembly,
+      self: platform.self,
+      mesh: options.mesh,
+      homes,
+      links,
+      stopping: stopping.signal,
+      mirrorAccess: options.mirrorAccess === true,
+      member: platform.member,
+      definitions,
+      policies,
+      subjects,
+      signAsNode: (bytes) => coordination.store.sign(bytes),
+    });
+    return { access, subjects };
+  },
+});

@@ -1,0 +1,45 @@
+/** The service of shared documents. */
+import type { DocumentCommand } from '../../agents/shared/documents/commands.ts';
+import { OrderedDocuments } from '../../agents/shared/documents/ordered-documents.ts';
+import { DocumentsReducer } from '../../agents/shared/documents/reducer.ts';
+import { hasDocument } from '../../agents/shared/documents/store.ts';
+import { byName, ofNames, ofPrefix } from '../../agents/shared/guard/checks.ts';
+import { guardsOf } from '../../agents/shared/guard/guard.ts';
+import { type Finding, fail, warn } from '../../base/reporting/finding.ts';
+import { printable } from '../../base/reporting/printable.ts';
+import type { DocumentProblems } from '../../protocols/documents/documents.ts';
+import { defineService } from '../service.ts';
+import type { Needs } from '../service-parts.ts';
+
+const writing = { hosts: byName, creates: ({ name }: { readonly name: string }) => [name] };
+
+export const documentsService = defineService({
+  name: 'documents',
+  logsAs: 'documents',
+  reducers: () => [new DocumentsReducer()],
+  guards: guardsOf<DocumentCommand>({
+    'documents.append': writing,
+    'documents.compact': writing,
+    'documents.delete': byName,
+    'documents.exempt': ({ names }, sender) => ofNames(names, sender),
+    'documents.mark': ({ name }, sender) => ofPrefix(name, sender),
+    'documents.disown': ({ name, scope }, sender) => ofPrefix(scope === 'agent' ? `${name}/` : name, sender),
+  }),
+  ownsRows: hasDocument,
+  start(assembly, { platform, policies, entries }: Needs<'platform' | 'policies' | 'entries'>, later) {
+    const updateLog = new OrderedDocuments({ policies, clock: assembly.clock, entries, homes: () => later.homes });
+    const documents = platform.documents({ ...assembly, logger: assembly.options.logger, entries, updateLog });
+    return { updateLog, documents };
+  },
+  stop: ({ documents }) => documents.stop(),
+  findings: ({ documents }) => ofDocuments(documents.problems()),
+});
+
+function* ofDocuments({ content: [first, ...more], awareness: [state] }: DocumentProblems): Generator<Finding> {
+  if (first === undefined) {
+    if (state !== undefined) yield warn('documents', 'an awareness state is not shared', printable(state));
+    return;
+  }
+  const found = `documents cannot be saved or shared${more.length > 0 ? `, for ${more.length + 1} reasons` : ''}`;
+  yield fail('documents', found, printable(first));
+}

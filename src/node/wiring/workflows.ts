@@ -1,0 +1,127 @@
+/** The services of runs: their journal, their workers, and their stand-ins in the root. */
+
+import { byAgent, byRun, ofAdoption, ofName, ofRun, open, unlessValidator } from '../../agents/shared/guard/checks.ts';
+import { guardsOf, unguarded } from '../../agents/shared/guard/guard.ts';
+import { homeRules, listings } from '../../agents/shared/homes/rows.ts';
+import { refused } from '../../agents/shared/policy/host-commands.ts';
+import { warnOnce } from '../../base/reporting/warn-once.ts';
+import { createJournal } from '../../features/journal.ts';
+import { ofEndedStart, ofEndedWork } from '../../work/endings/refusal.ts';
+import type { Home } from '../../work/homes/homes.ts';
+import { Deadlocks } from '../../work/workflows/deadlocks/deadlocks.ts';
+import type { FlowServices } from '../../work/workflows/flow-services.ts';
+import type { ReaderStore } from '../../work/workflows/handles/delay-reader.ts';
+import { HoldUps } from '../../work/workflows/hold-ups.ts';
+import { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
+import type { JournalCommand } from '../../work/workflows/journal/commands.ts';
+import type { HomesIn } from '../../work/workflows/journal/reclaims.ts';
+import { findRun } from '../../work/workflows/journal/rows/run.ts';
+import { StandInsReducer } from '../../work/workflows/journal/stand-ins.ts';
+import { defineStandIn } from '../../work/workflows/proxies/stand-in.ts';
+import { StandInReconciler } from '../../work/workflows/proxies/stand-in-reconciler.ts';
+import type { RunStore } from '../../work/workflows/run/tenure.ts';
+import { ShardWork } from '../../work/workflows/shard-work.ts';
+import { defineService } from '../service.ts';
+import type { Needs } from '../service-parts.ts';
+import { agentFactsIn } from './stuck-work.ts';
+
+const guards = guardsOf<JournalCommand>({
+  'journal.start': {
+    hosts: ({ id, agent, parent }, sender) =>
+      ofRun(id, sender) ??
+      ofName(agent?.[0], sender) ??
+      (parent && (ofRun(parent[0], sender) ?? ofAdoption(parent[0], id, sender))),
+    creates: ({ id, agent }) => [agent?.[0] ?? id],
+    ended: ofEndedStart,
+  },
+  // `joinGuards` checks the start of each of its calls.
+  'journal.record': open,
+  'journal.append': byRun,
+  'journal.hold': byRun,
+  'journal.tell': byRun,
+  'journal.delete': byRun,
+  'journal.withdraw': byRun,
+  'journal.cut': (command, sender) => unlessValidator(sender, byRun(command, sender)),
+  'journal.rerun': {
+    hosts: ({ id, as }, sender) => ofRun(id, sender) ?? ofRun(as, sender),
+    creates: ({ as }) => [as],
+    ended: ({ id }, sender) => ofEndedWork({ subject: findRun(sender.rows, id)?.subject }, sender),
+  },
+  'journal.follow': byAgent,
+  'journal.drop': byAgent,
+  // The journal assigns the runs of an agent only to its hosts.
+  'journal.attend': open,
+  'journal.share': open,
+  'journal.leave': open,
+  'journal.rest': open,
+  'journal.dismiss': (_, sender) => unlessValidator(sender, refused('NOT_PERMITTED')),
+});
+
+/** `workersService` stops the runs, because they must end before the agents do. */
+export const workflowsService = defineService({
+  name: 'workflows',
+  logsAs: 'coordination',
+  reducers: () => [createJournal()],
+  guards,
+  start({ options }, parts: Needs<'homes' | 'links' | 'registry' | 'messaging' | 'entries' | 'observe'>, later) {
+    const { homes, links, registry, messaging, entries, observe } = parts;
+    const deadlocks = new Deadlocks(homes, { registry, messaging });
+    const services: FlowServices = {
+      holdUps: new HoldUps(homes.root.store.clock),
+      homes,
+      links,
+      deadlocks,
+      workflows: () => workflows,
+      observe,
+      find: (...search) => later.agents.find(...search),
+    };
+    const runStoreOf = ({ store }: Home): RunStore & ReaderStore => ({
+      ...store,
+      agents: agentFactsIn(entries, store.home),
+      services,
+      restsWhenIdle: options.mode === 'hybrid',
+      deadlocks,
+      storeOfRun: async (id, within) => runStoreOf(await homes.find(id, within)),
+    });
+    const workflows: HomeWorkflows = new HomeWorkflows(homes, runStoreOf, (text) => options.logger.warn(text));
+    return { workflows, runStoreOf, deadlocks, holdUps: services.holdUps, warn: warnOnce(options.logger) };
+  },
+  findings: ({ holdUps }) => holdUps.findings(),
+});
+
+export const workersService = defineService({
+  name: 'tasks and workflows',
+  start: (
+    _,
+    { homes, entries, workflows, runStoreOf }: Needs<'homes' | 'entries' | 'workflows' | 'runStoreOf' | 'coordination'>,
+  ) => ({
+    shardWork: new ShardWork({ homes, entries, worker: workflows.root.worker, storeOf: runStoreOf }),
+  }),
+  async stop({ coordination, workflows, shardWork }) {
+    await Promise.all([coordination.drain(), workflows.stop(), shardWork.stop()]);
+  },
+});
+
+/** Lists the homes whose runs may have stand-ins. There are none until some kind is given a home. */
+const homesIn: HomesIn = (rows, after) =>
+  rows
+    .range(listings, [], { after: after === undefined ? undefined : [after] })
+    .flatMap(([[home], { isForgotten }]) => (isForgotten || rows.first(homeRules, []) === undefined ? [] : [home]));
+
+export const standInsService = defineService({
+  name: 'stand-ins',
+  reducers: () => [new StandInsReducer(homesIn)],
+  guards: unguarded('standIns'),
+  start({ options }, { homes, workflows }: Needs<'homes' | 'workflows'>) {
+    const standIns = new StandInReconciler(homes, workflows);
+    // Any node may have to end the stand-in of a home that is gone.
+    if (options.mode !== 'local' && options.replicate !== 'zone')
+      homes.whenUsed(() => {
+        defineStandIn(homes, workflows);
+        standIns.start();
+      });
+    return { standIns };
+  },
+  stop: ({ standIns }) => standIns.stop(),
+  findings: ({ standIns }) => standIns.findings(),
+});
