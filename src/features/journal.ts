@@ -5,8 +5,9 @@ import type { Declared } from '../work/workflows/journal/rows/change.ts';
 import { signedAnswersPart } from './links/validator/signed-answers.ts';
 import { messagesPart } from './messages/validator/part.ts';
 import { roundsPart } from './rounds/validator/part.ts';
+import { waitKinds } from './waits.ts';
 
 /** Stored logs replay with the parts in this order, so a new one goes last. */
-export const declared: Declared = { parts: [messagesPart, roundsPart, signedAnswersPart] };
+export const declared: Declared = { parts: [messagesPart, roundsPart, signedAnswersPart], waits: waitKinds };
 
 export const createJournal = (): JournalReducer => new JournalReducer(declared);

@@ -5,6 +5,7 @@ import { kindKey } from '../../agents/shared/hosts/entries.ts';
 import { agentInIds } from '../../base/access/owned-ids.ts';
 import { fieldOf } from '../../base/thrown-fields.ts';
 import { kindOfId } from '../../crdt/registry/record.ts';
+import { waitKinds } from '../../features/waits.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { rootName } from '../../work/homes/names.ts';
 import { firstGapIn } from '../../work/streams/mesh-streams.ts';
@@ -50,7 +51,7 @@ export function watchStuckWork<Custom>(
   { store, entries, status }: { store: ReaderStore; entries: SharedEntries; status: StuckWorkParts['status'] },
 ): StuckWork {
   const { self, onError } = store;
-  const runs = new RunReader(store, (text) => logger.warn(text));
+  const runs = new RunReader(store, waitKinds, (text) => logger.warn(text));
   // The root's watch reports the agents of all homes that cannot wake.
   const agents = () => (store.home === rootName ? unwakeable(entries) : { count: 0, some: [] });
   const sweep = store.deadlocks && new Sweep(store.deadlocks, store);

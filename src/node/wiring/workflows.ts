@@ -6,6 +6,7 @@ import { homeRules, listings } from '../../agents/shared/homes/rows.ts';
 import { refused } from '../../agents/shared/policy/host-commands.ts';
 import { warnOnce } from '../../base/reporting/warn-once.ts';
 import { createJournal } from '../../features/journal.ts';
+import { waitKinds } from '../../features/waits.ts';
 import { ofEndedStart, ofEndedWork } from '../../work/endings/refusal.ts';
 import type { Home } from '../../work/homes/homes.ts';
 import { Deadlocks } from '../../work/workflows/deadlocks/deadlocks.ts';
@@ -65,7 +66,7 @@ export const workflowsService = defineService({
   guards,
   start({ options }, parts: Needs<'homes' | 'links' | 'registry' | 'messaging' | 'entries' | 'observe'>, later) {
     const { homes, links, registry, messaging, entries, observe } = parts;
-    const deadlocks = new Deadlocks(homes, { registry, messaging });
+    const deadlocks = new Deadlocks(homes, { registry, messaging }, waitKinds);
     const services: FlowServices = {
       holdUps: new HoldUps(homes.root.store.clock),
       homes,
@@ -81,6 +82,7 @@ export const workflowsService = defineService({
       services,
       restsWhenIdle: options.mode === 'hybrid',
       deadlocks,
+      waitKinds,
       storeOfRun: async (id, within) => runStoreOf(await homes.find(id, within)),
     });
     const workflows: HomeWorkflows = new HomeWorkflows(homes, runStoreOf, (text) => options.logger.warn(text));

@@ -25,8 +25,8 @@ export interface WaitingRun {
 export interface DeadlockWatch {
   /** Lets searches pass through a run that waits for another. */
   onWait(run: WaitingRun): void;
-  /** Like `onWait`, for a wait that may have closed a cycle. A search begins from the run if it has not `ended` soon. */
-  suspect(run: WaitingRun, ended: Promise<unknown>): void;
+  /** Like `onWait`, for a wait without a timeout. If its kind says so, a search begins unless it has `ended` soon. */
+  onStoredWait(run: WaitingRun, label: string, ended: Promise<unknown>): void;
 }
 
 /** What flows need of their node besides the store: `execution.run.store.services`. */

@@ -14,12 +14,12 @@ import {
   newId,
   orderingArguments,
   orderingOptions,
-  type Store,
   startFields,
   subjectField,
 } from '../../protocols/store/store.ts';
 import { acrossHomes } from '../homes/listing.ts';
 import { cleanUp } from './handles/cleanup.ts';
+import type { ReaderStore } from './handles/delay-reader.ts';
 import { type HandleParts, runHandle } from './handles/run-handle.ts';
 import { RunReader } from './handles/run-reader.ts';
 import { states } from './journal/commands.ts';
@@ -29,6 +29,7 @@ import { standInWorkflow } from './journal/stand-in-commands.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import type { Child } from './run/children.ts';
 import { hasHome, type RunStore, untilStored } from './run/tenure.ts';
+import { coreWaits } from './waits/core-waits.ts';
 import { type WorkerParts, WorkflowWorker } from './worker/workflow-worker.ts';
 import type {
   ListRunsOptions,
@@ -68,7 +69,7 @@ export class MeshWorkflows implements Workflows {
   #lastId: number | undefined;
 
   constructor(
-    store: Store,
+    store: RunStore & ReaderStore,
     warn: (message: string) => void = () => undefined,
     role: Pick<WorkerParts, 'beside' | 'outsider'> = {},
   ) {
@@ -83,7 +84,7 @@ export class MeshWorkflows implements Workflows {
     });
     this.#handles = {
       store,
-      reader: new RunReader(store, warn),
+      reader: new RunReader(store, store.waitKinds ?? coreWaits, warn),
       stopping: stopping.signal,
       newId: (workflow) => this.#nextId(workflow),
       endOf: (id, signal) => this.worker.endOf(id, signal),

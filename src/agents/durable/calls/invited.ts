@@ -4,9 +4,7 @@
  * change nothing, and because their input has the state that they see.
  */
 
-import { hash } from 'node:crypto';
 import * as v from 'valibot';
-import { runIdOf } from '../../../base/access/owned-ids.ts';
 import { checked } from '../../../base/checks/arguments.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { Value } from '../../../base/value.ts';
@@ -25,6 +23,7 @@ import {
   fetchProposal,
   type Invitation,
 } from '../../../work/workflows/proxies/invitations.ts';
+import { invitedRunOf } from '../../../work/workflows/waits/proxied.ts';
 import { durable } from '../../api/durable.ts';
 import { type Draft, drafts } from '../../shared/instance/memory.ts';
 import { type Answers, answersIn, answersMethod, carrierOf, refuseCallOfAnswers } from './answers.ts';
@@ -121,8 +120,7 @@ export function invitationFor(
 
 function runFor(invitation: Invitation, { agent, method }: DurableCall, own: Store): InvitedRun {
   const { key, of, content, attends, longestMs } = invitation;
-  // The hash is short enough for the id of a run.
-  const id = runIdOf(agent, method, hash('sha256', of.home + key, 'hex').slice(0, 32));
+  const id = invitedRunOf(agent, method, of.home, key);
   if (of.home === own.home) return { id, input: { content }, attends };
   if (!invitation.awaits(agent)) {
     const text = `Agent '${agent}' cannot take part in '${of.id}', which is over or does not name it. Invite it to another.`;

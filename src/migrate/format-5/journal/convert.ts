@@ -30,7 +30,7 @@ const snapshotSchema = v.strictObject({
 
 /** No feature had added to the journal in format 5. */
 export const convertJournal: Converter = (snapshot, deadlines, context) =>
-  changing({ parts: [] }, context, (change) => convert(change, snapshot, deadlines));
+  changing({ parts: [], waits: [] }, context, (change) => convert(change, snapshot, deadlines));
 
 /** Runs that have ended get the default retention, counted from their end. */
 function convert(change: Change, snapshot: Value, deadlines: ReadonlyMap<string, number>): void {

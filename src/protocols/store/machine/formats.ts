@@ -100,6 +100,8 @@ export const featureFormats = {
   debts: 10,
   /** Delayed messages are listed by agent, and a deleted agent's messages to itself are dropped. */
   delayIndex: 10,
+  /** The validators also say for which barrier, vote, auction or round a run waits. */
+  gatherings: 10,
 } as const;
 
 export type Feature = keyof typeof featureFormats;

@@ -2,7 +2,8 @@
  * Decides when a node searches for deadlocks, and cuts those that have a `flow.call`.
  *
  * The wait that closes a cycle begins on a run's owner, so the owner searches from there a few times. Validators find
- * what that misses, as after a crash, under load, or while all involved sleep: they sweep what has a queue.
+ * what that misses, as after a crash, under load, or while all involved sleep: they sweep what has a queue. Only
+ * they and the readers of a status follow gatherings, because a cycle through one is reported, and never cut.
  */
 
 import { reportUnless, whenSettled } from '../../../base/catching.ts';
@@ -11,8 +12,10 @@ import { OwnContext } from '../../../base/runtime/own-context.ts';
 import { isExpected, parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
 import type { Homes } from '../../homes/homes.ts';
 import type { DeadlockWatch, WaitingRun } from '../flow-services.ts';
+import { parseLabel } from '../journal/rows/wait-rules.ts';
 import { contendedPage } from '../journal/wait-for.ts';
-import { type Deadlock, type Stored, stored, WaitGraph } from './graph.ts';
+import type { WaitKind } from '../wait-kind.ts';
+import { type Deadlock, type Grade, type Stored, stored, WaitGraph } from './graph.ts';
 import { type LiveParts, LiveWaits } from './live-waits.ts';
 
 /** The pauses before the searches from one run, in milliseconds. The later ones find a message that was on its way. */
@@ -34,24 +37,33 @@ interface Suspect {
 export class Deadlocks implements DeadlockWatch {
   readonly live: LiveWaits;
   readonly #homes: Homes;
+  readonly #kinds: readonly WaitKind[];
   /** A search must not count as a call or a command of the code that has begun to wait. */
   readonly #context = new OwnContext();
   readonly #suspects = new Map<WaitingRun, Suspect>();
   #budget = { until: 0, left: 0 };
 
-  constructor(homes: Homes, parts: LiveParts) {
+  constructor(homes: Homes, parts: LiveParts, kinds: readonly WaitKind[]) {
+    this.#kinds = kinds;
     this.#homes = homes;
     this.live = new LiveWaits(parts);
   }
 
   graph(signal?: AbortSignal): WaitGraph {
-    return new WaitGraph(this.#homes, this.live, signal);
+    return new WaitGraph(this.#homes, this.live, this.#kinds, signal);
   }
 
   onWait(run: WaitingRun): void {
     this.live.addRun(run);
   }
 
+  onStoredWait(run: WaitingRun, label: string, ended: Promise<unknown>): void {
+    const { kind } = parseLabel(this.#kinds, label);
+    if (kind?.searchedBy === 'owner') this.suspect(run, ended);
+    else if (kind?.waitsFor !== undefined) this.onWait(run);
+  }
+
+  /** For a wait that may have closed a cycle. A search begins from the run if the wait has not `ended` soon. */
   suspect(run: WaitingRun, ended: Promise<unknown>): void {
     if (run.over.aborted) return;
     const suspect = this.#suspects.get(run) ?? this.#addSuspect(run);
@@ -91,13 +103,13 @@ export class Deadlocks implements DeadlockWatch {
     if (clock.now() >= this.#budget.until) this.#budget = { until: clock.now() + 1_000, left: maxSearchesPerSecond };
     if (this.#budget.left === 0 || run.rest === undefined) return;
     this.#budget.left -= 1;
-    const cutting = this.findUncut(this.graph(), stored({ of: 'run', id: run.id }));
+    const cutting = this.findUncut(this.graph(), stored({ of: 'run', id: run.id }), 'certain');
     void cutting.catch(reportUnless(onError, `looking for a deadlock of run '${run.id}'`, isExpected));
   }
 
   /** Cuts the deadlock that holds up a waiter, or returns it if this node cannot. */
-  async findUncut(graph: WaitGraph, start: Stored): Promise<Deadlock | undefined> {
-    const deadlock = await graph.deadlockOf(start);
+  async findUncut(graph: WaitGraph, start: Stored, mildest: Grade): Promise<Deadlock | undefined> {
+    const deadlock = await graph.deadlockOf(start, mildest);
     if (deadlock?.victim === undefined) return deadlock;
     const { caller, number: call, callee } = deadlock.victim;
     const command = { kind: 'journal.cut', id: caller.id, call, callee, cycle: deadlock.cycle };
@@ -107,11 +119,14 @@ export class Deadlocks implements DeadlockWatch {
   }
 }
 
-/** Goes round the contended locks and queues of one home, a page of each at a time. It reads this validator's own state. */
+const swept = ['lock', 'run', 'gathering'] as const;
+type Swept = (typeof swept)[number];
+
+/** Goes round the locks, queues and gatherings of one home, a page of each at a time, in this validator's own state. */
 export class Sweep {
   readonly #deadlocks: Deadlocks;
   readonly #store: Store;
-  readonly #cursors = new Map<'lock' | 'run', string | number | undefined>();
+  readonly #cursors = new Map<Swept, string | number | undefined>();
   /** Where the last look has found deadlocks. */
   #kept: readonly Stored[] = [];
   /** The replica's progress at the last look, if that found nothing contended in the whole state. */
@@ -127,22 +142,26 @@ export class Sweep {
     if (executed !== undefined && executed === this.#clearAt) return [];
     const isBetweenRounds = (): boolean => this.#cursors.values().every((cursor) => cursor === undefined);
     const beginsRound = isBetweenRounds();
-    const starts = [...this.#kept, ...(await this.#nextPage('lock')), ...(await this.#nextPage('run'))];
+    const starts = [...this.#kept];
+    for (const of of swept) starts.push(...(await this.#nextPage(of)));
     this.#clearAt = starts.length === 0 && beginsRound && isBetweenRounds() ? executed : undefined;
     const graph = this.#deadlocks.graph();
     const found = new Map<string, { readonly start: Stored; readonly deadlock: Deadlock }>();
     for (const start of starts) {
-      const deadlock = await this.#deadlocks.findUncut(graph, start);
+      const deadlock = await this.#deadlocks.findUncut(graph, start, 'lasting');
       if (deadlock !== undefined && found.size < maxKept) found.set(deadlock.run, { start, deadlock });
     }
     this.#kept = Array.from(found.values(), ({ start }) => start);
     return Array.from(found.values(), ({ deadlock }) => deadlock);
   }
 
-  async #nextPage(of: 'lock' | 'run'): Promise<Stored[]> {
+  async #nextPage(of: Swept): Promise<Stored[]> {
     const { client, home } = this.#store;
     const local = { consistency: 'local' } as const;
-    const answer = await client.query({ kind: 'journal.contended', of, after: this.#cursors.get(of) }, local);
+    const gatherings = client.isKnownToSupport('gatherings') || (await client.supports('gatherings', local));
+    if (of === 'gathering' && !gatherings) return [];
+    const query = { kind: 'journal.contended', of, after: this.#cursors.get(of), ...(gatherings && { gatherings }) };
+    const answer = await client.query(query, local);
     const { ids, next } = parseReply(contendedPage, unwrap(answer));
     this.#cursors.set(of, next);
     return ids.map((id) => stored({ of, id, home }));

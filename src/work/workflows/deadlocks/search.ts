@@ -1,6 +1,6 @@
 /**
  * The search of a wait-for graph, in the AND-OR model (Knapp, ACM Computing Surveys 19(4), 1987). A waiter is *free* if
- * it can go on once any or all of those that it waits for are free. The others are deadlocked.
+ * it can go on once any, all or a number of those that it waits for are free. The others are deadlocked.
  *
  * The graph is spread over nodes and homes, so the search yields each waiter that its driver must read. Those reads see
  * different moments. So it reads a deadlock a second time, and counts only the waits that have lasted.
@@ -18,8 +18,8 @@ export interface Waiter {
 }
 
 export interface Waiting<W extends Waiter> {
-  /** Whether the waiter goes on when any of its waits has ended, or only when all have. */
-  readonly needs: 'any' | 'all';
+  /** Whether the waiter goes on when any of its waits has ended, when so many have, or only when all have. */
+  readonly needs: 'any' | number | 'all';
   readonly on: readonly W[];
   /** Changes whenever the waiter has gone on, even if it then waits for the same again. */
   readonly stamp?: string;
@@ -70,8 +70,8 @@ function lasting<W extends Waiter>(before?: Waiting<W>, now?: Waiting<W>): Waiti
   if (before === undefined || now === undefined || before.stamp !== now.stamp) return undefined;
   const earlier = new Set(before.on.map(({ key }) => key));
   const on = now.on.filter(({ key }) => earlier.has(key));
-  const isSame = on.length === now.on.length && on.length === before.on.length;
-  return isSame || now.needs === 'all' ? { ...now, on } : undefined;
+  const isSame = on.length === now.on.length && on.length === before.on.length && now.needs === before.needs;
+  return isSame || (before.needs === 'all' && now.needs === 'all') ? { ...now, on } : undefined;
 }
 
 /** Frees waiters as they are read, in time that is linear in the number of waits. */
@@ -88,11 +88,13 @@ class Reduction<W extends Waiter> {
   add(waiter: W, waiting: Waiting<W> = { needs: 'all', on: [] }): void {
     const { needs, on } = waiting;
     const open = on.filter(({ key }) => !this.#free.has(key));
-    if (open.length === 0 || (needs === 'any' && open.length < on.length)) {
+    const needed = typeof needs === 'number' ? Math.min(needs, on.length) : { any: 1, all: on.length }[needs];
+    const lacks = needed - (on.length - open.length);
+    if (open.length === 0 || lacks <= 0) {
       this.#release(waiter.key);
       return;
     }
-    this.blocked.set(waiter.key, { ...waiting, waiter, lacks: needs === 'any' ? 1 : open.length });
+    this.blocked.set(waiter.key, { ...waiting, waiter, lacks });
     for (const { key } of open) getOrInsert(this.#awaitedBy, key, () => []).push(waiter.key);
   }
 

@@ -176,9 +176,8 @@ export class Wait {
       );
     }
     if (signal !== undefined) failOnAbort(execution, { call, name }, signal, this.signal);
-    const mayDeadlock = timeoutMs === undefined && (send !== undefined || name.startsWith('lock '));
-    if (mayDeadlock) execution.run.store.services?.deadlocks.suspect(execution, this.signal);
-    if (timeoutMs === undefined) return;
+    if (timeoutMs === undefined)
+      return execution.run.store.services?.deadlocks.onStoredWait(execution, name, this.signal);
     void Promise.resolve(written).then(() => {
       const since = execution.state.calls.waitingSince(call);
       if (since !== undefined)

@@ -1,18 +1,13 @@
-/** Why an open run makes no progress. Its status, health, `doctor` and the dashboard all take their words from here. */
-import { agentBehind } from '../../../base/access/owned-ids.ts';
+/** Why an open run makes no progress, for its status, health, `doctor` and the dashboard. A `WaitKind` adds its own words. */
 import { didYouMean } from '../../../base/checks/known-names.ts';
 import { limitedForMs } from '../../../base/errors.ts';
 import { withReadableIds } from '../../../base/reporting/run-names.ts';
 import { explainThrown, reviveThrown, type Thrown } from '../../../base/thrown.ts';
-import type { RoundSummaryView } from '../../../features/rounds/validator/replies.ts';
 import { rootName } from '../../homes/names.ts';
-import { type Deadlock, nameOfRun, type Stored } from '../deadlocks/graph.ts';
-import type { RunDelay } from '../workflows.ts';
-import type { Absentees } from './absentees.ts';
+import type { Deadlock } from '../deadlocks/graph.ts';
+import type { Delay, WaitKind } from '../wait-kind.ts';
 
-export type Delay = RunDelay & { readonly message: string };
-
-const delay = (kind: Delay['kind'], message: string, more?: Partial<Delay>): Delay => ({
+export const delay = (kind: Delay['kind'], message: string, more?: Partial<Delay>): Delay => ({
   kind,
   message: withReadableIds(message),
   run: undefined,
@@ -23,7 +18,7 @@ const delay = (kind: Delay['kind'], message: string, more?: Partial<Delay>): Del
 
 const broken = { needsRepair: true };
 const maxErrorLength = 500;
-const timeOf = (time: unknown): number | undefined =>
+export const timeOf = (time: unknown): number | undefined =>
   typeof time === 'number' && !Number.isNaN(new Date(time).getTime()) ? Math.ceil(time) : undefined;
 const sentence = (text: string): string => (/[.!?]$/.test(text) ? text : `${text}.`);
 
@@ -31,38 +26,24 @@ export const stuck = (message: string): Delay => delay('stuck', message, broken)
 
 export const paused = (): Delay => delay('paused', 'It is paused. Resume it, or cancel it.');
 
-const waitKinds = ['approval', 'lock', 'vote', 'auction', 'barrier', 'round'] as const;
+/** A wait without a `kind` is one that a later release has stored. */
+export const waiting = (kind: WaitKind | undefined, name: string): Delay =>
+  delay(kind?.status.delay ?? 'event', `It waits for the ${kind?.name ?? 'event'} '${name}'.`);
 
-/** `label` is the kind of a wait, a space and its name. */
-export function asking(label: string): Delay {
-  const kind = waitKinds.find((one) => label.startsWith(`${one} `)) ?? 'event';
-  return delay(kind, `It waits for the ${kind} '${label.slice(kind.length + 1)}'.`);
+const inCycle = ({ cycle }: Deadlock): string => `These wait for each other in a cycle: ${cycle.join(' → ')}.`;
+
+export function inDeadlock(deadlock: Deadlock): string {
+  const cure = deadlock.hasGathering
+    ? 'Then let no participant wait for an agent or a lock that is busy waiting for that participant.'
+    : 'Then let the code take locks in one order, and wait for no call that needs a lock or an agent that it holds.';
+  return `${inCycle(deadlock)} Cancel one of them, such as run '${deadlock.run}'. ${cure}`;
 }
 
-const whyAbsent = { deleted: 'deleted', unknown: 'no known agent has this id' };
+export const deadlocked = ({ kind, run, until }: Delay, deadlock: Deadlock): Delay =>
+  delay(kind, `A deadlock holds it up. ${inDeadlock(deadlock)}`, { run, until, ...broken });
 
-export function atBarrier(label: string, { first, count }: Absentees): Delay {
-  const names = first.map(({ id, why }) => (why === undefined ? id : `${id} (${whyAbsent[why]})`));
-  if (count > first.length) names.push(`${count - first.length} more`);
-  return delay('barrier', `${asking(label).message} Missing: ${names.join(', ')}.`);
-}
-
-const maxNamed = 3;
-
-/** `inWay` are the runs that hold the lock, or that must get their permits first. */
-export function locked(label: string, inWay: readonly Stored[]): Delay {
-  const [first] = inWay;
-  if (first === undefined) return asking(label);
-  const names = inWay.slice(0, maxNamed).map(({ id, agent }) => agent ?? agentBehind(id) ?? `run '${id}'`);
-  const more = inWay.length > maxNamed ? ' and others' : '';
-  return delay('lock', `${asking(label).message} Ahead of it: ${names.join(', ')}${more}.`, { run: first.id });
-}
-
-export const inDeadlock = ({ cycle, run }: Deadlock): string =>
-  `These wait for each other in a cycle: ${cycle.join(' → ')}. Cancel one of them, such as run '${run}'. Then let the code take locks in one order, and wait for no call that needs a lock or an agent that it holds.`;
-
-export const deadlocked = ({ kind, run }: Delay, deadlock: Deadlock): Delay =>
-  delay(kind, `A deadlock holds it up. ${inDeadlock(deadlock)}`, { run, ...broken });
+export const untilDeadline = ({ kind, message: _, ...rest }: Delay, deadlock: Deadlock): Delay =>
+  delay(kind, `It goes on only at a deadline. ${inCycle(deadlock)}`, rest);
 
 export const doubted = (lock: string): Delay =>
   delay('lock', `It goes on when it has the lock '${lock}' again, which may have another holder since a restore.`);
@@ -70,7 +51,7 @@ export const doubted = (lock: string): Delay =>
 export const queuedBehind = (run: string): string => `It is queued behind run '${run}' of the same agent.`;
 
 /** A run that waits for another has the trouble of that one. */
-function behind(kind: Delay['kind'], text: string, run: string, its: Delay | undefined): Delay {
+export function behind(kind: Delay['kind'], text: string, run: string, its: Delay | undefined): Delay {
   const message =
     its === undefined ? text : `${text} That run ${its.needsRepair ? 'cannot go on' : 'waits'}: ${its.message}`;
   return delay(kind, message, { run, needsRepair: its?.needsRepair ?? false });
@@ -80,47 +61,6 @@ export const queued = (run: string, its: Delay | undefined): Delay => behind('qu
 
 export const child = (run: string, its: Delay | undefined): Delay =>
   behind('child', `It waits for its child '${run}'.`, run, its);
-
-const waitsForCall = (run: string): string => `It waits for its call of ${nameOfRun(run)}.`;
-
-export const calling = (run: string, its: Delay | undefined): Delay => behind('call', waitsForCall(run), run, its);
-
-export const callOnItsWay = (run: string): Delay =>
-  delay('call', `${waitsForCall(run)} That has not arrived yet.`, { run });
-
-export const calleeAway = (run: string): Delay =>
-  delay('call', `${waitsForCall(run)} The home of that agent does not answer. The call goes on when it is back.`, {
-    run,
-  });
-
-/** A participant for whom a round waits. An agent has the `run` of its answer, and that may have a delay. */
-export interface Missing {
-  readonly name: string;
-  readonly run?: string | undefined;
-  readonly its?: Delay | undefined;
-}
-
-/** `first` are the first of the missing participants. The delay tells the gravest trouble among them. */
-export function inRound(
-  { name, participants, responded, deadlineAt }: RoundSummaryView,
-  first: readonly Missing[],
-): Delay {
-  const count = participants - responded;
-  const names = first.map((one) => one.name).join(', ');
-  const more = count > first.length ? ` and ${count - first.length} more` : '';
-  const text = `Its round '${name}' waits for ${count} of ${participants}: ${names}${more}.`;
-  const until = timeOf(deadlineAt);
-  const held = first.find(({ its }) => its?.needsRepair) ?? first.find(({ its }) => its !== undefined);
-  if (held?.its === undefined) return delay('round', text, { until });
-  const { needsRepair, message } = held.its;
-  const why = `The answer of ${held.name} ${needsRepair ? 'cannot go on' : 'waits'}: ${message}`;
-  return delay('round', `${text} ${why}`, { until, run: held.run, needsRepair });
-}
-
-export const afterRound = (name: string): Delay =>
-  delay('round', `Its round '${name}' has ended. The answers are being fetched, and checked by its schema.`);
-
-export const participantAway = (): Delay => delay('home', 'Its home does not answer. It goes on when that is back.');
 
 /** Any member may have written `until`, and the journals of 0.2.0 have none. */
 export function sleeping(until: unknown): Delay {

@@ -4,27 +4,18 @@ import { QuorateError } from '../../../base/errors.ts';
 import { awardTag, tagIn } from '../../../base/forwarding.ts';
 import { thrownIn } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
-import { abortCode, type StuckReason } from '../failures.ts';
+import type { StuckReason } from '../failures.ts';
 import type { Entry } from '../journal/commands.ts';
 import type { Head } from '../journal/replies.ts';
-import { isApproval } from '../journal/rows/questions.ts';
+import { parseLabel } from '../journal/rows/wait-rules.ts';
+import type { WaitKind } from '../wait-kind.ts';
+import { listingOf } from './steps.ts';
 
 /** An error lists this many steps. */
 const maxListed = 20;
 
-/** A call may also have closed a deadlock, or have been refused by its schema. */
-const failuresOfWait = (label: string): readonly string[] => [
-  'TIMED_OUT',
-  abortCode,
-  ...(label.startsWith('call ') ? ['CONFLICT', 'REJECTED'] : []),
-];
-
-/** The failure of a callee has `tries`, and counts like that of a step. */
-const isWait = (label: string, tries: number | undefined): boolean =>
-  isApproval(label) || label.startsWith('event ') || (/^(call|round) /.test(label) && tries === undefined);
-const bare = (label: string): string => label.replace(/^(approval|event|run|round) /, '');
-
 export class RerunPlan {
+  readonly #kinds: readonly WaitKind[];
   readonly #head: Head;
   /** The result or the error of the run, or why it is stuck. */
   readonly #outcome: Value;
@@ -34,13 +25,14 @@ export class RerunPlan {
   readonly #faults = new Set<number>();
   /** By the code of the error that it may have caused, the last wait that ended. */
   readonly #lastWaits = new Map<string | undefined, number>();
-  /** The waits that have taken something which a later step frees. */
-  readonly #holdings = new Set<number>();
+  /** The waits that have taken something, each with the name of the step that frees it. */
+  readonly #holdings = new Map<number, string>();
   /** The awards of allocations, and whether each has an outcome. One that failed was declined, and is not a fault. */
   readonly #awards = new Map<number, boolean>();
   #calls = 0;
 
-  constructor(head: Head, outcome: Value) {
+  constructor(kinds: readonly WaitKind[], head: Head, outcome: Value) {
+    this.#kinds = kinds;
     this.#head = head;
     this.#outcome = outcome;
     const { call = 0, was = '' } = this.#stuckReason;
@@ -53,14 +45,17 @@ export class RerunPlan {
 
   learn({ kind, call, name, tries }: Entry): void {
     if (call === undefined || name === undefined) return;
-    if (kind === 'done' && tries === undefined && /^(lock|vote|auction) /.test(name)) this.#holdings.add(call);
+    const wait = parseLabel(this.#kinds, name);
+    // An outcome with `tries` is that of a step, or counts like one, as the failure of a callee does.
+    const { freedBy, blamedFor } = (tries === undefined ? wait.kind?.rerun : undefined) ?? {};
+    if (kind === 'done' && freedBy !== undefined) this.#holdings.set(call, freedBy(wait.name));
     this.#name(call, name);
     if (tagIn(name) === awardTag)
       this.#awards.set(call, this.#awards.get(call) || kind === 'done' || kind === 'failed');
-    else if (kind === 'undone' || kind === 'notUndone' || (kind === 'failed' && !isWait(name, tries)))
+    else if (kind === 'undone' || kind === 'notUndone' || (kind === 'failed' && blamedFor === undefined))
       this.#faults.add(call);
-    else if (kind === 'failed') for (const code of failuresOfWait(name)) this.#lastWaits.set(code, call);
-    else if (kind === 'done' && isApproval(name)) this.#lastWaits.set('NOT_PERMITTED', call);
+    else if (kind === 'done' || kind === 'failed')
+      for (const code of blamedFor?.[kind] ?? []) this.#lastWaits.set(code, call);
   }
 
   #name(call: number, name: string): void {
@@ -94,9 +89,10 @@ export class RerunPlan {
     let first = reused;
     for (let call = 0; call < reused && this.#holdings.size > 0; call++) {
       const name = this.#names.get(call) ?? '';
-      if (this.#holdings.has(call)) {
+      const freeing = this.#holdings.get(call);
+      if (freeing !== undefined) {
         if (open.length === 0) first = call;
-        open.push(name.replace(/^lock /, 'release ').replace(/^(vote|auction) /, 'outcome of '));
+        open.push(freeing);
       } else if (open.includes(name)) open.splice(open.indexOf(name), 1);
     }
     return open.length === 0 ? reused : first;
@@ -115,7 +111,8 @@ export class RerunPlan {
   #byName(from: string): number {
     const all = [...this.#names].sort(([a], [b]) => a - b);
     const exact = all.filter(([, name]) => name === from);
-    const calls = (exact.length > 0 ? exact : all.filter(([, name]) => bare(name) === from)).map(([call]) => call);
+    const listed = all.filter(([, label]) => listingOf(this.#kinds, label).name === from);
+    const calls = (exact.length > 0 ? exact : listed).map(([call]) => call);
     if (calls.length === 0) throw this.#noSuchStep(from, didYouMean(from, this.#distinct()));
     const stuck = (this.#stuckReason.call ?? 0) - 1;
     const meant = calls.length === 1 ? calls[0] : calls.find((call) => call === stuck || this.#faults.has(call));

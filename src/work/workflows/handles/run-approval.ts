@@ -20,7 +20,7 @@ export async function answerQuestion(
   } catch (error) {
     if (!isQuorateError(error, 'NOT_FOUND') || error.data['name'] === undefined) throw error;
     const { head } = await reader.find(id, options);
-    const open = waitsIn(head).filter(({ kind }) => kind === 'approval');
+    const open = waitsIn(reader.kinds, head).filter(({ kind }) => kind === 'approval');
     const waits = open.map((wait) => ({ id: wait.id, name: wait.name, question: wait.question }));
     const list = waits.map((wait) => `${wait.name} (${wait.id})`).join(', ') || 'nothing';
     const text = `${whyNot({ ...error.data, name })} Pending approvals: ${list}.`;

@@ -127,7 +127,7 @@ export function runHandle<Result>(parts: HandleParts, id: string): WorkflowRun<R
     },
     async steps(options = {}) {
       const wanted = checkCall('steps', stepsArguments, options);
-      return readPages(options, (read) => stepsIn(client, read, wanted));
+      return readPages(options, (read) => stepsIn(client, reader.kinds, read, wanted));
     },
     pause: (options) => control('pause', options),
     async resume(options = {}) {
@@ -264,7 +264,7 @@ async function rerun(parts: HandleParts, id: string, options: RerunOptions, resu
   const { client } = parts.store;
   const { head, outcome } = await parts.reader.find(id, waiting);
   const isNeeded = outcome !== undefined && head.state !== 'done';
-  const plan = new RerunPlan(head, isNeeded ? await client.loadValue(outcome, waiting) : undefined);
+  const plan = new RerunPlan(parts.reader.kinds, head, isNeeded ? await client.loadValue(outcome, waiting) : undefined);
   const outline = { kind: 'journal.outline', id, details: true };
   for await (const entry of entriesOf(client, outline, messages, waiting)) plan.learn(entry);
   const as = idOfRerun(parts, head, given);

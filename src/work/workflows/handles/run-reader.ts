@@ -16,9 +16,11 @@ import {
   listSchema,
   questionSchema,
 } from '../journal/replies.ts';
+import { parseLabel } from '../journal/rows/wait-rules.ts';
+import type { Delay, WaitKind } from '../wait-kind.ts';
 import type { ListRunsOptions, WorkflowStatus, WorkflowWait } from '../workflows.ts';
 import { DelayReader, type ReaderStore } from './delay-reader.ts';
-import { type Delay, queuedBehind } from './delays.ts';
+import { queuedBehind } from './delays.ts';
 import { loadIfKept } from './journal-pages.ts';
 
 export type Found = v.InferOutput<typeof foundSchema>;
@@ -37,12 +39,14 @@ const maxWarnings = 100;
 const maxSkippingPages = 25;
 
 export class RunReader {
+  readonly kinds: readonly WaitKind[];
   readonly #store: ReaderStore;
   readonly #warn: (message: string) => void;
   readonly #warned = new Set<string>();
 
-  constructor(store: ReaderStore, warn: (message: string) => void) {
+  constructor(store: ReaderStore, kinds: readonly WaitKind[], warn: (message: string) => void) {
     this.#store = store;
+    this.kinds = kinds;
     this.#warn = warn;
   }
 
@@ -61,7 +65,7 @@ export class RunReader {
   async statusOf(found: Found, largeValues: boolean, options: OrderingOptions | undefined): Promise<WorkflowStatus> {
     const { head } = found;
     const delay = await this.#delayOf(found, options);
-    return statusOf(largeValues ? await this.#withQuestions(head, options) : head, delay);
+    return statusOf(this.kinds, largeValues ? await this.#withQuestions(head, options) : head, delay);
   }
 
   /** Yields the heads of the matching runs, newest first. */
@@ -88,8 +92,8 @@ export class RunReader {
     let pagesLeft = skipsAnswers ? maxSkippingPages : Number.POSITIVE_INFINITY;
     for await (const runs of this.pages(wanted, options)) {
       const heads = runs.slice(0, limit - found.length);
-      const delays = new DelayReader(this.#store, heads, options);
-      found.push(...(await Promise.all(heads.map(async (head) => statusOf(head, await delays.of(head))))));
+      const delays = new DelayReader(this.#store, this.kinds, heads, options);
+      found.push(...(await Promise.all(heads.map(async (head) => statusOf(this.kinds, head, await delays.of(head))))));
       pagesLeft -= 1;
       if (found.length === limit || pagesLeft === 0) break;
     }
@@ -113,7 +117,7 @@ export class RunReader {
   }
 
   #delayOf(found: Found, options: OrderingOptions | undefined): Promise<Delay | undefined> {
-    return new DelayReader(this.#store, [found.head], options).knowing(found).of(found.head);
+    return new DelayReader(this.#store, this.kinds, [found.head], options).knowing(found).of(found.head);
   }
 
   /** Logs why a run is waiting, once for all runs with this reason. */
@@ -140,12 +144,12 @@ export class RunReader {
   }
 }
 
-export function waitsIn({ waits, asks }: Head): readonly WorkflowWait[] {
+export function waitsIn(kinds: readonly WaitKind[], { waits, asks }: Head): readonly WorkflowWait[] {
   return waits.flatMap(([label, since, question], index) => {
-    // Nobody answers the wait for a lock or a vote through the run, so only `delay` shows it.
-    if (!/^(event|approval) /.test(label)) return [];
+    const { kind: declared, name } = parseLabel(kinds, label);
+    const kind = declared?.status.listedAs;
+    if (kind === undefined) return [];
     const [id = '', bytes = 0] = asks?.[index] ?? [];
-    const [kind, name] = [label.split(' ', 1)[0] as WorkflowWait['kind'], label.slice(label.indexOf(' ') + 1)];
     const omitted = question === undefined && bytes > 0 && { omittedBytes: bytes };
     return { id, kind, name, since, question: decoded(question), ...omitted };
   });
@@ -160,9 +164,9 @@ function reasonOf({ state }: Head, delay: Delay | undefined): string | undefined
   return delay?.kind === 'queued' ? queuedBehind(`${delay.run}`) : delay?.message;
 }
 
-function statusOf(head: Head, delay: Delay | undefined): WorkflowStatus {
+function statusOf(kinds: readonly WaitKind[], head: Head, delay: Delay | undefined): WorkflowStatus {
   const { id, workflow, version, state, startedAt, endedAt, parent, continued = 0, rerunOf, rerunAs } = head;
-  const [node, steps, waitsFor] = [head.node as NodeId | undefined, head.done, waitsIn(head)];
+  const [node, steps, waitsFor] = [head.node as NodeId | undefined, head.done, waitsIn(kinds, head)];
   return {
     id,
     workflow,

@@ -3,13 +3,14 @@ import * as v from 'valibot';
 import { wholeFrom } from '../../../base/checks/arguments.ts';
 import { valueBytes } from '../../../base/encoding/value-reference.ts';
 import type { Value } from '../../../base/value.ts';
-import { answersOf, endedRoundSchema } from '../../../features/rounds/records/answers.ts';
 import type { CommandClient } from '../../../protocols/store/store.ts';
 import { orderingOptions } from '../../../protocols/store/store.ts';
 import { decoded, failureOf } from '../failures.ts';
 import { type Entry, isLargeValue } from '../journal/commands.ts';
+import { parseLabel } from '../journal/rows/wait-rules.ts';
 import type { Shown } from '../run/jobs.ts';
 import type { WorkflowStep } from '../step.ts';
+import type { WaitKind } from '../wait-kind.ts';
 import { loadIfKept, maxListedBytes, type Page, type ReadPage } from './journal-pages.ts';
 
 type Role = 'question' | 'shown' | 'result' | 'error';
@@ -34,6 +35,7 @@ export const stepsArguments = v.object({
 
 export async function stepsIn(
   client: CommandClient,
+  kinds: readonly WaitKind[],
   read: ReadPage,
   { last, before, largeValues, ...options }: v.InferOutput<typeof stepsArguments>,
 ): Promise<readonly WorkflowStep[]> {
@@ -64,7 +66,7 @@ export async function stepsIn(
   for (const [call, draft] of [...drafts].sort(([a], [b]) => a - b).slice(-last)) {
     const values = new Map<Role, Uint8Array | number | undefined>();
     for (const [role, [index, entry]] of draft.values) values.set(role, await load(index, entry));
-    steps.push(stepOf(call, draft, values));
+    steps.push(stepOf(kinds, call, draft, values));
   }
   return steps;
 }
@@ -105,22 +107,24 @@ function note(drafts: Map<number, Draft>, entry: Entry, index: number): void {
   }
 }
 
-const kinds = {
-  event: 'event',
-  approval: 'approval',
-  run: 'child',
-  call: 'call',
-  send: 'send',
-  round: 'round',
-} as const;
+/** The calls that have a label like a wait's, but are none. The validators store a message's id as its result. */
+const otherCalls: readonly Pick<WaitKind, 'name' | 'step'>[] = [
+  { name: 'run', step: { kind: 'child', show: () => ({}) } },
+  { name: 'send', step: { kind: 'send', show: ({ result }) => ({ result: undefined, child: result }) } },
+];
 
-function resultOf(kind: WorkflowStep['kind'], stored: Value): Value {
-  if (kind === 'round' && v.is(endedRoundSchema, stored))
-    return { end: stored.end, answers: answersOf(stored) as unknown as Value };
-  return kind === 'send' ? undefined : stored;
+/** Returns how the call with a label is listed, and under which name. A plain step has no `view`. */
+export function listingOf(kinds: readonly WaitKind[], label: string): { view: WaitKind['step']; name: string } {
+  const { kind, name } = parseLabel([...kinds, ...otherCalls], label);
+  return { view: kind?.step, name: kind?.step === undefined ? label : name };
 }
 
-function stepOf(call: number, draft: Draft, values: Map<Role, Uint8Array | number | undefined>): WorkflowStep {
+function stepOf(
+  kinds: readonly WaitKind[],
+  call: number,
+  draft: Draft,
+  values: Map<Role, Uint8Array | number | undefined>,
+): WorkflowStep {
   const { label, isWait, endedAt, tries } = draft;
   const read = (role: Role): Value => {
     const value = values.get(role);
@@ -132,25 +136,24 @@ function stepOf(call: number, draft: Draft, values: Map<Role, Uint8Array | numbe
   const failure = read('error');
   const error = failure === undefined ? undefined : failureOf(failure);
   const isWithdrawn = isWait && error?.data?.['reason'] === 'withdrawn';
-  const [, prefix, rest = label] = /^(event|approval|run|call|send|round) (.+)$/s.exec(label) ?? [];
-  // A step may have such a name, too: 'run tests'.
+  // The name of a plain step may look like a label: 'run tests'.
   const isStep = (child ?? until) === undefined && !isWait && (tries !== undefined || endedAt === undefined);
   const other = label === 'sleep' && tries === undefined ? 'sleep' : 'step';
-  const kind = (isStep ? undefined : kinds[prefix as keyof typeof kinds]) ?? other;
-  // The validators store the id of a message as the question of a call, and as the result of a send.
-  const run = kind === 'call' ? input : kind === 'send' ? read('result') : child;
+  const { view, name } = isStep ? { view: undefined, name: label } : listingOf(kinds, label);
+  const stored = { input, result: read('result'), child };
+  const shown = { ...stored, ...view?.show(stored) };
   return {
     number: call + 1,
-    kind,
-    name: kind === 'step' ? label : rest,
+    kind: view?.kind ?? other,
+    name,
     state: isWithdrawn ? 'withdrawn' : draft.state,
     startedAt: Math.min(draft.startedAt, notedAt - (typeof agoMs === 'number' ? agoMs : 0)),
     endedAt,
     tries,
-    input: kind === 'call' ? undefined : input,
-    result: resultOf(kind, read('result')),
+    input: shown.input,
+    result: shown.result,
     error: isWithdrawn ? undefined : error,
-    child: typeof run === 'string' ? run : undefined,
+    child: typeof shown.child === 'string' ? shown.child : undefined,
     ...(omittedBytes > 0 && { omittedBytes }),
   };
 }

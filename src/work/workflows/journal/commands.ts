@@ -196,8 +196,6 @@ export const alwaysFits = (entry: Written): boolean =>
     (isNote(entry) && entry.value === undefined) ||
     ('frees' in entry && (entry.value?.length ?? 0) <= 1));
 
-/** What waits in a home (`wait-for.ts`). A `standIn` waits for its lock, and its `principal` is the run for which it acts. */
-export const waiterSorts = ['run', 'lock', 'standIn', 'principal'] as const;
 /** The most names with which a cycle is described. */
 export const maxCycleNames = 24;
 
@@ -279,11 +277,8 @@ export const recordCommand = v.strictObject({
   ),
 });
 
-/** The most frequent commands come first, because the variants are tried in order. */
-const otherCommands = v.variant('kind', [
-  startCommand,
-  recordCommand,
-  /** Begins a wait that takes something with this command. The answer is the length of the journal. */
+/** Begins a wait that takes something with `command`. The answer is the length of the journal. */
+const holdCommand = (kind: v.GenericSchema<string>) =>
   v.strictObject({
     kind: since(8, v.literal('journal.hold')),
     id: name,
@@ -291,14 +286,13 @@ const otherCommands = v.variant('kind', [
     call,
     name: label,
     timeoutMs: v.optional(whole(0, 2 ** 48)),
-    command: v.looseObject({
-      kind: v.union([
-        v.picklist(['grant.hold', 'barrier.hold', 'proposals.open', 'auction.open', 'auction.await', 'standIns.hold']),
-        addsInvitee,
-      ]),
-      id: name,
-    }),
-  }),
+    command: v.looseObject({ kind, id: name }),
+  });
+
+/** The most frequent commands come first, because the variants are tried in order. */
+const otherCommands = v.variant('kind', [
+  startCommand,
+  recordCommand,
   /** Starts the run `as` with the input of the run `id`, and with the outcomes of its first `reused` calls. */
   v.strictObject({
     kind: v.literal('journal.rerun'),
@@ -377,11 +371,13 @@ export function commandsWith(added: {
   readonly commands: v.VariantOptions<'kind'>;
   readonly entries: v.VariantOptions<'kind'>;
   readonly waitFields: v.ObjectEntries;
+  readonly holdings: readonly { readonly take: string; readonly since: number }[];
 }): v.GenericSchema<unknown, JournalCommand> {
   const wait = v.strictObject({ ...waits.entries, ...added.waitFields });
   const entry: v.GenericSchema = v.variant('kind', [...written.options, wait, ...added.entries]);
   const append = appendCommand(entry as v.GenericSchema<unknown, Written>);
-  const all: v.GenericSchema = v.variant('kind', [append, ...otherCommands.options, ...added.commands]);
+  const hold = holdCommand(v.union(added.holdings.map((one) => since(one.since, v.literal(one.take)))));
+  const all: v.GenericSchema = v.variant('kind', [append, ...otherCommands.options, hold, ...added.commands]);
   return all as v.GenericSchema<unknown, JournalCommand>;
 }
 
@@ -452,13 +448,17 @@ export const journalQueries = v.variant('kind', [
   }),
   v.strictObject({
     kind: since(9, v.literal('journal.waits')),
-    of: v.picklist(waiterSorts),
+    of: v.union([v.picklist(['run', 'lock', 'standIn', 'principal']), since(10, v.literal('participant'))]),
     id: name,
+    gatherings: since(10, flag),
+    /** For a run that answers an invitation: how long its vote or auction can last. */
+    invitedForMs: since(10, v.optional(whole())),
     after: v.optional(v.strictTuple([whole(), whole()])),
   }),
   v.strictObject({
     kind: since(9, v.literal('journal.contended')),
-    of: v.picklist(['lock', 'run']),
+    of: v.union([v.picklist(['lock', 'run']), since(10, v.literal('gathering'))]),
+    gatherings: since(10, flag),
     after: v.optional(v.union([name, whole()])),
   }),
   v.strictObject({ kind: v.literal('journal.defined') }),
@@ -470,7 +470,9 @@ export const journalQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('journal.versions'), workflow: name }),
 ]);
 
-export type JournalCommand = v.InferOutput<ReturnType<typeof appendCommand> | typeof otherCommands>;
+export type JournalCommand = v.InferOutput<
+  ReturnType<typeof appendCommand | typeof holdCommand> | typeof otherCommands
+>;
 export type JournalQuery = v.InferOutput<typeof journalQueries>;
 /** Time until the runs of an unresponsive node move to another node. Locks use the same default. */
 export const workerLeaseMs = 10_000;

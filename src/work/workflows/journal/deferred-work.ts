@@ -14,9 +14,9 @@ import { expire } from './retention.ts';
 import { type Change, maxRunsAtOnce } from './rows/change.ts';
 import { add, entryAt } from './rows/entries.ts';
 import type { Budget } from './rows/part.ts';
-import { isApproval } from './rows/questions.ts';
 import { hasPartRows, hasStopped, mayReopen, payerOf, type Run } from './rows/run.ts';
 import { callees, children, holdings, mailRows, part, runRows } from './rows/tables.ts';
+import { approvals, isOfKind } from './rows/wait-rules.ts';
 
 /** What visiting a child costs, if deleting a row costs 1. */
 const childCost = 4;
@@ -76,7 +76,7 @@ function copySome(change: Change, run: Run, budget: Budget): boolean {
     const isOutcome = kind === 'done' || kind === 'failed';
     run.hasDiverged ||= isOutcome ? call >= run.reused : kind === 'failing' || kind === 'cancel';
     // A replay needs the patches to reach the outcomes, and the questions and marks to know what each was for.
-    const isQuestion = kind === 'waits' && call < run.reused && isApproval(entry.name ?? '');
+    const isQuestion = kind === 'waits' && call < run.reused && isOfKind(approvals, entry.name ?? '');
     const isNeeded = isQuestion || isPatchNote(entry) || (call < run.reused && hasMarks(entry));
     if (change.context.features.patches && isNeeded) add(rows, run, { ...entry, at: date });
     // A later call may have caused a failure: a wait has lost a race, or the undoing has cancelled a child.

@@ -1,5 +1,5 @@
 /**
- * What runs hold in other reducers: locks, permits, places at barriers, and the votes and auctions that they have opened.
+ * What runs hold in other reducers: a lock, for example, or a vote that they have opened (`WaitRules.holdings`).
  * A run takes each with a wait, which that reducer answers. A holding has no lease, so it stays through sleep and crashes.
  *
  * Invariant: a holding is freed when its wait fails, when an entry `frees` it, or when its run ends.
@@ -8,8 +8,6 @@
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import { type NodeId, noNode } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
-import { cancelCallee } from '../../../features/messages/validator/post.ts';
-import { leaveRound } from '../../../features/rounds/validator/retention.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import { done } from '../../../protocols/store/declare.ts';
 import { type JournalCommand, runTopic } from './commands.ts';
@@ -17,9 +15,11 @@ import type { Change } from './rows/change.ts';
 import { add, isStale, watchTimeouts } from './rows/entries.ts';
 import { payerOf, type Run } from './rows/run.ts';
 import { calls, doubts, holdings, part } from './rows/tables.ts';
+import type { Holding } from './rows/wait-rules.ts';
 
-/** These leave nothing to free once they are answered. */
-const endWithAnswer: ReadonlySet<string> = new Set(['barrier.hold', 'auction.await', 'invitees.add']);
+/** `journal.hold` accepts only the commands that a kind of wait declares. */
+const holdingOf = ({ declared }: Change, command: string): Holding =>
+  declared.waits.flatMap((kind) => kind.holdings).find(({ take }) => take === command) as Holding;
 
 export function hold(
   change: Change,
@@ -45,14 +45,13 @@ export function settleHolding(change: Change, run: Run, call: number, value: Val
   if (wait === undefined || wait === true || held === undefined) return false;
   add(rows, run, { kind: 'done', at: date, node: run.starter, call, name: wait[1], value: encodeValue(value) });
   watchTimeouts(change, run);
-  if (endWithAnswer.has(held[0])) forgetHolding(change, run, call);
+  if (holdingOf(change, held[0]).endsWithAnswer) forgetHolding(change, run, call);
   return true;
 }
 
 /** Frees what a call holds, or cancels what it has called or asked. */
 export function free(change: Change, run: Run, call: number): void {
-  if (run.callees > 0) cancelCallee(change, run, call);
-  if (run.roundKey !== undefined) leaveRound(change, run, call);
+  for (const { withdraw } of change.declared.waits) withdraw?.(change, run, call);
   const holding = run.holdings > 0 ? change.rows.get(holdings, [run.number, call]) : undefined;
   if (holding === undefined) return;
   forgetHolding(change, run, call);
@@ -61,9 +60,10 @@ export function free(change: Change, run: Run, call: number): void {
 }
 
 /** Frees a holding in its own reducer. For a lock, the answer is the command that takes it again. */
-export function giveUp(change: Change, run: Run, call: number, [kind, id]: readonly [string, string]): Answer {
-  const isLost = kind === 'barrier.hold' && run.undoing === 'cancelled' && change.context.features.gone;
-  const command = { kind: `${kind.slice(0, kind.indexOf('.'))}.free`, id, ...(isLost && { isLost }) };
+export function giveUp(change: Change, run: Run, call: number, [take, id]: readonly [string, string]): Answer {
+  const holding = holdingOf(change, take);
+  const isLost = holding.reportsLoss && run.undoing === 'cancelled' && change.context.features.gone;
+  const command = { kind: holding.free, id, ...(isLost && { isLost }) };
   return change.context.forward(command, noNode, { call: [run.number, call], run: run.id });
 }
 

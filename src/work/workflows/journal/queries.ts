@@ -33,7 +33,6 @@ import {
   waits,
 } from './rows/tables.ts';
 import { readWorker } from './rows/workers.ts';
-import { pageOfContended, waitsOf } from './wait-for.ts';
 import { restingSince, restingWorkers } from './worker-leases.ts';
 
 /** A page ends when it has this many bytes of names and values. Its last item may exceed that. */
@@ -45,13 +44,15 @@ const maxPageNames = 200;
 /** The most bytes of questions in one head. */
 const maxQuestionBytes = 40 * 1024;
 
-export function answerTo(query: JournalQuery, rows: RowReader): Answer {
+/** `wait-for.ts` answers the two other queries. */
+export function answerTo(
+  query: Exclude<JournalQuery, { kind: 'journal.waits' | 'journal.contended' }>,
+  rows: RowReader,
+): Answer {
   if (query.kind === 'journal.list') return done(pageOfRuns(rows, query));
   if (query.kind === 'journal.owned') return done(pageOfOwned(rows, query));
   if (query.kind === 'journal.open') return done(pageOfOpenRuns(rows, query));
   if (query.kind === 'journal.activity') return done(activitiesOf(rows, query.ids));
-  if (query.kind === 'journal.waits') return done(waitsOf(rows, query));
-  if (query.kind === 'journal.contended') return done(pageOfContended(rows, query));
   if (query.kind === 'journal.callers')
     return done(query.ids.map((id) => findRun(rows, id)).map((one) => one && [one.workflow, one.agent, one.subject]));
   if (query.kind === 'journal.failedMessages')

@@ -19,8 +19,8 @@ const term = table<[], number>('standIns.term');
 export const reports = table<[home: string], number>('standIns.report');
 export const ofMesh = { node: noNode, name: 'stand-ins' };
 
-/** A stand-in's first call waits until it is freed, and this one takes the lock. */
-const lockCall = 1;
+/** A stand-in's first call waits until it is freed, and this one takes what it stands in for. */
+export const takingCall = 1;
 /** The list of homes may change, so it is read this often while one is awaited. Milliseconds. */
 const lookMs = 2_000;
 
@@ -59,11 +59,11 @@ export function advanceGrace(timer: string, homesIn: HomesIn, context: RowContex
 
 export function reclaim(id: string, { rows, forward }: RowContext): void {
   const run = findRun(rows, id);
-  if (run !== undefined) forward({ kind: 'grant.reclaim' }, noNode, { call: [run.number, lockCall], run: id });
+  if (run !== undefined) forward({ kind: 'grant.reclaim' }, noNode, { call: [run.number, takingCall], run: id });
 }
 
 export const lockOfStandIn = (rows: RowReader, { number }: Run): LockEntry | undefined =>
-  new LockReader(rows).lock(noNode, idOfCall([number, lockCall]));
+  new LockReader(rows).lock(noNode, idOfCall([number, takingCall]));
 
 export function standingOf(rows: RowReader, id: string): Standing {
   const run = findRun(rows, id);
@@ -74,5 +74,5 @@ export function standingOf(rows: RowReader, id: string): Standing {
   const token = lockOfStandIn(rows, run)?.token;
   if (token === undefined) return 'open';
   if (token === 0) return 'queued';
-  return rows.has(doubts, [run.number, lockCall]) ? 'unconfirmed' : token;
+  return rows.has(doubts, [run.number, takingCall]) ? 'unconfirmed' : token;
 }

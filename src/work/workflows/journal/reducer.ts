@@ -87,9 +87,11 @@ import { linePrefix } from './rows/lines.ts';
 import { findRun, hasPartRows, hasStopped, isOneWay, payerOf, type Run, readRun } from './rows/run.ts';
 import { callees, calls, part, spent } from './rows/tables.ts';
 import { firstOpenOf } from './rows/turns.ts';
+import { events, labelOf } from './rows/wait-rules.ts';
 import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
 import { continueAsNew, invalidateSources, recordCalls, rerun, start, startCall } from './starts.ts';
+import { pageOfContended, waitsOf } from './wait-for.ts';
 import { rest, restingSince } from './worker-leases.ts';
 
 type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` };
@@ -117,6 +119,7 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
     const { parts } = declared;
     this.#declared = declared;
     this.commands = commandsWith({
+      holdings: declared.waits.flatMap((kind) => kind.holdings),
       commands: parts.flatMap(({ commands }) => commands?.schemas ?? []),
       entries: parts.flatMap(({ entry }) => entry?.schema ?? []),
       waitFields: Object.fromEntries(
@@ -160,6 +163,8 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
   }
 
   query(query: JournalQuery, rows: RowReader): Answer {
+    if (query.kind === 'journal.waits') return done(waitsOf(rows, this.#declared.waits, query));
+    if (query.kind === 'journal.contended') return done(pageOfContended(rows, this.#declared.waits, query));
     return answerTo(query, rows);
   }
 
@@ -405,7 +410,7 @@ function refuse(change: Change, node: NodeId, run: Run, entry: Written & { kind:
 function signal(change: Change, node: NodeId, run: Run, { id, what, name, value, subject }: Command<'tell'>): Answer {
   const { rows, workers } = change;
   timeOut(change, run); // The run's deadline may be late, and an overdue wait must not take the signal.
-  const sent = { name: `event ${name}`, node, value, subject };
+  const sent = { name: labelOf(events, `${name}`), node, value, subject };
   if (what === 'approve') {
     const approved = approve(change, run, { name: `${name}`, node, value });
     if (!approved.ok) return approved;

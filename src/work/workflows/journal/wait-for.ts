@@ -1,6 +1,7 @@
 /**
  * The part of the wait-for graph that one home stores (`deadlocks/graph.ts`). It follows from the rows of runs, locks
- * and stand-ins, so no command pays for it.
+ * and stand-ins, so no command pays for it. Without the flag `gatherings`, a query answers as in format 9, where
+ * anybody may end the wait for a gathering.
  */
 
 import * as v from 'valibot';
@@ -9,29 +10,22 @@ import { fieldOf } from '../../../base/thrown-fields.ts';
 import { type LockEntry, LockReader, takerOf } from '../../../protocols/coordination/primitives/locks/store.ts';
 import { integer, knownNode, type RowReader } from '../../../protocols/store/declare.ts';
 import { rootName } from '../../homes/names.ts';
-import { forEver, type JournalQuery, waiterSorts } from './commands.ts';
+import { forEver, type JournalQuery } from './commands.ts';
+import { invitations } from './invitations.ts';
+import { maxPageRows } from './open-runs.ts';
 import { aheadOf, isDropped } from './owners.ts';
-import { lockOfStandIn } from './reclaims.ts';
+import { lockOfStandIn, takingCall } from './reclaims.ts';
+import type { JournalWaits } from './rows/change.ts';
 import { entryAt } from './rows/entries.ts';
 import { findRun, type Run, readRun, stateOf } from './rows/run.ts';
 import { delegationOf, held } from './rows/stand-in-rows.ts';
-import { callees, children, halted, holdings, open, part, waits } from './rows/tables.ts';
+import { calls, children, halted, holdings, open, part, waits } from './rows/tables.ts';
+import { firstOpenOf } from './rows/turns.ts';
+import { parseLabel, type Target, targetSchema } from './rows/wait-rules.ts';
 import { standInWorkflow } from './stand-in-commands.ts';
 
-const target = v.object({
-  of: v.picklist(waiterSorts),
-  id: v.string(),
-  /** Set if it is known to be in another home. */
-  home: v.optional(v.string()),
-  /** For a principal: its agent. */
-  agent: v.optional(v.string()),
-  /** For the run of a `flow.call`: the number of that call, and the date at which it began. */
-  call: v.optional(v.object({ number: integer, at: v.number() })),
-});
-export type Target = v.InferOutput<typeof target>;
-
 export const waitsPage = v.object({
-  on: v.array(target),
+  on: v.array(targetSchema),
   /** Something besides `on` can end the wait, such as a timeout, a signal or a process that holds a permit. */
   canEnd: v.boolean(),
   run: v.optional(
@@ -42,6 +36,8 @@ export const waitsPage = v.object({
       isQueued: v.boolean(),
       /** Only this node knows the run's steps, timers and children. */
       owner: v.optional(knownNode),
+      /** How many of its open calls are sleeps that end too late for the vote or auction that has invited it. */
+      lateSleeps: v.optional(integer),
     }),
   ),
   next: v.optional(v.tuple([integer, integer])),
@@ -60,19 +56,28 @@ const maxContended = 50;
 const free: WaitsPage = { on: [], canEnd: true };
 const only = (one: Target): WaitsPage => ({ on: [one], canEnd: false });
 
-export function waitsOf(
-  rows: RowReader,
-  { of, id, after = [0, 0] }: JournalQuery & { kind: 'journal.waits' },
-): WaitsPage {
+type WaitsQuery = JournalQuery & { kind: 'journal.waits' };
+type ContendedQuery = JournalQuery & { kind: 'journal.contended' };
+
+export function waitsOf(rows: RowReader, kinds: JournalWaits, query: WaitsQuery): WaitsPage {
+  const { of, id, after = [0, 0], gatherings } = query;
   switch (of) {
     case 'run':
-      return ofRun(rows, findRun(rows, id), after);
+      return ofRun(rows, kinds, query);
     case 'lock':
       return pageOf(inWayOfLock(rows, id, after));
     case 'standIn': {
       const run = findRun(rows, id);
       const lock = run && lockOfStandIn(rows, run);
-      return lock?.token === 0 ? only({ of: 'lock', id: lock.name }) : free;
+      if (lock !== undefined) return lock.token === 0 ? only({ of: 'lock', id: lock.name }) : free;
+      const on = gatherings && run && awaitedAt(rows, kinds, run, takingCall, gatherings).on;
+      return on?.of === 'gathering' ? only(on) : free;
+    }
+    case 'participant': {
+      // An agent runs one call at a time, so it can take part only if its present call goes on.
+      const present = firstOpenOf(rows, id);
+      const run = present === undefined ? findRun(rows, id) : readRun(rows, present);
+      return run === undefined ? free : only({ of: 'run', id: run.id });
     }
     case 'principal': {
       const call = rows.get(held, [id]);
@@ -103,16 +108,31 @@ function pageOf(items: Iterable<Item>): WaitsPage {
   return page;
 }
 
-function ofRun(rows: RowReader, run: Run | undefined, after: Cursor): WaitsPage {
+function ofRun(rows: RowReader, kinds: JournalWaits, query: WaitsQuery): WaitsPage {
+  const run = findRun(rows, query.id);
   if (run === undefined || isDropped(rows, run) || run.undoing !== undefined) return free;
-  const { number, length, settled, owner, parkedUntil } = run;
+  const { number, length, settled, owner } = run;
   const ahead = queuedBehind(rows, run);
   const facts = { number, length, settled, owner, isQueued: ahead !== undefined };
   if (ahead !== undefined) return { ...only({ of: 'run', id: ahead.id }), run: facts };
   if (stateOf(run) !== 'running' || run.isSuspended) return free;
-  const page = pageOf(awaitedByRun(rows, run, after));
-  const willWake = owner === undefined && parkedUntil !== forEver;
-  return { ...page, canEnd: page.canEnd || willWake || run.timeoutAt !== undefined, run: facts };
+  const page = pageOf(awaitedByRun(rows, kinds, run, query));
+  // A run that is invited from another home races its answer with a sleep for as long as the invitation can last.
+  const lateMs = rows.get(invitations, [number])?.kind === 'invitees.add' ? query.invitedForMs : undefined;
+  const hasTimeout = !query.gatherings && run.timeoutAt !== undefined;
+  const canEnd = page.canEnd || hasTimeout || (owner === undefined && wakesBefore(run, lateMs));
+  return { ...page, canEnd, run: { ...facts, ...(lateMs !== undefined && { lateSleeps: 1 }) } };
+}
+
+/** A sleep counts by its owner's clock, which may be a little behind the validators' date. */
+const clockTolerance = 0.99;
+
+/** Returns whether a run without an owner gets one by itself, sooner than `lateMs` after its start. */
+function wakesBefore(
+  { parkedUntil = 0, parkedDate = parkedUntil, startedAt }: Run,
+  lateMs: number | undefined,
+): boolean {
+  return parkedUntil !== forEver && (lateMs === undefined || parkedDate - startedAt < lateMs * clockTolerance);
 }
 
 function queuedBehind(rows: RowReader, run: Run): Run | undefined {
@@ -122,12 +142,13 @@ function queuedBehind(rows: RowReader, run: Run): Run | undefined {
 }
 
 /** Yields the waits of a run, which are the cursor's section 0, and then the children of a parked one. */
-function* awaitedByRun(rows: RowReader, run: Run, [section, last]: Cursor): Generator<Item, void> {
+function* awaitedByRun(rows: RowReader, kinds: JournalWaits, run: Run, query: WaitsQuery): Generator<Item, void> {
   const { number } = run;
+  const [section, last] = query.after ?? [0, 0];
   const unread = section === 0 ? rows.range(waits, [number, part.wait], { after: [number, part.wait, last] }) : [];
   for (const [[, , index]] of unread) {
-    const on = awaitedAt(rows, run, index);
-    yield { at: [0, index], on, canEnd: on === undefined };
+    const { call = 0 } = entryAt(rows, run, index);
+    yield { at: [0, index], ...awaitedAt(rows, kinds, run, call, query.gatherings) };
   }
   if (run.owner !== undefined) return;
   const lastChild = section === 0 ? 0 : last;
@@ -137,16 +158,25 @@ function* awaitedByRun(rows: RowReader, run: Run, [section, last]: Cursor): Gene
   }
 }
 
-/** Returns undefined for a wait that anybody may end: for a signal, a barrier, a vote or an auction. */
-function awaitedAt(rows: RowReader, run: Run, index: number): Target | undefined {
-  const { call = 0, at } = entryAt(rows, run, index);
-  const callee = rows.get(callees, [run.number, call]);
-  if (callee !== undefined) return { of: 'run', id: callee.id, call: { number: call, at } };
-  const [command, id = ''] = rows.get(holdings, [run.number, call]) ?? [];
-  if (command === 'grant.hold') return { of: 'lock', id };
-  if (command !== 'standIns.hold') return undefined;
-  const { standIn, lock } = delegationOf(rows, id);
-  return lock === undefined ? undefined : { of: 'standIn', id: standIn, home: rootName };
+function awaitedAt(
+  rows: RowReader,
+  kinds: JournalWaits,
+  run: Run,
+  call: number,
+  gatherings: boolean | undefined,
+): Omit<Item, 'at'> {
+  const wait = rows.get(calls, [run.number, part.call, call]);
+  if (typeof wait !== 'object') return { canEnd: true };
+  const [index, label, until] = wait;
+  const { kind } = parseLabel(kinds, label);
+  const holding = rows.get(holdings, [run.number, call]);
+  const delegation = holding?.[0] === 'standIns.hold' ? delegationOf(rows, holding[1]) : undefined;
+  const on: Target | undefined = delegation
+    ? { of: 'standIn', id: delegation.standIn, home: rootName }
+    : kind?.waitsFor?.({ run: run.number, call, at: entryAt(rows, run, index).at, holding }, rows);
+  const isGathering = delegation ? delegation.lock === undefined : on?.of === 'gathering';
+  if (on === undefined || (isGathering && !gatherings)) return { canEnd: true };
+  return { on, canEnd: gatherings === true && until !== undefined && kind?.timeout !== 'deadline' };
 }
 
 /**
@@ -178,16 +208,17 @@ function takerIn(rows: RowReader, lock: LockEntry): Target | undefined {
 }
 
 /**
- * Lists the locks that have waiters, or the runs behind which the run of a `flow.call` is queued. Calls and children alone
- * form a tree, so a cycle passes one of these. Their number does not grow with the length of their queues.
+ * Lists the locks that have waiters, the runs behind which an awaited run is queued, or the gatherings that validators
+ * search. Calls, answers and children alone form a tree, so a cycle passes one of these.
  */
 export function pageOfContended(
   rows: RowReader,
-  { of, after }: JournalQuery & { kind: 'journal.contended' },
+  kinds: JournalWaits,
+  query: ContendedQuery,
 ): v.InferOutput<typeof contendedPage> {
   const ids = new Set<string>();
-  let itemsLeft = maxPageItems;
-  for (const [next, id] of of === 'lock' ? contendedLocks(rows, `${after ?? ''}`) : contendedRuns(rows, after)) {
+  let itemsLeft = query.of === 'gathering' ? maxPageRows : maxPageItems;
+  for (const [next, id] of contended(rows, kinds, query)) {
     if (id !== undefined) ids.add(id);
     itemsLeft -= 1;
     if (itemsLeft === 0 || ids.size === maxContended) return { ids: [...ids], next };
@@ -197,14 +228,28 @@ export function pageOfContended(
 
 type Contended = Iterable<readonly [cursor: string | number, id: string | undefined]>;
 
-function contendedLocks(rows: RowReader, after: string): Contended {
-  return new LockReader(rows).contended(after).map((name) => [name, name]);
-}
-
-function contendedRuns(rows: RowReader, after: string | number | undefined): Contended {
+function contended(rows: RowReader, kinds: JournalWaits, { of, after, gatherings }: ContendedQuery): Contended {
+  if (of === 'lock') return new LockReader(rows).contended(`${after ?? ''}`).map((name) => [name, name]);
   const last = typeof after === 'number' ? after : 0;
+  if (of === 'gathering') return searchedGatherings(rows, kinds, last);
   return rows.range(halted, ['waiting'], { after: ['waiting', last] }).map(([[, number]]) => {
     const run = readRun(rows, number) as Run;
-    return [number, run.sender?.call && queuedBehind(rows, run)?.id];
+    if (run.sender?.call !== undefined) return [number, queuedBehind(rows, run)?.id];
+    // The step of an answer may have made this call, while the run ahead waits for that answer.
+    const ahead = gatherings && run.sender === undefined ? queuedBehind(rows, run) : undefined;
+    return [number, ahead?.waiting ? ahead.id : undefined];
   });
+}
+
+/** Reads the holdings of the runs after the number `last`. Each takes one row, unless it is the first at a gathering. */
+function* searchedGatherings(rows: RowReader, kinds: JournalWaits, last: number): Contended {
+  const searched = kinds.filter(({ searchedBy }) => searchedBy === 'validators').flatMap((kind) => kind.holdings);
+  const seen = new Set<string>();
+  for (const [[number, call], [take, id]] of rows.range(holdings, [], { from: [last + 1, 0] })) {
+    const key = `${take} ${id}`;
+    const isNew = take !== 'standIns.hold' && searched.some((one) => one.take === take) && !seen.has(key);
+    const on = isNew ? awaitedAt(rows, kinds, readRun(rows, number) as Run, call, true).on : undefined;
+    if (on !== undefined) seen.add(key);
+    yield [number, on?.of === 'gathering' ? on.id : undefined];
+  }
 }

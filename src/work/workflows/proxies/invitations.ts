@@ -24,6 +24,8 @@ import { type Sent, type Store, unwrap } from '../../../protocols/store/store.ts
 import { type Claim, resendForever } from '../flow/claims.ts';
 import type { Coordinator } from '../flow/coordinating.ts';
 import type { Invitee } from '../journal/invitees.ts';
+import { keyOfAuction } from '../waits/auction.ts';
+import { keyOfVote } from '../waits/vote.ts';
 
 /** An invitation that the validators have. */
 export interface Invitation<Content = unknown> {
@@ -50,7 +52,7 @@ export interface Answering {
 export async function fetchProposal(store: Store, id: string): Promise<Invitation<ProposalRecord>> {
   const content = await requireRecord(store, id);
   return {
-    key: `${content.openedAt} ${id}`,
+    key: keyOfVote(content),
     attends: { kind: 'proposals.attend', id } as Sent,
     of: { home: store.home, id },
     awaits: (agent) => content.state === 'open' && content.participants.some((one) => one.agent === agent),
@@ -63,7 +65,7 @@ export async function fetchAuction(store: Store, id: string): Promise<Invitation
   const content = viewFrom(await store.client.query({ kind: 'auction.inspect', id } as Sent));
   const { opening } = content;
   return {
-    key: `${opening}`,
+    key: keyOfAuction(content),
     attends: { kind: 'auction.attend', id, opening } as Sent,
     of: { home: store.home, id, opening },
     awaits: (agent) =>

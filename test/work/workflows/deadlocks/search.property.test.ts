@@ -16,7 +16,7 @@ const size = 7;
 const waiterAt = (index: number): Waiter => ({ key: `${index}` });
 const start = waiterAt(0);
 const waitings = fc.record({
-  needs: fc.constantFrom('any' as const, 'all' as const),
+  needs: fc.constantFrom('any' as const, 'all' as const, 2),
   on: fc.array(fc.nat(size - 1).map(waiterAt), { maxLength: 3 }),
 });
 const graphs = fc.array(waitings, { minLength: size, maxLength: size });
@@ -39,7 +39,8 @@ function leftIn(graph: Graph): Set<string> {
   const isGone = ({ key }: Waiter): boolean => !left.has(key);
   for (const _ of graph) {
     for (const [index, { needs, on }] of graph.entries()) {
-      if (on.every(isGone) || (needs === 'any' && on.some(isGone))) left.delete(`${index}`);
+      const hasEnough = needs !== 'all' && on.filter(isGone).length >= (needs === 'any' ? 1 : needs);
+      if (on.every(isGone) || hasEnough) left.delete(`${index}`);
     }
   }
   return left;

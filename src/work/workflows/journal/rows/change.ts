@@ -42,6 +42,7 @@ import {
   ready,
 } from './tables.ts';
 import { endTurn } from './turns.ts';
+import type { WaitRules } from './wait-rules.ts';
 import { Workers } from './workers.ts';
 
 /** The most runs that one change assigns or cancels. Each takes about ten rows. */
@@ -54,9 +55,12 @@ export type JournalPart<Command extends Kinded = Kinded, Entry extends Kinded = 
   Field
 >;
 
+export type JournalWaits = readonly WaitRules<Change>[];
+
 /** What the features add to the journal. It must be the same at every validator. */
 export interface Declared {
   readonly parts: readonly JournalPart[];
+  readonly waits: JournalWaits;
 }
 
 export class Change {

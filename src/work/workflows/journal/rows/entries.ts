@@ -7,9 +7,10 @@ import type { RowDeadline, RowReader, Rows, RunCall } from '../../../../protocol
 import { endOfDelay, timeOfDate } from '../../../../protocols/store/declare.ts';
 import { type Entry, involvesOthers, isLargeValue, isNote, type WholeEntry, type Written } from '../commands.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
-import { isApproval, noteQuestion } from './questions.ts';
+import { noteQuestion } from './questions.ts';
 import { payerOf, type Run } from './run.ts';
 import { calls, entries, labels, part, results, type StoredEntry, timeouts, undone, waits } from './tables.ts';
+import { approvals, isOfKind } from './wait-rules.ts';
 
 /** Values up to this size stay in their entry, and in an outline. A row of their own would take more space. */
 const maxShortBytes = 64;
@@ -24,7 +25,8 @@ export const makesLarge = (value: Uint8Array | undefined, call = 0): boolean =>
   call >= maxSmallCalls || (value !== undefined && (isLargeValue(value) || isExtended(value)));
 
 /** Returns whether the value of this entry is the result of a step or an event. */
-export const isResult = (kind: string, name: string | undefined): boolean => kind === 'done' && !isApproval(name ?? '');
+export const isResult = (kind: string, name: string | undefined): boolean =>
+  kind === 'done' && !isOfKind(approvals, name ?? '');
 
 /** Appends an entry, and updates the head and the rows that follow from it. */
 export function add(rows: Rows, run: Run, entry: WholeEntry): void {
@@ -52,7 +54,7 @@ export function add(rows: Rows, run: Run, entry: WholeEntry): void {
     rows.put(waits, [number, part.wait, index], true, payer);
     rows.put(labels, [number, part.label, name ?? '', index], call, payer);
     run.waiting += 1;
-    if (isApproval(name ?? '')) noteQuestion(rows, run, name ?? '', index);
+    if (isOfKind(approvals, name ?? '')) noteQuestion(rows, run, name ?? '', index);
   } else {
     rows.put(undone, [number, part.undone, call], true, payer);
     run.spoiled = Math.min(call, run.spoiled ?? call);

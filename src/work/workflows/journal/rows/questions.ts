@@ -5,9 +5,6 @@ import { bitsOf } from './bloom.ts';
 import { mailboxOf, payerOf, type Run } from './run.ts';
 import { asked, everAsked, mail, part } from './tables.ts';
 
-export const approvalPrefix = 'approval ';
-export const isApproval = (label: string): boolean => label.startsWith(approvalPrefix);
-
 /** The size of the filter of the names that a run has asked. An error only means that an answer needs the id. */
 const blocks = 16;
 
