@@ -12,12 +12,15 @@ import { kindAbove } from '../../../work/host-rules.ts';
 import type { Carrier, Receiver, SendingGroup } from '../channels/carrier.ts';
 import { accepted, type Lane, mark } from '../channels/commands.ts';
 
-/** A whole window of batches must cross a slow link in this time. Milliseconds. */
+/** The timeout of a batch, in milliseconds. On a slow connection, it must also cover the batches in flight before it. */
 const deliverMs = 20_000;
 
 const optionalMark = v.optional(mark);
 
-/** Nobody can forget the root. So one that is founded anew counts as restored, and gets what the senders still keep. */
+/**
+ * Tells a home's group from a later one of the same name. The root always counts as the same group, because an operator
+ * cannot forget it: if it is founded anew, senders treat it as restored, and resend what they still keep.
+ */
 const identityOf = (home: Home): string | undefined => (home.name === rootName ? 'root' : originOf(home));
 
 export class MeshCarrier implements Carrier {
@@ -33,7 +36,7 @@ export class MeshCarrier implements Carrier {
     const homes = this.#homes;
     const kind = kindAbove(unit);
     if (homes.linkOf(unit) === undefined && !homes.isDeclared(kind)) throw undeclared(kind);
-    // The channel to a forgotten home gives its messages back.
+    // A message for a forgotten home still enters that home's channel, which returns it to its sender.
     if (homes.ruleOf(kind) === 'zone' && homes.isForgotten(zoneIn(unit))) return zoneIn(unit);
     return (await homes.settle(unit, { signal })).name;
   }
@@ -52,16 +55,16 @@ export class MeshCarrier implements Carrier {
     const homes = this.#homes;
     const obstacle = this.#from.name === homes.own?.name ? homes.enrolment?.obstacle : undefined;
     if (obstacle !== undefined) throw new QuorateError('NO_VALIDATORS', `This home sends nothing: ${obstacle}.`);
-    // A hub that has not read its links yet would follow a group for each of its sites.
+    // Until a hub has read its links, it would mistake a linked site for a home, and look for that home's validators.
     if (name !== rootName && !homes.policies.facts.of('home').has(name)) await homes.whenRouted({ signal });
-    // A new group may have taken the name since this node read the list.
+    // A new group may have taken the name of a forgotten home since this node read the list of homes.
     if (homes.isForgotten(name)) await homes.directory.loadHomes({ signal });
     if (homes.isForgotten(name)) return undefined;
 
     const home = homes.at(name);
     const { client } = home.store;
     const expected = homes.directory.homes.get(name)?.origin ?? former;
-    // A node learns which group runs under a name when it asks that group.
+    // The answer to any query tells this node which group now runs under the home's name.
     const known = identityOf(home);
     if (known === undefined || known !== (expected ?? known)) await client.query({ kind: 'channels.held' }, { signal });
     const origin = identityOf(home);
@@ -85,7 +88,7 @@ export class MeshCarrier implements Carrier {
       async deliver(lane, batch) {
         const command = { kind: 'channels.deliver', source: sourceOf(lane), to: home.name, ...batch };
         const need = lane === 'calls' ? 'new' : 'open';
-        // Only a batch of one message can be too long for a command.
+        // Batches are cut to fit a command. Only a single message can be longer, and need its values uploaded apart.
         const hasManyValues = batch.envelopes.length === 1;
         // The commands of one lane keep their order, while their values are uploaded side by side.
         const options = { signal, timeoutMs: deliverMs, need, hasManyValues, lane: String(command.source) } as const;

@@ -25,7 +25,7 @@ export const channelFindings = (statuses: readonly ChannelStatus[]): Finding[] =
   ...ofLosses(statuses),
 ];
 
-/** Only the advice names an agent, because `found` also goes to the other homes. */
+/** Warns of messages that are late. Only the advice names an agent, because the text `found` is sent to other homes. */
 function ofBacklogs(statuses: readonly ChannelStatus[]): Finding[] {
   const late = statuses.filter(isLate).sort((a, b) => b.ageMs - a.ageMs);
   const [oldest] = late;

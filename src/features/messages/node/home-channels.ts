@@ -11,7 +11,7 @@ import { type Reasons, statusesOf, survey } from '../channels/survey.ts';
 const acknowledgeArguments = v.object({ to: v.string('must be the name of a home'), ...orderingOptions });
 const discardArguments = v.object({ receiver: givenName, ...orderingOptions });
 
-/** `drivers` has the homes that this node validates. */
+/** `drivers` say why messages wait, by the name of the home. This node has one only for a home that it validates. */
 export const channelsOf = (home: Home, drivers: ReadonlyMap<string, Reasons>): HomeChannels => ({
   async list(options) {
     checkCall('list', orderingArguments, options);
@@ -38,7 +38,7 @@ export const channelsOf = (home: Home, drivers: ReadonlyMap<string, Reasons>): H
     if (total > 0) return total;
     for (const { channel, version } of states.filter((state) => state.receiver === receiver))
       total += await countOf({ kind: 'channels.skip', channel, version, from, receiver });
-    // The messages behind one that has blocked its channel must stay.
+    // If the message that blocked a channel was skipped, the receiver's later messages can pass, and must be kept.
     return total > 0 ? total : discardAll();
   },
 });
