@@ -116,7 +116,7 @@ export type {
   Award,
   UnawardedLot,
 } from './features/allocation/api/allocation.ts';
-export type { InviteOptions, LinkGrant, LinkStatus, MeshLinks } from './features/links/node/mesh-links.ts';
+export type { InviteOptions, LinkGrant, LinkStatus, MeshLinks } from './features/links/api/mesh-links.ts';
 export type { Addressing, FlowCallOptions, MessageOptions, Recipient } from './features/messages/api/messages.ts';
 export type {
   Round,

@@ -7,7 +7,6 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { ignoring } from '../../src/base/catching.ts';
 import { encodeValue } from '../../src/base/encoding/codec.ts';
 import { QuorateError } from '../../src/base/errors.ts';
-import { decodeInvitation, type Invitation } from '../../src/base/links/invitation.ts';
 import type { LinkRequest } from '../../src/base/links/links.ts';
 import { pooledRng, realClock } from '../../src/base/runtime/clock.ts';
 import type { Runtime } from '../../src/base/runtime/runtime.ts';
@@ -30,10 +29,11 @@ import {
   type HandshakeParts,
 } from '../../src/features/links/node/site/handshake.ts';
 import { LinkProblem } from '../../src/features/links/node/site/problems.ts';
+import type { LinkSession } from '../../src/features/links/session/session.ts';
 import type { Uplink } from '../../src/features/links/validator/rows.ts';
+import { decodeInvitation, type Invitation } from '../../src/features/links/wire/invitation.ts';
 import { beginning } from '../../src/features/messages/channels/history.ts';
 import { Libp2pLinkTransport } from '../../src/p2p/link/libp2p-transport.ts';
-import type { LinkSession } from '../../src/p2p/link/session.ts';
 import { decodeStored } from '../../src/protocols/store/store.ts';
 import { serve } from './serve.ts';
 

@@ -15,7 +15,7 @@ import { runtimeProblem } from '../base/runtimes.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import { version } from '../base/version.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
-import type { MeshLinks } from '../features/links/node/mesh-links.ts';
+import type { MeshLinks } from '../features/links/api/mesh-links.ts';
 import type { Rounds } from '../features/rounds/api/rounds.ts';
 import type { MeshLibp2p } from '../p2p/libp2p-options.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';

@@ -16,7 +16,7 @@ import { Lifecycle } from '../base/runtime/lifecycle.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import { version } from '../base/version.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
-import type { MeshLinks } from '../features/links/node/mesh-links.ts';
+import type { MeshLinks } from '../features/links/api/mesh-links.ts';
 import type { Rounds } from '../features/rounds/api/rounds.ts';
 import type { MeshLibp2p } from '../p2p/libp2p-options.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
@@ -43,9 +43,9 @@ import type { Workflows } from '../work/workflows/workflows.ts';
 import { HealthWatch } from './health/health.ts';
 import type { MeshHomes } from './health/mesh-homes.ts';
 import type { MeshStatus } from './health/status.ts';
-import { isRootless } from './link-options.ts';
 import type { ResolvedOptions } from './options.ts';
 import { type Assembly, checkEventName, type MeshEvents, type MeshParts } from './parts.ts';
+import { isRootless } from './rootless.ts';
 import type { NodeTelemetry } from './telemetry/figures.ts';
 
 /** The environment in which a node runs. Simulations supply their own in place of the real machine. */

@@ -8,9 +8,9 @@ import { current } from '../base/deprecated.ts';
 import { isNodeId, type NodeId } from '../base/identity/node-id.ts';
 import { hostName } from '../base/identity/node-name.ts';
 import { type Logger, logLevels, logParts } from '../base/reporting/log.ts';
+import { type ReadInvitation, readLink } from '../features/links/node/options.ts';
 import { leastQuotaBytes, mostQuotaBytes } from '../protocols/store/machine/quota.ts';
 import { defaultLogger, fullLogger, unfailing } from './default-logger.ts';
-import { type ReadInvitation, readLink } from './link-options.ts';
 import type { DefinedStateMachine, MeshOptions, OpenTelemetryApi, ResolvedOptions } from './options.ts';
 import { resolveArchives, storageProblems } from './storage-options.ts';
 

@@ -16,7 +16,7 @@ import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import type { LocalRegistry } from '../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../protocols/sharing/shared-entries.ts';
 import type { MeshVariables } from '../protocols/variables/mesh-variables.ts';
-import type { VariableMirror } from '../protocols/variables/mirror/mirror.ts';
+import type { VariableMirror } from '../protocols/variables/mirror.ts';
 import type { Home } from '../work/homes/homes.ts';
 import type { MeshOutbox } from '../work/outbox/mesh-outbox.ts';
 import type { SharedReceipts } from '../work/outbox/shared-receipts.ts';

@@ -7,7 +7,6 @@
 
 import { setTimeout as realPause } from 'node:timers/promises';
 import type { Deploys } from '../agents/durable/deploys/deploys.ts';
-import { createReducers } from '../node/reducers.ts';
 import { homesInWords } from '../base/absent-homes.ts';
 import { refuseUnknown } from '../base/checks/arguments.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
@@ -27,9 +26,10 @@ import { loadJsonValidator } from '../features/rounds/records/json-validator.ts'
 import { loadMigrations } from '../migrate/reducers.ts';
 import { assemble } from '../node/assemble.ts';
 import type { Host } from '../node/host.ts';
-import { networkName } from '../node/link-options.ts';
 import { type Mesh, startNode } from '../node/mesh.ts';
 import { ClusterPlatform } from '../node/modes/cluster.ts';
+import { createReducers } from '../node/reducers.ts';
+import { networkName } from '../node/rootless.ts';
 import { verifyWith } from '../node/wiring/store.ts';
 import { SimulatedLinkTransport } from '../p2p/link/simulated-transport.ts';
 import type { SimulatedNetwork } from '../p2p/simulated/network.ts';

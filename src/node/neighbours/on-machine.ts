@@ -26,10 +26,10 @@ import { leaveFormerMesh } from '../files/former-member.ts';
 import { ensureNodeKey } from '../files/node-key.ts';
 import { type Opening, openDataDir } from '../files/open-data-dir.ts';
 import { groupMemory } from '../files/validator-files.ts';
-import { isRootless } from '../link-options.ts';
 import { ClusterPlatform } from '../modes/cluster.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly, MeshParts } from '../parts.ts';
+import { isRootless } from '../rootless.ts';
 import {
   holdsIdentity,
   type Neighbourhood,

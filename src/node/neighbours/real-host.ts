@@ -22,8 +22,8 @@ import { groupDirectories } from '../files/group-directories.ts';
 import { openArchive } from '../files/open-archive.ts';
 import { type ValidatorFiles, validatorFiles } from '../files/validator-files.ts';
 import type { Host } from '../host.ts';
-import { isRootless, networkName } from '../link-options.ts';
 import { type Assembly, partOf } from '../parts.ts';
+import { isRootless, networkName } from '../rootless.ts';
 
 /** Prepares the files of a locked directory, and returns their cipher. A page has nothing to prepare. */
 type Open = (dataDir: string) => Promise<Cipher | undefined>;

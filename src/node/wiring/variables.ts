@@ -9,7 +9,7 @@ import { formerHints } from '../../protocols/variables/entries.ts';
 import { Seals, sealKeysMap } from '../../protocols/variables/learning/seals.ts';
 import { sumsMap, TrialLogs } from '../../protocols/variables/learning/trial-logs.ts';
 import { MeshVariables } from '../../protocols/variables/mesh-variables.ts';
-import type { VariableMirror } from '../../protocols/variables/mirror/mirror.ts';
+import type { VariableMirror } from '../../protocols/variables/mirror.ts';
 import { callerInRun } from '../../work/workflows/flow/flow-variable.ts';
 import type { Assembly } from '../parts.ts';
 import { defineService } from '../service.ts';

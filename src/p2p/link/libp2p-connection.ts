@@ -1,4 +1,5 @@
 /** The frames of a link on a connection that Noise has secured. */
+
 import type { MessageStream } from '@libp2p/interface';
 import { Writer } from '../../base/encoding/byte-fields.ts';
 import { asError } from '../../base/errors.ts';
@@ -8,9 +9,8 @@ import { FrameParser } from '../libp2p/frames.ts';
 import { setReading } from '../libp2p/message-streams.ts';
 import { Allowance } from '../limits/allowance.ts';
 import type { ChannelReceiver } from '../network.ts';
-import { maxFrameBytes } from './frames.ts';
-import { maxWindowBytes } from './sender.ts';
 import type { LinkConnection } from './transport.ts';
+import { maxFrameBytes, maxWindowBytes } from './transport.ts';
 
 /**
  * Frames that a node reads from one link in a second. Further ones wait.

@@ -1,6 +1,10 @@
 /** What a link needs from a network: encrypted connections between strangers. It is separate from the mesh's `Network`. */
 import type { ChannelReceiver, NetworkCounters } from '../network.ts';
 
+export const maxFrameBytes = 65_536;
+/** The most that a sender may have in flight: 80 Mbit/s at a round trip of 100 ms. */
+export const maxWindowBytes = 1_048_576;
+
 /** A reliable, ordered sequence of frames in each direction. */
 export interface LinkConnection {
   /** Equal at both ends, and unique to this connection. A signature over it is useless on any other connection. */

@@ -22,7 +22,7 @@ import type {
   TrialOptions,
   TrialRequest,
 } from './learning-types.ts';
-import type { MirroredValue } from './mirror/mirror.ts';
+import type { MirroredValue } from './mirror.ts';
 import { OwnDefinition } from './own-definition.ts';
 import { SharedAgreement } from './shared-agreement.ts';
 import { ShownValue } from './shown-value.ts';

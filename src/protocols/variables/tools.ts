@@ -9,7 +9,7 @@ import type { MapAgreements } from './agreed/map-agreements.ts';
 import type { Caller } from './learning/caller.ts';
 import type { Seals } from './learning/seals.ts';
 import type { TrialLogs } from './learning/trial-logs.ts';
-import type { VariableMirror } from './mirror/mirror.ts';
+import type { VariableMirror } from './mirror.ts';
 
 export interface LearningTools {
   readonly logs: Pick<TrialLogs, 'of'>;

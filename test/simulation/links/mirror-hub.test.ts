@@ -12,10 +12,10 @@ import {
   valueRequest,
   variableRequest,
 } from '../../../src/features/links/mirrors/protocol.ts';
+import { parcelCodec } from '../../../src/features/links/mirrors/variables/parcel.ts';
 import { linksOf, NodeLinks } from '../../../src/features/links/node/node-links.ts';
 import type { Mesh } from '../../../src/index.ts';
 import { CommandClient } from '../../../src/protocols/store/client/client.ts';
-import { parcelCodec } from '../../../src/protocols/variables/mirror/parcel.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { size } from '../seeds.ts';
 import { findingOf, quiet, shopWith, until } from './mirrors.ts';

@@ -5,8 +5,8 @@ import { encodeValue } from '../../../base/encoding/codec.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { LinkRequest } from '../../../base/links/links.ts';
 import { bytes, whole } from '../../../protocols/store/declare.ts';
-import { parcelCodec } from '../../../protocols/variables/mirror/parcel.ts';
 import { type Rule, type Sort, sorts } from './rules.ts';
+import { parcelCodec } from './variables/parcel.ts';
 
 /**
  * Maps and variables that one site mirrors. With more, its mirror stops, and its health says so.

@@ -3,10 +3,10 @@ import * as v from 'valibot';
 import { defaultLimits, resources } from '../../../base/access/grant.ts';
 import { decodeValue, encodeValue } from '../../../base/encoding/codec.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import { linkGrantEntries } from '../../../node/link-options.ts';
 import { parseReply } from '../../../protocols/store/store.ts';
+import type { LinkGrant } from '../api/mesh-links.ts';
 import { maxGrantBytes } from '../validator/rows.ts';
-import type { LinkGrant } from './mesh-links.ts';
+import { linkGrantEntries } from './options.ts';
 
 export const givenGrant = v.pipe(
   v.custom<object>((given) => !Array.isArray(given), 'must be an object, such as { agents: [...] }'),

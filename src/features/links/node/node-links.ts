@@ -13,8 +13,8 @@ import type { Finding } from '../../../base/reporting/finding.ts';
 import { Emitter } from '../../../base/runtime/emitter.ts';
 import type { FormerFeed } from '../../../crdt/feeds/feed-file.ts';
 import type { MeshStatus } from '../../../node/health/status.ts';
+import type { MeshLinks } from '../api/mesh-links.ts';
 import { loadSide } from './load-side.ts';
-import type { MeshLinks } from './mesh-links.ts';
 import { hubEntry, type LateParts, type NodeParts, relayProtocol, type Served, type Side } from './side.ts';
 
 const byApi = new WeakMap<MeshLinks, Links>();

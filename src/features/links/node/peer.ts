@@ -5,8 +5,8 @@ import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type LinkPeer, subjectOfLink } from '../../../base/links/links.ts';
 import { callListener } from '../../../base/runtime/emitter.ts';
+import type { LinkGrant } from '../api/mesh-links.ts';
 import { bytesOfKey } from './keys.ts';
-import type { LinkGrant } from './mesh-links.ts';
 import type { SideParts } from './side.ts';
 
 /** What a site without an `offer` lets its hub do, within the site's own home. */

@@ -4,10 +4,10 @@ import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Deadline, untilAborted } from '../../../base/runtime/waiting.ts';
 import { openTimeoutMs, reach } from '../../../p2p/channels/outbound-channel.ts';
-import type { RequestHandler } from '../../../p2p/link/responder.ts';
-import { LinkSession, type SessionLimits } from '../../../p2p/link/session.ts';
 import type { LinkConnection } from '../../../p2p/link/transport.ts';
 import type { Channel } from '../../../p2p/network.ts';
+import type { RequestHandler } from '../session/responder.ts';
+import { LinkSession, type SessionLimits } from '../session/session.ts';
 import { relayProtocol, type SideParts } from './side.ts';
 
 /** The limits of each link apply behind these. */

@@ -2,9 +2,9 @@
 import * as v from 'valibot';
 import { QuorateError } from '../../../base/errors.ts';
 import { type LinkRequest, linkRequest } from '../../../base/links/links.ts';
-import { addresses, count, key, kinds, secret, signature, siteName, word } from '../../../base/links/shapes.ts';
 import { ratchetSchema } from '../validator/ratchet.ts';
 import { maxSuccessions, successionSchema } from '../validator/rows.ts';
+import { addresses, count, key, kinds, secret, signature, siteName, word } from '../wire/shapes.ts';
 import { statedGrant } from './grants.ts';
 
 const lineage = {

@@ -3,7 +3,7 @@ import type { ClientLimits } from '../../../base/access/access.ts';
 import { redacted } from '../../../base/access/redact.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import type { LinkContext, LinkPeer } from '../../../base/links/links.ts';
-import type { SessionLimits } from '../../../p2p/link/session.ts';
+import type { SessionLimits } from '../session/session.ts';
 import { checkInput } from './requests.ts';
 import type { SideParts } from './side.ts';
 

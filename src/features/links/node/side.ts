@@ -12,7 +12,7 @@ import type { MeshMembership } from '../../../protocols/membership/mesh-membersh
 import { entryKeys } from '../../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
-import type { MeshLinks } from './mesh-links.ts';
+import type { MeshLinks } from '../api/mesh-links.ts';
 
 /** Carries a request from any node of a mesh to the one that has the link's connection. */
 export const relayProtocol = '/quorate/link-relay/1';

@@ -1,6 +1,6 @@
 /** The requests on the rows of links, and their answers. A command may be repeated. */
 import * as v from 'valibot';
-import { count, key, kinds, secret, siteName, word } from '../../../base/links/shapes.ts';
+import { count, key, kinds, secret, siteName, word } from '../wire/shapes.ts';
 import { refusals } from './admission.ts';
 import { ratchetSchema } from './ratchet.ts';
 import { encodedGrant, holderSchema, hubSchema, siteSchema, successionSchema, uplinkSchema } from './rows.ts';

@@ -7,7 +7,7 @@
  * A site drops a mark only when the hub has confirmed a later one. So no lost or late message can lock it out.
  */
 import * as v from 'valibot';
-import { count, word } from '../../../base/links/shapes.ts';
+import { count, word } from '../wire/shapes.ts';
 
 /** A full list is presented as it is, so a site that is refused for months stops writing. */
 const maxMarks = 32;

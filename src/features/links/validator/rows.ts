@@ -1,7 +1,7 @@
 /** The rows of links. A hub has its key and its sites in the root, and a site has its *uplink* in its home. */
 import * as v from 'valibot';
-import { addresses, count, key, kinds, secret, signature, word } from '../../../base/links/shapes.ts';
 import { bytes, node, type RowReader, table } from '../../../protocols/store/declare.ts';
+import { addresses, count, key, kinds, secret, signature, word } from '../wire/shapes.ts';
 import { ratchetSchema } from './ratchet.ts';
 
 /**

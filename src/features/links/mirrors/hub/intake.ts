@@ -14,8 +14,8 @@ import { unwrap } from '../../../../protocols/store/store.ts';
 import type { Definition } from '../../../../protocols/variables/definition.ts';
 import { baseKeyOf } from '../../../../protocols/variables/learning/trial-log.ts';
 import { sumsMap } from '../../../../protocols/variables/learning/trial-logs.ts';
-import { fold } from '../../../../protocols/variables/mirror/parcel.ts';
 import type { Home } from '../../../../work/homes/homes.ts';
+import { fold } from '../variables/parcel.ts';
 
 /** A node saves its own trials only after the base has rested for up to 6 s, so the parcels of all nodes leave it more. */
 const restMs = 7_000;

@@ -10,7 +10,6 @@ import { maxNameLength } from '../../../../protocols/store/declare.ts';
 import type { Following } from '../../../../protocols/store/store.ts';
 import type { Definition } from '../../../../protocols/variables/definition.ts';
 import type { MeshVariables } from '../../../../protocols/variables/mesh-variables.ts';
-import { parcelCodec } from '../../../../protocols/variables/mirror/parcel.ts';
 import type { Home } from '../../../../work/homes/homes.ts';
 import {
   changesRequest,
@@ -25,6 +24,7 @@ import {
 import { isMirrorable, isOfVariable } from '../rows/names.ts';
 import { changesPage, differencePage, fingerprintsPage } from '../rows/requests.ts';
 import { rulesOf, type Sort } from '../rules.ts';
+import { parcelCodec } from '../variables/parcel.ts';
 import { Intake } from './intake.ts';
 import { Listings } from './listings.ts';
 import { MapSource } from './map-source.ts';

@@ -11,9 +11,9 @@ import { agreementsMap } from '../../../../protocols/variables/agreed/map-agreem
 import { contributionKey, definitionKey } from '../../../../protocols/variables/entries.ts';
 import { baseKeyOf } from '../../../../protocols/variables/learning/trial-log.ts';
 import { sumsMap } from '../../../../protocols/variables/learning/trial-logs.ts';
-import { editionOf } from '../../../../protocols/variables/mirror/edition.ts';
 import { checkCount, digestOf, type Head, maxMirroredItems } from '../protocol.ts';
 import type { Rule } from '../rules.ts';
+import { editionOf } from '../variables/edition.ts';
 
 /** What a variable that learns all day costs each site: about 1 MB a day. */
 const bytesPerSecond = 12;

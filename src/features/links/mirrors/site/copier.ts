@@ -8,7 +8,6 @@ import { Alarm } from '../../../../base/runtime/alarm.ts';
 import { Backoff } from '../../../../base/runtime/backoff.ts';
 import { delay } from '../../../../base/runtime/clock.ts';
 import { firstOf } from '../../../../base/runtime/waiting.ts';
-import { readEdition } from '../../../../protocols/variables/mirror/edition.ts';
 import {
   byId,
   checkCount,
@@ -23,6 +22,7 @@ import {
   variableRequest,
 } from '../protocol.ts';
 import { covers, intersection, type Rule } from '../rules.ts';
+import { readEdition } from '../variables/edition.ts';
 import { Wakeup } from '../wakeup.ts';
 import { type Item, itemKey } from './catalog.ts';
 import { MapCopy, malformed } from './map-copy.ts';

@@ -1,4 +1,5 @@
 /** The mirror of a site: the hub's maps and variables that its grant lets it read, in the rows of its own home. */
+
 import { reportUnless } from '../../../../base/catching.ts';
 import { stopped } from '../../../../base/errors.ts';
 import { hubName, type Links } from '../../../../base/links/links.ts';
@@ -6,12 +7,13 @@ import { type Finding, warn } from '../../../../base/reporting/finding.ts';
 import { within } from '../../../../base/runtime/waiting.ts';
 import type { Coordination } from '../../../../protocols/coordination/coordination.ts';
 import type { SharedEntries } from '../../../../protocols/sharing/shared-entries.ts';
-import { readEdition } from '../../../../protocols/variables/mirror/edition.ts';
-import { FleetTrials } from '../../../../protocols/variables/mirror/fleet-trials.ts';
-import { HubValue } from '../../../../protocols/variables/mirror/hub-value.ts';
-import type { VariableCopy, VariableMirror } from '../../../../protocols/variables/mirror/mirror.ts';
-import { SiteClock } from '../../../../protocols/variables/mirror/site-clock.ts';
+import type { VariableMirror } from '../../../../protocols/variables/mirror.ts';
 import type { Home } from '../../../../work/homes/homes.ts';
+import type { VariableCopy } from '../variables/edition.ts';
+import { readEdition } from '../variables/edition.ts';
+import { FleetTrials } from '../variables/fleet-trials.ts';
+import { HubValue } from '../variables/hub-value.ts';
+import { SiteClock } from '../variables/site-clock.ts';
 import { Age } from './age.ts';
 import { Catalog, itemKey } from './catalog.ts';
 import { Copier } from './copier.ts';

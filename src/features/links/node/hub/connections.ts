@@ -6,9 +6,9 @@ import { codeOf, reportUnless } from '../../../../base/catching.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import type { LinkPeer } from '../../../../base/links/links.ts';
 import { every } from '../../../../base/runtime/clock.ts';
-import { LinkSession } from '../../../../p2p/link/session.ts';
 import type { LinkConnection, LinkTransport } from '../../../../p2p/link/transport.ts';
 import { isExpected } from '../../../../protocols/store/store.ts';
+import { LinkSession } from '../../session/session.ts';
 import type { Hub } from '../../validator/rows.ts';
 import { lineageSince, randomWord } from '../keys.ts';
 import {

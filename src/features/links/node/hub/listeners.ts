@@ -3,8 +3,8 @@ import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
 import { keepNewest } from '../../../../base/collections/maps.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { addresses, maxAddresses, word } from '../../../../base/links/shapes.ts';
 import type { Device } from '../../validator/rows.ts';
+import { addresses, maxAddresses, word } from '../../wire/shapes.ts';
 import { digestOf, randomWord } from '../keys.ts';
 import { hubEntry, type SideParts } from '../side.ts';
 

@@ -5,13 +5,13 @@
 import { reportUnless } from '../../../../base/catching.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { Invitation } from '../../../../base/links/invitation.ts';
 import { hubName } from '../../../../base/links/links.ts';
 import { Backoff } from '../../../../base/runtime/backoff.ts';
 import { delay, pause, type Rng } from '../../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
-import type { LinkSession } from '../../../../p2p/link/session.ts';
 import type { LinkTransport } from '../../../../p2p/link/transport.ts';
+import type { LinkSession } from '../../session/session.ts';
+import type { Invitation } from '../../wire/invitation.ts';
 import { randomWord } from '../keys.ts';
 import { type Replies, serve } from '../serving.ts';
 import { type SideParts, uplinkEntry } from '../side.ts';

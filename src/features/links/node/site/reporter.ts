@@ -4,12 +4,12 @@ import * as v from 'valibot';
 import { reportUnless } from '../../../../base/catching.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import { hubName } from '../../../../base/links/links.ts';
-import { kind, maxKinds } from '../../../../base/links/shapes.ts';
 import { within } from '../../../../base/runtime/waiting.ts';
-import type { LinkSession } from '../../../../p2p/link/session.ts';
 import type { OrderingOptions } from '../../../../protocols/store/options.ts';
 import { type Home, servedBy } from '../../../../work/homes/homes.ts';
 import { backlogsByLink } from '../../mail/backlogs.ts';
+import type { LinkSession } from '../../session/session.ts';
+import { kind, maxKinds } from '../../wire/shapes.ts';
 import { type Report, report } from '../requests.ts';
 import type { SideParts } from '../side.ts';
 

@@ -1,0 +1,73 @@
+/**
+ * An *edition* is what a site gets of a variable: the inputs of its value at the hub. The site computes the value itself,
+ * because a schema or a rule is code, which the node that holds the link may lack.
+ */
+
+import * as v from 'valibot';
+import type { Value } from '../../../../base/value.ts';
+import type { Versioned } from '../../../../protocols/coordination/primitives/atoms/atoms.ts';
+import type { SharedEntries } from '../../../../protocols/sharing/shared-entries.ts';
+import { bytes, decodedAs, node, whole } from '../../../../protocols/store/declare.ts';
+import { contributionKey, definitionKey, readDefinition } from '../../../../protocols/variables/entries.ts';
+import { baseCodec } from '../../../../protocols/variables/learning/sums/codec.ts';
+import type { MirrorReading } from '../../../../protocols/variables/mirror.ts';
+
+const entry = v.custom<Value>(() => true);
+const editionSchema = v.object({
+  definitions: v.array(v.string()),
+  contributions: v.array(v.tuple([node, entry])),
+  agreed: v.optional(v.object({ version: whole(1), value: entry })),
+  sums: v.optional(v.object({ version: whole(1), bytes: bytes(baseCodec.maxBytes) })),
+});
+
+export type Edition = v.InferOutput<typeof editionSchema>;
+
+/** One variable on a site's disk. */
+export interface VariableCopy {
+  readonly reading: MirrorReading;
+  /** Returns the same object until the edition changes. */
+  edition(): Edition | undefined;
+  /** Returns the sums that have left the site's base, and that the edition does not include yet. */
+  parcel(): Uint8Array | undefined;
+  onChange(listener: () => void): () => void;
+}
+
+export const labelOf = ({ version, digest }: { readonly version: number; readonly digest: string }): string =>
+  `${version} ${digest}`;
+
+/** Returns undefined if the variable has neither an agreed value nor a live node that defines it. */
+export function editionOf(
+  name: string,
+  entries: Pick<SharedEntries, 'of'>,
+  agreed: Versioned<Value> | undefined,
+  base: Versioned<Value> | undefined,
+): Edition | undefined {
+  const definers = new Map<string, string>();
+  for (const [author, given] of entries.of(definitionKey(name))) {
+    const definition = readDefinition(given);
+    if (definition?.facts['scope'] === 'cluster') definers.set(author, labelOf(definition));
+  }
+  if (definers.size === 0 && agreed === undefined) return undefined;
+  const contributions = [...entries.of(contributionKey(name))].filter(([author]) => definers.has(author));
+  return {
+    definitions: [...new Set(definers.values())].sort(),
+    contributions: contributions.sort(([a], [b]) => (a < b ? -1 : 1)),
+    agreed,
+    sums: base && { version: base.version, bytes: anonymous(base.value) },
+  };
+}
+
+/** Leaves out the writers and the reporters. A reporter is a short hash, against which a site could test users' names. */
+function anonymous(stored: Value): Uint8Array {
+  const { since = 0, tally } = baseCodec.decode(stored) ?? {};
+  return baseCodec.encode({ since, ranges: [], tally: { rows: tally?.rows ?? [], reporters: [] } });
+}
+
+const parsed = new WeakMap<Uint8Array, Edition | undefined>();
+
+/** Returns undefined for malformed bytes, and the same object for the same bytes. */
+export function readEdition(encoded: Uint8Array | undefined): Edition | undefined {
+  if (encoded === undefined) return undefined;
+  if (!parsed.has(encoded)) parsed.set(encoded, decodedAs(editionSchema, encoded, encoded.length));
+  return parsed.get(encoded);
+}

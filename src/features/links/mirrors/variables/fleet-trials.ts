@@ -1,0 +1,55 @@
+/** The trials that count at a site beside those in its own base: the hub's sums, and the parcel on its way there. */
+
+import type { Cell } from '../../../../protocols/variables/learning/evidence.ts';
+import type { ImportedList, ImportedTrials } from '../../../../protocols/variables/learning/imported-trials.ts';
+import { baseCodec } from '../../../../protocols/variables/learning/sums/codec.ts';
+import { compact } from '../../../../protocols/variables/learning/sums/compact.ts';
+import { keyOfPoint, pointOfKey } from '../../../../protocols/variables/learning/sums/events.ts';
+import { addTallies, after, emptyTally, type Tally } from '../../../../protocols/variables/learning/sums/tally.ts';
+import type { VariableCopy } from './edition.ts';
+
+export class FleetTrials implements ImportedTrials {
+  list: ImportedList = listOf(emptyTally);
+  readonly loaded = Promise.resolve();
+  onChange: (() => void) | undefined;
+  readonly #copy: VariableCopy;
+  #inputs: readonly unknown[] = [];
+  #since = 0;
+
+  constructor(copy: VariableCopy) {
+    this.#copy = copy;
+    this.#update();
+    copy.onChange(() => this.#update());
+  }
+
+  forget(stamp: number): void {
+    this.#since = Math.max(this.#since, stamp);
+    this.#update();
+  }
+
+  #update(): void {
+    const parts = [this.#copy.edition()?.sums?.bytes, this.#copy.parcel()];
+    const inputs = [...parts, this.#since];
+    if (inputs.every((input, index) => input === this.#inputs[index])) return;
+    this.#inputs = inputs;
+    const tally = parts.map((bytes) => baseCodec.decode(bytes)?.tally ?? emptyTally).reduce(addTallies);
+    this.list = listOf(after(tally, this.#since));
+    this.onChange?.();
+  }
+}
+
+function listOf(fleet: Tally): ImportedList {
+  let last: { readonly own: readonly Cell[]; readonly all: readonly Cell[] } | undefined;
+  return {
+    reporters: [],
+    has: () => false,
+    addTo(own) {
+      if (fleet.rows.length === 0) return own;
+      if (last?.own === own) return last.all;
+      const rows = own.map((cell) => ({ ...cell, point: keyOfPoint(cell.point) }));
+      const all = compact(addTallies(fleet, { rows, reporters: [] }));
+      last = { own, all: all.rows.map((row) => ({ ...row, point: pointOfKey(row.point) })) };
+      return last.all;
+    },
+  };
+}

@@ -1,0 +1,121 @@
+/** The option `link`: what it implies for the other options, and which of them contradict it. */
+import * as v from 'valibot';
+import type { Permission, Resource } from '../../../base/access/access.ts';
+import { grantEntries, resources } from '../../../base/access/grant.ts';
+import { type Problems, problemOf, problemsIn } from '../../../base/checks/arguments.ts';
+import { isQuorateError } from '../../../base/errors.ts';
+import type { MeshOptions, ResolvedOptions } from '../../../node/options.ts';
+import { decodeInvitation } from '../wire/invitation.ts';
+
+const linkVariable = 'QUORATE_LINK';
+
+const noInvitation = "must be the line that 'quorate invite' has printed";
+
+const crossing: readonly Resource[] = ['agents', 'workflows', 'runs', 'rounds', 'tasks', 'maps', 'variables'];
+
+/** A site reads its mirror, and uploads its sums with `report`. These verbs would give it nothing. */
+const unmirroredVerbs: readonly string[] = ['write', 'rate', 'try'];
+
+const fitsMirror = (permission: Permission): boolean =>
+  typeof permission === 'string' || !permission.can?.some((verb) => unmirroredVerbs.includes(verb));
+
+function mirrored(resource: 'maps' | 'variables', verbs: string): v.GenericSchema {
+  return v.pipe(
+    grantEntries[resource] as v.GenericSchema<readonly Permission[] | undefined>,
+    v.check(
+      (permissions = []) => permissions.every(fitsMirror),
+      `are mirrored across a link, so grant ${verbs}; to change one, call an agent of the hub`,
+    ),
+  );
+}
+
+/** The fields of a link's grant or offer. A permission that could have no effect is refused. */
+export const linkGrantEntries = {
+  ...grantEntries,
+  ...v.entriesFromList(
+    resources.filter((resource) => !crossing.includes(resource)),
+    v.optional(v.never('do not cross a link; grant the action of an agent that uses them')),
+  ),
+  maps: mirrored('maps', "'read'"),
+  variables: mirrored('variables', "'read' or 'report'"),
+  subject: v.optional(v.never("must be left out, because the subject of a link is 'link:NAME'")),
+};
+
+const linkSchema = v.strictObject({
+  invitation: v.pipe(v.string(noInvitation), v.trim()),
+  offer: v.optional(v.strictObject(linkGrantEntries)),
+});
+
+type Options = MeshOptions<unknown, unknown>;
+
+/** Returns the names of the site and of its hub's mesh. */
+export type ReadInvitation = (line: string) => { readonly name: string; readonly mesh?: string };
+
+interface LinkReading {
+  readonly link?: ResolvedOptions['link'];
+  readonly implied?: Pick<Options, 'mode' | 'name' | 'home' | 'listen'>;
+  readonly problems: Problems;
+}
+
+export function readLink(
+  options: Options,
+  env: NodeJS.ProcessEnv,
+  read: ReadInvitation = decodeInvitation,
+): LinkReading {
+  if (typeof options !== 'object') return { problems: {} };
+  const { mode = 'hybrid' } = options;
+  const line = (mode !== 'local' && env[linkVariable]) || undefined;
+  const { link: given = line } = options;
+  if (given === undefined || given === false) return { problems: {} };
+  const isLong = typeof given === 'object' && given !== null;
+  const long = isLong ? { ...given, invitation: given.invitation ?? line } : { invitation: given };
+  const source = line !== undefined && long.invitation === line ? linkVariable : 'link';
+  const refused = (problems: Problems): LinkReading => ({ implied: { mode }, problems });
+  if (mode === 'local') return refused({ link: "needs a disk and a network; leave out mode: 'local'" });
+
+  const parsed = v.safeParse(linkSchema, long, { message: problemOf });
+  if (!parsed.success) {
+    const found = Object.entries(problemsIn(parsed.issues));
+    return refused(Object.fromEntries(found.map(([path, text]) => [isLong ? `link.${path}` : source, text])));
+  }
+  let invitation: ReturnType<ReadInvitation>;
+  try {
+    invitation = read(parsed.output.invitation);
+  } catch (error) {
+    if (!isQuorateError(error)) throw error;
+    return refused({ [source]: `cannot be used. ${error.message.replace(/\.$/, '')}` });
+  }
+  const { name } = invitation;
+  const ofDevice = mode === 'hybrid' && { name: options.name ?? name, listen: options.listen ?? [] };
+  return {
+    link: { ...parsed.output, name } as ResolvedOptions['link'],
+    implied: { mode, home: name, ...ofDevice },
+    problems: conflicts({ ...options, mode }, invitation),
+  };
+}
+
+function conflicts(options: Options, { name, mesh: meshOfHub }: ReturnType<ReadInvitation>): Problems {
+  const { mode, mesh = 'default', coordination } = options;
+  const problems: Problems = {};
+  for (const option of mode === 'hybrid' ? (['zone', 'home'] as const) : (['home'] as const)) {
+    if ((options[option] ?? name) !== name)
+      problems[option] = `must be '${name}', as in the invitation; leave it out, or invite '${options[option]}'`;
+  }
+  if (options.acceptLinks !== undefined)
+    problems['acceptLinks'] = `is for a hub, and this node is the site '${name}'; leave it out, or pass link: false`;
+  if (mode === 'cluster') {
+    if (mesh === meshOfHub && options.discover !== false)
+      problems['mesh'] =
+        `is also the name of the hub's mesh, which this node would join on the same machine; choose another, or pass discover: false`;
+    return problems;
+  }
+  const noRoot = "is about the validators of a whole mesh, and a linked site has only its home's";
+  for (const option of ['validators', 'f', 'group'] as const) {
+    if (coordination?.[option] !== undefined) problems[`coordination.${option}`] = `${noRoot}; leave it out`;
+  }
+  if (options.mirrorAccess === true)
+    problems['mirrorAccess'] = 'is for members; a linked site signs and checks its own tokens, so leave it out';
+  if (options.replicate === 'zone')
+    problems['replicate'] = 'is for members; a linked site replicates nothing of its hub, so leave it out';
+  return problems;
+}

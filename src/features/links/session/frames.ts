@@ -1,0 +1,63 @@
+/** The frames of a link (docs/protocol/link-frames.md). A later release may add types, and append fields to any. */
+
+import { blob, type Field, Reader, record, uint, type ValueOf, Writer } from '../../../base/encoding/byte-fields.ts';
+import { maxFrameBytes } from '../../../p2p/link/transport.ts';
+
+const bytes = blob(maxFrameBytes);
+const empty = record<Record<never, never>>({});
+const ofRequest = record<{ id: number }>({ id: uint });
+/** The start of a value of `length` bytes. If `bytes` is shorter, parts follow in the same lane. */
+const head = record<{ id: number; lane: number; length: number; bytes: Uint8Array }>({
+  id: uint,
+  lane: uint,
+  length: uint,
+  bytes,
+});
+
+/** The position of a type is its number on the wire, so only append. */
+const layouts = {
+  ping: empty,
+  pong: empty,
+  close: record<{ bytes: Uint8Array }>({ bytes }),
+  request: head,
+  reply: head,
+  item: head,
+  error: head,
+  part: record<{ lane: number; bytes: Uint8Array }>({ lane: uint, bytes }),
+  end: ofRequest,
+  cancel: ofRequest,
+  credit: record<{ id: number; amount: number }>({ id: uint, amount: uint }),
+};
+
+type FrameType = keyof typeof layouts;
+export type Frame = { [Type in FrameType]: { readonly type: Type } & ValueOf<(typeof layouts)[Type]> }[FrameType];
+export type Head = Extract<Frame, { readonly length: number }>;
+export type Part = Extract<Frame, { readonly type: 'part' }>;
+
+const types = Object.keys(layouts) as readonly FrameType[];
+
+export function encodeFrame(frame: Frame): Uint8Array {
+  const writer = new Writer().uint(types.indexOf(frame.type));
+  (layouts[frame.type] as Field<unknown>).write(writer, frame);
+  return writer.finish();
+}
+
+/** Never throws. The bytes in the result are views of the input. */
+export function decodeFrame(encoded: Uint8Array): Frame | 'unknown' | 'malformed' {
+  const reader = new Reader(encoded);
+  const type = types[reader.uint()];
+  if (type === undefined) return 'unknown';
+  const fields = layouts[type].read(reader);
+  return reader.failed ? 'malformed' : ({ type, ...fields } as Frame);
+}
+
+/** The longest value of each lane. A lane carries one value at a time, so none waits behind a much larger one. */
+export const laneBytes: readonly number[] = [2_048, 65_536, 1_048_576, Infinity, Infinity];
+/** The lane of requests that must keep their order, whatever their sizes. */
+export const orderedLane = 4;
+
+/** The credit with which a stream begins. An item may be sent while any credit is left. */
+export const initialCredit = 131_072;
+
+/** Returns the credit that an item takes. The fixed part keeps a producer at most 32 items ahead of its reader. */
+export const costOfItem = (length: number): number => length + 4_096;
