@@ -23,7 +23,7 @@ export function createReducers(verify: VerifySignature, stateMachines: readonly 
     verify,
     stateMachines,
     guard: joinGuards(guards),
-    ownsRows: (rows, agent) => services.some((service) => service.ownsRows?.(rows, agent)),
+    agentRows: services.flatMap((service) => service.agentRows ?? []),
     endingPasses: services.flatMap((service) => service.endingPass ?? []),
     onBan(subject, isBanned, context) {
       for (const service of services) service.onBan?.(subject, isBanned, context);

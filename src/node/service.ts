@@ -1,7 +1,7 @@
 /** What a service consists of. Those of the core are in `wiring/`, and those of a feature in its `service.ts`. */
 
 import type { Guards } from '../agents/shared/guard/guard.ts';
-import type { OwnsRows } from '../agents/shared/states/reducer.ts';
+import type { AgentRows } from '../agents/shared/states/reducer.ts';
 import type { Finding } from '../base/reporting/finding.ts';
 import type { ReducerParts } from '../protocols/coordination/primitives/primitive.ts';
 import type { Reducers, RowReducer } from '../protocols/store/declare.ts';
@@ -37,8 +37,8 @@ interface ValidatorSide {
   extend?(reducer: Reducers[number]): Reducers[number] | undefined;
   /** Who may give each command. No machine can be built while a command lacks a guard. */
   readonly guards?: Guards;
-  /** Returns whether the service stores anything for an agent. */
-  readonly ownsRows?: OwnsRows;
+  /** What the service stores for an agent. */
+  readonly agentRows?: readonly AgentRows[];
   readonly onBan?: OnBan;
   /** Ends the service's share of a subject's work, after the subject's runs and tasks. */
   readonly endingPass?: Pass;
@@ -47,7 +47,7 @@ interface ValidatorSide {
 /** What reducers get, with the declarations of all services joined. */
 export interface ValidatorParts extends ReducerParts {
   readonly guard: NonNullable<RowReducer['guard']>;
-  readonly ownsRows: OwnsRows;
+  readonly agentRows: readonly AgentRows[];
   readonly onBan: OnBan;
   readonly endingPasses: readonly Pass[];
 }

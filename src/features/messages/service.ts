@@ -57,7 +57,10 @@ export const messagesService = defineService({
   reducers: () => [new ConvertingChannelsReducer()],
   extend: (reducer) => (reducer instanceof EndingsReducer ? withMessages(reducer) : undefined),
   guards,
-  ownsRows: (rows, agent) => hasSentToItself(rows, agent) || hasSubscriptions(rows, agent),
+  agentRows: [
+    { exist: hasSubscriptions, droppedBy: 'journal.drop' },
+    { exist: hasSentToItself, droppedBy: 'channels.dropOwn' },
+  ],
   endingPass: endingMessages,
   start({ lifecycle }, { homes, coordination }: Needs<'homes' | 'coordination'>) {
     const channels = new ChannelDrivers(homes);

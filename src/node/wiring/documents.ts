@@ -25,7 +25,7 @@ export const documentsService = defineService({
     'documents.mark': ({ name }, sender) => ofPrefix(name, sender),
     'documents.disown': ({ name, scope }, sender) => ofPrefix(scope === 'agent' ? `${name}/` : name, sender),
   }),
-  ownsRows: hasDocument,
+  agentRows: [{ exist: hasDocument }],
   start(assembly, { platform, policies, entries }: Needs<'platform' | 'policies' | 'entries'>, later) {
     const updateLog = new OrderedDocuments({ policies, clock: assembly.clock, entries, homes: () => later.homes });
     const documents = platform.documents({ ...assembly, logger: assembly.options.logger, entries, updateLog });

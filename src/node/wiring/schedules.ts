@@ -55,7 +55,7 @@ export const schedulesService = defineService({
   logsAs: 'coordination',
   reducers: () => [new SchedulesReducer()],
   guards,
-  ownsRows: (rows, agent) => hasNameWith(rows, schedules, alarmsOf(agent)),
+  agentRows: [{ exist: (rows, agent) => hasNameWith(rows, schedules, alarmsOf(agent)) }],
   start: (assembly, parts: Needed) => ({
     scheduleDrivers: fireSchedules(assembly, parts),
     schedules: new HomeSchedules(parts.homes, parts.warn),

@@ -29,7 +29,7 @@ export const streamsService = defineService({
     'streams.deleteReader': byName,
     'streams.deleteAll': ({ prefix }, sender) => ofPrefix(prefix, sender),
   }),
-  ownsRows: (rows, agent) => hasNameWith(rows, heads, `${agent}/`),
+  agentRows: [{ exist: (rows, agent) => hasNameWith(rows, heads, `${agent}/`) }],
   start({ options }, { homes }: Needs<'homes'>) {
     // A single process commits at once, so items can share a command only by waiting for the end of the turn.
     const defer = (run: () => void): void => void (options.mode === 'local' ? setImmediate(run) : queueMicrotask(run));

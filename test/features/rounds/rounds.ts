@@ -5,6 +5,7 @@ import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../src/base/value.ts';
 import { createJournal } from '../../../src/features/journal.ts';
 import { ChannelsReducer } from '../../../src/features/messages/channels/reducer.ts';
+import { messagesService } from '../../../src/features/messages/service.ts';
 import type { Participant } from '../../../src/features/rounds/validator/commands.ts';
 import { type Asking, entriesToOpen } from '../../../src/features/rounds/validator/opening.ts';
 import { RoundsReducer } from '../../../src/features/rounds/validator/queries.ts';
@@ -39,7 +40,14 @@ export const opening = (call: number, participants: readonly Participant[], more
 
 export class Rounds extends Journals {
   constructor(channels = new ChannelsReducer()) {
-    super(new CoordinationMachine([createJournal(), new StatesReducer(), channels, new RoundsReducer()]));
+    super(
+      new CoordinationMachine([
+        createJournal(),
+        new StatesReducer(messagesService.agentRows),
+        channels,
+        new RoundsReducer(),
+      ]),
+    );
     this.attend();
     this.must({ kind: 'journal.start', id: 'asker', workflow: 'build', input: question, subject: 'owner' });
   }

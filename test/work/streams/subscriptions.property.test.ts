@@ -6,6 +6,7 @@ import { StatesReducer } from '../../../src/agents/shared/states/reducer.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../src/base/value.ts';
 import { createJournal } from '../../../src/features/journal.ts';
+import { messagesService } from '../../../src/features/messages/service.ts';
 import { done, type RowReducer } from '../../../src/protocols/store/declare.ts';
 import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
 import { portionItems } from '../../../src/work/streams/answering.ts';
@@ -38,7 +39,7 @@ class Group extends Journals {
       apply: ({ message }) => done(posted.push(message)),
       query: () => done(),
     };
-    const reducers = [createJournal(), new StatesReducer(), new StreamsReducer(), channels];
+    const reducers = [createJournal(), new StatesReducer(messagesService.agentRows), new StreamsReducer(), channels];
     super(new CoordinationMachine(reducers, undefined, { quotaBytes }));
     this.posted = posted;
   }

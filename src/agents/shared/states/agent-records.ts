@@ -11,7 +11,6 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { stampToMs } from '../../../base/runtime/hlc.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
-import { delayedOfAgent } from '../../../features/messages/channels/commands.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { decodeStored, isReleased, parseReply, type Sent, type Store, unwrap } from '../../../protocols/store/store.ts';
@@ -34,6 +33,14 @@ import {
 import { FencedStore, listingOf, type Made, RecordHolder } from './fenced-store.ts';
 import { readVersioned } from './stored-form.ts';
 import { inRank, versionOf } from './version-vector.ts';
+
+/** The answer to `channels.delayedOf`. */
+const delayedOfAgent = v.object({
+  messages: v.array(
+    v.object({ id: v.string(), from: v.optional(v.string()), to: v.string(), action: v.string(), at: v.number() }),
+  ),
+  hasMore: v.boolean(),
+});
 
 export interface TakeOptions extends OrderingOptions {
   /** The agent's input, which is kept if the take creates the record. Default: none. */

@@ -16,8 +16,6 @@ import { decodeInert, encodeValue } from '../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { msToStamp } from '../../../base/runtime/hlc.ts';
 import { isPlainObject } from '../../../crdt/registry/record.ts';
-import { hasSentToItself } from '../../../features/messages/channels/by-agent.ts';
-import { hasSubscriptions } from '../../../features/messages/validator/subscriptions.ts';
 import {
   type Answer,
   done,
@@ -108,18 +106,22 @@ export const maxConflicts = 3;
 /** The most ids in a page of a list, or in one deletion. With their kinds and holders, they fit into one answer. */
 const pageIds = 100;
 
-/** Whether other reducers keep something of this agent. */
-export type OwnsRows = (rows: RowReader, id: string) => boolean;
+/** One sort of rows that another reducer keeps for an agent. An agent that has any is not dropped as blank. */
+export interface AgentRows {
+  exist(rows: RowReader, agent: string): boolean;
+  /** The kind of the command that deletes them together with the agent. Its only field is `agent`. */
+  readonly droppedBy?: string;
+}
 
 export class StatesReducer implements RowReducer<Command | IndexCommand, Query> {
   readonly name = 'states';
   readonly commands = commands;
   readonly queries = queries;
   readonly renewal = 'states.attend';
-  readonly #ownsRows: OwnsRows;
+  readonly #agentRows: readonly AgentRows[];
 
-  constructor(ownsRows: OwnsRows = () => false) {
-    this.#ownsRows = ownsRows;
+  constructor(agentRows: readonly AgentRows[] = []) {
+    this.#agentRows = agentRows;
   }
 
   quotaClassOf(command: Command | IndexCommand): QuotaClass {
@@ -132,7 +134,7 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
   apply(command: Command | IndexCommand, context: RowCommandContext): Answer {
     switch (command.kind) {
       case 'states.save':
-        return file(command, context);
+        return file(command, this.#agentRows, context);
       case 'states.write':
         return write(command, context);
       case 'states.trial':
@@ -140,9 +142,9 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
       case 'states.keep':
         return keep(command, context);
       case 'states.delete':
-        return done(erase(command.id, savesOf(context.rows, command.id), context));
+        return done(erase(command.id, savesOf(context.rows, command.id), this.#agentRows, context));
       case 'states.clear':
-        return clear(command, context);
+        return clear(command, this.#agentRows, context);
       case 'states.describe':
         return describeKind(command, context);
       case 'states.relist':
@@ -153,7 +155,7 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
         return done();
       }
       default:
-        return asIncarnation(command, this.#ownsRows, context);
+        return asIncarnation(command, this.#agentRows, context);
     }
   }
 
@@ -219,7 +221,7 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
 }
 
 /** Stores a save without a token. */
-function file({ id, save }: CommandOf<'save'>, context: RowCommandContext): Answer {
+function file({ id, save }: CommandOf<'save'>, agentRows: readonly AgentRows[], context: RowCommandContext): Answer {
   const before = savesOf(context.rows, id);
   if (before.some((other) => (isSameSave(other, save) ? isFenced(other) : replaces(other, save, context))))
     return done();
@@ -227,7 +229,7 @@ function file({ id, save }: CommandOf<'save'>, context: RowCommandContext): Answ
   if (stay.length >= maxConflicts || validHoldOf(context.rows, id) !== undefined) return refused('CONFLICT', { id });
   if (save.state === undefined) {
     putSave(id, { ...save, until: context.time + deletionMs }, { before, stay }, context);
-    if (!stay.some(exists)) deleteBelongings(id, context);
+    if (!stay.some(exists)) deleteBelongings(id, agentRows, context);
     return done();
   }
   putSave(id, save, { before, stay }, context);
@@ -291,18 +293,21 @@ function moveRun(agent: string, how: 'lost' | 'left', context: RowCommandContext
   if (isDue(context.rows, agent)) context.forward(command, context.client);
 }
 
-function deleteBelongings(agent: string, context: RowCommandContext): void {
-  const command = { kind: 'journal.drop', agent };
-  if (hasRuns(context.rows, agent) || hasSubscriptions(context.rows, agent)) context.forward(command, context.client);
-  const ofChannels = { kind: 'channels.dropOwn', agent };
-  if (hasSentToItself(context.rows, agent)) context.forward(ofChannels, context.client);
+function deleteBelongings(agent: string, agentRows: readonly AgentRows[], context: RowCommandContext): void {
+  const sent = new Set<string>();
+  for (const { exist, droppedBy: kind } of [{ exist: hasRuns, droppedBy: 'journal.drop' }, ...agentRows]) {
+    if (kind === undefined || sent.has(kind) || !exist(context.rows, agent)) continue;
+    sent.add(kind);
+    const command = { kind, agent };
+    context.forward(command, context.client);
+  }
   deleteLists(agent, asHolder(context.client), context);
   deleteAnswers(agent, context);
 }
 
 function asIncarnation(
   command: CommandOf<'attend' | 'take' | 'release'>,
-  ownsRows: OwnsRows,
+  agentRows: readonly AgentRows[],
   context: RowCommandContext,
 ): Answer {
   const { rows } = context;
@@ -321,7 +326,7 @@ function asIncarnation(
   letGo(session, id, isUnfinished, context);
   if (hold?.incarnation === number) moveRun(id, 'left', context);
   const fallsAsleep = hold?.incarnation === number && hold.crashes !== undefined && !isUnfinished;
-  if (fallsAsleep && context.features.dropsBlank) dropIfBlank(id, ownsRows, context);
+  if (fallsAsleep && context.features.dropsBlank) dropIfBlank(id, agentRows, context);
   if (isDoubtful || isKept) rows.put(attempts, [number, id], [attempt, true], asHolder(session.node));
   else rows.delete(attempts, [number, id]);
   return done(number);
@@ -425,7 +430,7 @@ function keep({ id, of }: CommandOf<'keep'>, context: RowCommandContext): Answer
 }
 
 /** Undoes `admit` for an agent that has kept nothing, so that a mere read of a mistyped key stores nothing. */
-function dropIfBlank(id: string, ownsRows: OwnsRows, context: RowCommandContext): void {
+function dropIfBlank(id: string, agentRows: readonly AgentRows[], context: RowCommandContext): void {
   const { rows, time } = context;
   const before = savesOf(rows, id);
   const [only, other] = before;
@@ -433,7 +438,7 @@ function dropIfBlank(id: string, ownsRows: OwnsRows, context: RowCommandContext)
   // The runs of a newcomer are only answers.
   const isNewcomer = rows.has(newcomers, [id]);
   if (rows.has(inputs, [id]) || (isNewcomer ? isDue(rows, id) : hasRuns(rows, id))) return;
-  if (ownsRows(rows, id)) {
+  if (agentRows.some(({ exist }) => exist(rows, id))) {
     if (isNewcomer && !isGuest(rows, id)) noteUse(id, context);
     return;
   }
@@ -443,9 +448,14 @@ function dropIfBlank(id: string, ownsRows: OwnsRows, context: RowCommandContext)
 }
 
 /** Returns whether the agent existed, or was held. */
-function erase(id: string, before: readonly StoredSave[], context: RowCommandContext): boolean {
+function erase(
+  id: string,
+  before: readonly StoredSave[],
+  agentRows: readonly AgentRows[],
+  context: RowCommandContext,
+): boolean {
   const wasHeld = withdraw(id, context);
-  deleteBelongings(id, context);
+  deleteBelongings(id, agentRows, context);
   if (context.rows.has(newcomers, [id])) context.rows.delete(newcomers, [id]);
   if (context.features.gone && isOfKnownKind(context.rows, id)) {
     putTombstone(id, context);
@@ -459,22 +469,32 @@ function erase(id: string, before: readonly StoredSave[], context: RowCommandCon
   return true;
 }
 
-function clear({ of, prefix, after }: CommandOf<'clear'>, context: RowCommandContext): Answer {
+function clear(
+  { of, prefix, after }: CommandOf<'clear'>,
+  agentRows: readonly AgentRows[],
+  context: RowCommandContext,
+): Answer {
   const { found, next } = pageOfSaves(context.rows, prefix, after, pageIds);
   const meant = [...found].filter(([, kept]) => kept.some((save) => exists(save) && save.kind === of));
-  for (const [id, kept] of meant) erase(id, kept, context);
+  for (const [id, kept] of meant) erase(id, kept, agentRows, context);
   const mayHaveGuests = context.features.gone && prefix.startsWith(`${of}/`);
-  const stoppedAt = mayHaveGuests ? eraseGuests(prefix, after, next, context) : undefined;
+  const stoppedAt = mayHaveGuests ? eraseGuests(prefix, after, next, agentRows, context) : undefined;
   return done({ deleted: meant.length, next: stoppedAt ?? next });
 }
 
 /** A sleeping guest has runs, but no record. Returns the id after which to go on, if that comes before `last`. */
-function eraseGuests(prefix: string, after: string | undefined, last: string | undefined, context: RowCommandContext) {
+function eraseGuests(
+  prefix: string,
+  after: string | undefined,
+  last: string | undefined,
+  agentRows: readonly AgentRows[],
+  context: RowCommandContext,
+) {
   let id = after;
   for (let count = 0; count < pageIds; count++) {
     id = context.rows.first(runsOfAgent, [], { from: [prefix], after: id === undefined ? undefined : [id] })?.[0][0];
     if (!id?.startsWith(prefix) || (last !== undefined && id > last)) return undefined;
-    if (!savesOf(context.rows, id).some(exists)) erase(id, [], context);
+    if (!savesOf(context.rows, id).some(exists)) erase(id, [], agentRows, context);
   }
   return id;
 }

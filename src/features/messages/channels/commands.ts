@@ -162,13 +162,6 @@ export const queries = v.variant('kind', [
 ]);
 export type ChannelQuery = v.InferOutput<typeof queries>;
 
-export const delayedOfAgent = v.object({
-  messages: v.array(
-    v.object({ id: v.string(), from: v.optional(v.string()), to: v.string(), action: v.string(), at: v.number() }),
-  ),
-  hasMore: v.boolean(),
-});
-
 export const channelState = v.object({
   ...asRead,
   origin: v.optional(name),

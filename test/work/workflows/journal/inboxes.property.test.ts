@@ -7,6 +7,7 @@ import type { Value } from '../../../../src/base/value.ts';
 import { createJournal } from '../../../../src/features/journal.ts';
 import type { ChannelState, RowsPage } from '../../../../src/features/messages/channels/commands.ts';
 import { ChannelsReducer } from '../../../../src/features/messages/channels/reducer.ts';
+import { messagesService } from '../../../../src/features/messages/service.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
 import { runs } from '../../../simulation/seeds.ts';
 import { day, Journals, nodes, type Owned } from './journals.ts';
@@ -24,7 +25,7 @@ interface Open {
 
 class Box {
   readonly journals = new Journals(
-    new CoordinationMachine([createJournal(), new StatesReducer(), new ChannelsReducer()]),
+    new CoordinationMachine([createJournal(), new StatesReducer(messagesService.agentRows), new ChannelsReducer()]),
   );
   /** In the order of arrival. */
   open: Open[] = [];

@@ -135,7 +135,7 @@ export interface Run {
   dependent: Dependent | undefined;
   /** The key of its rounds, once it has had one. A run that takes over its id inherits the key. */
   roundKey: number | undefined;
-  /** Set if it has such a successor: a number up to which its rounds are passed on (`rounds/retention.ts`). */
+  /** Set if it has such a successor: a number up to which its rounds are passed on (`rounds/validator/retention.ts`). */
   passedUpTo: number | undefined;
   /** A message that was cancelled with all work of its subject, and not by somebody who named it. */
   isEndedWithSubject: boolean;
