@@ -46,11 +46,8 @@ export const handleWithOptions =
 /** For an asynchronous method that takes a name and options. */
 export const byName =
   <Given extends Options, Result>(route: Route<[name: string, options: Given], Promise<Result>>) =>
-  async (given: string, options: Given): Promise<Result> => {
-    const { scope, rest } = split(route, options);
-    const name = fullName(route, given, scope);
-    return route.call(name, [name, rest]);
-  };
+  async (given: string, options: Given): Promise<Result> =>
+    handleWithOptions(route)(given, options);
 
 /** For an asynchronous method that takes the name as the option `id`, and makes one up if there is none. */
 export const byId =
