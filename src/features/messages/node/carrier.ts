@@ -63,6 +63,8 @@ export class MeshCarrier implements Carrier {
 
     const home = homes.at(name);
     const { client } = home.store;
+    // A delivery has its own timeout, which it would wait out if the home is cut off.
+    client.requireReach();
     const expected = homes.directory.homes.get(name)?.origin ?? former;
     // The answer to any query tells this node which group now runs under the home's name.
     const known = identityOf(home);

@@ -121,9 +121,14 @@ export class CommandClient {
     return () => void this.#latencyListeners.delete(listener);
   }
 
+  /** Throws if this node knows that it cannot reach the validators. */
+  requireReach(): void {
+    this.#parts.checkReach?.();
+  }
+
   /** Returns a call's timeout in milliseconds. For a call without one, throws if no validator is reachable. */
   timeoutOf(timeoutMs: number | undefined): number {
-    if (timeoutMs === undefined) this.#parts.checkReach?.();
+    if (timeoutMs === undefined) this.requireReach();
     return timeoutMs ?? this.#parts.timeoutMs;
   }
 
