@@ -14,7 +14,11 @@ export async function assemble<Custom>(
   const started: Service<AllParts>[] = [];
   const collect = (which: 'findings' | 'homeFindings'): Finding[] =>
     started.flatMap((service) => [...(service[which]?.(parts) ?? [])]);
-  const first: FirstParts = { platform: platform as Platform<unknown>, homeFindings: () => collect('homeFindings') };
+  const first: FirstParts = {
+    platform: platform as Platform<unknown>,
+    homeFindings: () => collect('homeFindings'),
+    subjectData: services.flatMap((service) => service.subjectData ?? []),
+  };
   // The loop adds the others. `PartsAfter` has checked that each is made before a service needs it.
   const parts = first as AllParts;
   for (const service of services) {

@@ -28,13 +28,15 @@ import type { HomeWorkflows } from '../work/workflows/home-workflows.ts';
 import type { RunStore } from '../work/workflows/run/tenure.ts';
 import type { HomeChannels } from './health/mesh-homes.ts';
 import type { Platform, PlatformCoordination } from './platform.ts';
-import type { SubjectParts } from './subjects/parts.ts';
+import type { SubjectData, SubjectParts } from './subjects/inventory.ts';
 import type { noAgents } from './wiring/zone-only.ts';
 
 export interface Parts {
   readonly platform: Platform<unknown>;
   /** Returns the `homeFindings` of all services that have started. */
   readonly homeFindings: () => Finding[];
+  /** The `subjectData` of all services. */
+  readonly subjectData: readonly SubjectData[];
   readonly hlc: HybridClock;
   /** Typed without the application's metadata, because services use only the common fields of agents. */
   readonly registry: LocalRegistry;

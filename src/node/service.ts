@@ -9,6 +9,7 @@ import type { OnBan } from '../work/endings/bans.ts';
 import type { Pass } from '../work/endings/reducer.ts';
 import type { Assembly } from './parts.ts';
 import type { Parts } from './service-parts.ts';
+import type { SubjectData } from './subjects/inventory.ts';
 
 /** `Needed` are the parts that it takes from earlier services, and `Made` those that it adds. */
 export interface Service<Needed = Parts, Made = unknown> extends ValidatorSide {
@@ -27,6 +28,8 @@ export interface Service<Needed = Parts, Made = unknown> extends ValidatorSide {
   findings?(parts: NoInfer<Needed & Made>): Iterable<Finding>;
   /** Returns the problems with the work of this node's own home, which its validators also report to other nodes. */
   homeFindings?(parts: NoInfer<Needed & Made>): Iterable<Finding>;
+  /** What it stores for a subject, for `access.export` and `access.erase`. */
+  readonly subjectData?: readonly SubjectData[];
 }
 
 /** What a service adds to the validators' state machine. It must be deterministic, and also runs without a node. */

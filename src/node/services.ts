@@ -61,7 +61,7 @@ const list = [
 ] as const;
 
 /** The parts that exist before any service starts. */
-export type FirstParts = Needs<'platform' | 'homeFindings'>;
+export type FirstParts = Needs<'platform' | 'homeFindings' | 'subjectData'>;
 export type AllParts = PartsAfter<typeof list, FirstParts>;
 
 export const services: readonly Service<AllParts>[] = list;

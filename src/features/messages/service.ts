@@ -4,7 +4,10 @@ import { internal, ofName, ofNames, open, unlessValidator } from '../../agents/s
 import { guardsOf } from '../../agents/shared/guard/guard.ts';
 import { defineService } from '../../node/service.ts';
 import type { Needs } from '../../node/service-parts.ts';
+import type { Inventory, SubjectData } from '../../node/subjects/inventory.ts';
 import { validatorJobs } from '../../node/wiring/between-homes.ts';
+import { bytes } from '../../protocols/store/declare.ts';
+import { unwrap } from '../../protocols/store/store.ts';
 import { EndingsReducer } from '../../work/endings/reducer.ts';
 import { servedBy } from '../../work/homes/homes.ts';
 import { kindAbove } from '../../work/host-rules.ts';
@@ -52,6 +55,30 @@ const guards = guardsOf<ChannelCommand | MessageCommand>({
   'channels.abandon': open,
 });
 
+const messageSchema = v.optional(v.object({ name: v.string(), value: v.optional(bytes()) }));
+
+const askFor = (inventory: Inventory, id: string) =>
+  inventory.ask({ kind: 'endings.message', of: inventory.subject, id }, messageSchema);
+
+const messageData: SubjectData = {
+  type: 'message',
+  stage: 'work',
+  async *find(inventory) {
+    for await (const [key] of inventory.things('message')) {
+      const found = await askFor(inventory, key);
+      if (found !== undefined) yield { item: { type: 'message', name: found.name, key }, isOwn: true };
+    }
+  },
+  async *read(inventory, { key = '' }) {
+    const stored = (await askFor(inventory, key))?.value;
+    if (stored !== undefined) yield await inventory.home.store.client.loadValue(stored, inventory.options);
+  },
+  async remove({ home, subject, options }, { key }) {
+    unwrap(await home.store.client.repeat({ kind: 'endings.erase', of: subject, id: key }, options));
+    return true;
+  },
+};
+
 export const messagesService = defineService({
   name: 'messages',
   reducers: () => [new ConvertingChannelsReducer()],
@@ -70,4 +97,5 @@ export const messagesService = defineService({
   },
   findings: ({ channels, homes }) => channels.findingsIn(homes.root),
   homeFindings: ({ channels, homes }) => (homes.own === undefined ? [] : channels.findingsIn(homes.own)),
+  subjectData: [messageData],
 });

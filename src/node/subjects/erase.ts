@@ -1,15 +1,12 @@
 /** Ends the work of a subject in one home, and deletes what is the subject's alone. */
 import { agentOfRun } from '../../base/access/owned-ids.ts';
 import type { Erasure, SubjectItem } from '../../base/access/subjects.ts';
-import { ignoring } from '../../base/catching.ts';
-import { isQuorateError } from '../../base/errors.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { knownScope } from '../../migrate/ending-scopes.ts';
 import { notAHost, unwrap, useSchema } from '../../protocols/store/store.ts';
 import type { Scope } from '../../work/ended-work.ts';
 import { progressSchema } from '../../work/endings/commands.ts';
-import { type Found, Inventory, type InventoryOptions } from './inventory.ts';
-import { groupsOf, type SubjectParts } from './parts.ts';
+import { type Found, groupsOf, Inventory, type InventoryOptions, type SubjectParts } from './inventory.ts';
 
 const atOnce = 64;
 /** How long an erasure waits for the next cancelled run to end. */
@@ -22,11 +19,6 @@ async function inPortions<T>(all: AsyncIterable<T> | Iterable<T>, act: (one: T) 
   for await (const one of all) if (portion.push(one) === atOnce) await Promise.all(portion.splice(0).map(act));
   await Promise.all(portion.map(act));
 }
-
-const hasReason =
-  (...reasons: readonly string[]) =>
-  (error: unknown): boolean =>
-    isQuorateError(error, 'NOT_PERMITTED') && reasons.includes(`${error.data['reason']}`);
 
 /** Cancels the actions of `defineAgent` that wait in a queue, and have never begun. */
 function withdrawCalls(inventory: Inventory): Promise<void> {
@@ -58,13 +50,6 @@ async function endInOrder(inventory: Inventory, scope: Scope): Promise<void> {
     await pause(parts.clock, progressMs, options.signal);
   }
 }
-
-const cancelRun = ({ parts, home, options }: Inventory, id: string): Promise<unknown> =>
-  parts.workflows
-    .at(home)
-    .get(id)
-    .cancel(options)
-    .catch(ignoring('NOT_FOUND', hasReason('ended')));
 
 export function sumOfErasures(all: readonly Erasure[]): Erasure {
   const kept = new Map(all.flatMap((one) => one.kept).map((item) => [JSON.stringify(item), item]));
@@ -119,42 +104,17 @@ async function eraseFrom(inventory: Inventory): Promise<Erasure> {
   for await (const found of inventory.agents()) await erase(found);
   await drain(async () => {
     open.length = 0;
-    await inPortions(inventory.work(), erase);
+    await inPortions(inventory.find('work'), erase);
     return open.length;
   });
-  await inPortions(inventory.data(), erase);
+  await inPortions(inventory.find('data'), erase);
   const kept = (items: SubjectItem[], reason: 'shared' | 'open') => items.map((item) => ({ ...item, reason }));
   return { erased, kept: [...kept(open, 'open'), ...kept(shared, 'shared')] };
 }
 
 /** Returns false if it cannot be deleted yet. */
-async function remove(inventory: Inventory, { type, name, key = '' }: SubjectItem): Promise<boolean> {
-  const { parts, home, options } = inventory;
-  if (type === 'run') return removeRun(inventory, name);
-  if (type === 'task') {
-    const queue = home.coordination.tasks(name);
-    return (await queue.delete(key, options)) || (await queue.get(key, options)) === undefined;
-  }
-  if (type === 'agent') await parts.agents.delete(name, options);
-  else if (type === 'message')
-    unwrap(await home.store.client.repeat({ kind: 'endings.erase', of: inventory.subject, id: key }, options));
-  else if (type === 'round')
-    unwrap(await home.store.client.repeat({ kind: 'journal.vacate', id: name, subject: inventory.subject }, options));
-  else if (type === 'stream') await parts.streams.get(name).delete(options);
-  else if (type === 'document') await parts.documents.delete(name, options);
-  else await home.coordination.map(name).delete(key, options);
+async function remove(inventory: Inventory, item: SubjectItem): Promise<boolean> {
+  if (item.type !== 'agent') return inventory.dataOf(item).remove(inventory, item);
+  await inventory.parts.agents.delete(item.name, inventory.options);
   return true;
-}
-
-async function removeRun(inventory: Inventory, id: string): Promise<boolean> {
-  const { parts, home, options } = inventory;
-  try {
-    await parts.workflows.at(home).get(id).delete(options).catch(ignoring('NOT_FOUND'));
-    return true;
-  } catch (error) {
-    ignoring(hasReason('open', 'awaited', 'copying'))(error);
-    // It may have no share, or have come in just before the tokens ended.
-    if (hasReason('open')(error)) await cancelRun(inventory, id);
-    return false;
-  }
 }

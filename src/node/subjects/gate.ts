@@ -9,7 +9,7 @@ import { limitsLastMs, parseReply, unwrap, useSchema } from '../../protocols/sto
 import type { Home, Homes } from '../../work/homes/homes.ts';
 import { maxActivities } from '../../work/workflows/journal/commands.ts';
 import { callersSchema } from '../../work/workflows/journal/replies.ts';
-import { groupsOf, type SubjectParts } from './parts.ts';
+import { groupsOf, type SubjectParts } from './inventory.ts';
 
 const restateMs = limitsLastMs / 60;
 

@@ -1,19 +1,54 @@
 /** Finds what a subject has in one home, and decides what of that is the subject's alone. */
 
 import * as v from 'valibot';
+import type { Agents } from '../../agents/api/agents.ts';
+import type { Definitions } from '../../agents/durable/definition/callers.ts';
 import { documentNames } from '../../agents/shared/documents/commands.ts';
 import { kindsSchema, recordsSchema } from '../../agents/shared/states/commands.ts';
-import { isNamedAfter, spellingsOf } from '../../base/access/owned-ids.ts';
+import { spellingsOf } from '../../base/access/owned-ids.ts';
 import type { SubjectDataOptions, SubjectItem } from '../../base/access/subjects.ts';
+import type { Links } from '../../base/links/links.ts';
 import { linkIn, subjectFrom } from '../../base/links/users.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
+import type { Documents } from '../../protocols/documents/documents.ts';
 import { maxNameLength, type Sort } from '../../protocols/store/declare.ts';
 import { subjectsSchema } from '../../protocols/store/machine/subjects-reducer.ts';
 import { parseReply, type Sent, thingsSchema, unwrap } from '../../protocols/store/store.ts';
-import { messageSchema } from '../../work/endings/commands.ts';
-import type { Home } from '../../work/homes/homes.ts';
-import { callersSchema, listSchema } from '../../work/workflows/journal/replies.ts';
-import type { SubjectParts } from './parts.ts';
+import type { Home, Homes } from '../../work/homes/homes.ts';
+import { distinct } from '../../work/homes/listing.ts';
+import type { Streams } from '../../work/streams/streams.ts';
+import type { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
+
+/** What the code about subjects uses of a node. */
+export interface SubjectParts {
+  readonly homes: Homes;
+  readonly links: Links;
+  readonly clock: Clock;
+  readonly definitions?: Definitions | undefined;
+  readonly agents: Pick<Agents, 'inspect' | 'delete'>;
+  readonly workflows: HomeWorkflows;
+  readonly streams: Pick<Streams, 'get' | 'list'>;
+  readonly documents: Pick<Documents, 'visit' | 'delete'>;
+  readonly subjectData: readonly SubjectData[];
+  readonly warn: (text: string) => void;
+}
+
+/** Returns each group that may have something of a subject. The zone of a hybrid node is one, even without agents. */
+export const groupsOf = (homes: Homes): readonly Home[] =>
+  homes.isAlone ? [homes.root] : distinct([...homes.all(), homes.own ?? homes.root]);
+
+/** How a service finds, exports and erases the items of one type that it stores for a subject. */
+export interface SubjectData {
+  readonly type: SubjectItem['type'];
+  /** An erasure removes agents, then `work`, and then `data`, because work may still write data. */
+  readonly stage: 'work' | 'data';
+  find(inventory: Inventory): AsyncIterable<Found>;
+  /** Yields the values that an export shows of an item that is the subject's own. */
+  read(inventory: Inventory, item: SubjectItem): AsyncIterable<unknown>;
+  /** Resolves with false if the item cannot be deleted yet. Work is then tried again. */
+  remove(inventory: Inventory, item: SubjectItem): Promise<boolean>;
+}
 
 export interface Found {
   readonly item: SubjectItem;
@@ -34,7 +69,7 @@ export class Inventory {
   readonly options: { readonly signal?: AbortSignal };
   readonly subject: string;
   /** What is named after this one is the subject's own. It differs for a user's work that has come over a link. */
-  readonly #user: string;
+  readonly user: string;
   readonly #kinds: readonly string[];
 
   constructor(
@@ -47,7 +82,7 @@ export class Inventory {
     this.home = home;
     this.options = signal ? { signal } : {};
     this.subject = subject;
-    this.#user = user;
+    this.user = user;
     this.#kinds = kinds;
   }
 
@@ -55,7 +90,7 @@ export class Inventory {
   async withAliases(): Promise<Inventory[]> {
     const { parts, home, subject, options } = this;
     if (parts.links.origin === undefined) return [this];
-    const pages = await Array.fromAsync(this.#pages({ kind: 'subjects.aliases', of: subject }, subjectsSchema));
+    const pages = await Array.fromAsync(this.pages({ kind: 'subjects.aliases', of: subject }, subjectsSchema));
     const same = { ...options, kinds: this.#kinds, user: subject };
     const aliases = pages.flatMap((page) => page.subjects).filter((one) => linkIn(parts.links, one) !== undefined);
     return [...aliases.map((one) => new Inventory(parts, home, one, same)), this];
@@ -63,7 +98,7 @@ export class Inventory {
 
   /** Yields the things in which the subject has a share. */
   async *things(sort: Sort): AsyncGenerator<readonly [name: string, key: string], void> {
-    for await (const { things } of this.#pages({ kind: 'subjects.things', of: this.subject, sort }, thingsSchema))
+    for await (const { things } of this.pages({ kind: 'subjects.things', of: this.subject, sort }, thingsSchema))
       yield* things;
   }
 
@@ -76,61 +111,27 @@ export class Inventory {
     for (const name of [...unused, ...used]) {
       const item = { type: 'agent', name } as const;
       const belongings = this.#isNamesake(name) && ownKinds.has(kindOf(name)) && (await this.#belongingsOf(name));
-      const isOwn = belongings && !(await this.#isShared(item, ...belongings));
+      const isOwn = belongings && !(await this.isShared(item, ...belongings));
       yield isOwn ? { item, isOwn, belongings } : { item, isOwn: false };
     }
   }
 
-  async *work(): AsyncGenerator<Found, void> {
-    const runs = new Set(await Array.fromAsync(this.things('run'), ([id]) => id));
-    // The journal's own index also has the workflows without a share.
-    for await (const page of this.#pages({ kind: 'journal.list', subject: this.subject }, listSchema))
-      for (const { id } of page.runs) runs.add(id);
-    for (const name of runs) if (await this.#isOwnRun(name)) yield { item: { type: 'run', name }, isOwn: true };
-    for await (const [name, key] of this.things('task')) yield { item: { type: 'task', name, key }, isOwn: true };
-    for await (const [key] of this.things('message')) {
-      const found = await this.message(key);
-      if (found !== undefined) yield { item: { type: 'message', name: found.name, key }, isOwn: true };
-    }
+  async *find(stage: SubjectData['stage']): AsyncGenerator<Found, void> {
+    for (const data of this.parts.subjectData) if (data.stage === stage) yield* data.find(this);
+    if (stage === 'work') return;
+    // A counter or a signal is never one subject's alone, so it is only reported.
+    for (const type of ['counter', 'signal'] as const)
+      for await (const [name] of this.things(type)) yield { item: { type, name }, isOwn: false };
+  }
+
+  dataOf({ type }: SubjectItem): SubjectData {
+    const data = this.parts.subjectData.find((one) => one.type === type);
+    if (data === undefined) throw new Error(`unreachable: no service declares the items of the type '${type}'`);
+    return data;
   }
 
   async hasAgent(id: string): Promise<boolean> {
     return (await this.ask({ kind: 'states.record', id }, v.unknown())) !== undefined;
-  }
-
-  message(id: string): Promise<v.InferOutput<typeof messageSchema>> {
-    return this.ask({ kind: 'endings.message', of: this.subject, id }, messageSchema);
-  }
-
-  async *data(): AsyncGenerator<Found, void> {
-    const outputs = new Set(await Array.fromAsync(this.things('output'), ([name]) => name));
-    for (const name of outputs) {
-      const item = { type: 'stream', name } as const;
-      yield { item, isOwn: !(await this.#isShared(item)) };
-    }
-    for (const type of ['stream', 'document'] as const) {
-      for await (const [name] of this.things(type)) {
-        if (type === 'stream' && outputs.has(name)) continue;
-        // The mesh keeps a topic of its own for each A2A task of a subject.
-        const isNamed = isNamedAfter(name, this.#user) || name.startsWith('quorate/a2a/');
-        yield { item: { type, name }, isOwn: isNamed && !(await this.#isShared({ type, name }, ...agentAbove(name))) };
-      }
-    }
-    for await (const [name, key] of this.things('entry'))
-      yield { item: { type: 'entry', name, key }, isOwn: isNamedAfter(`${name}/${key}`, this.#user) };
-    for await (const [name, prefix] of this.things('answers')) {
-      const entries = this.home.coordination.map(name).entries({ prefix, largeValues: false, ...this.options });
-      for await (const { key } of entries) yield { item: { type: 'answer', name, key }, isOwn: true };
-    }
-    for (const type of ['counter', 'signal'] as const)
-      for await (const [name] of this.things(type)) yield { item: { type, name }, isOwn: false };
-    for await (const [name] of this.things('seat')) yield { item: { type: 'round', name }, isOwn: true };
-  }
-
-  /** A share outlasts its run while others use one of its large values, and the id may then go to another run. */
-  async #isOwnRun(id: string): Promise<boolean> {
-    const [found] = await this.ask({ kind: 'journal.callers', ids: [id] }, callersSchema);
-    return found?.[2] === this.subject;
   }
 
   /** Returns what comes before the subject in the id of one of its agents: the kind, and the home if keys name it. */
@@ -139,18 +140,18 @@ export class Inventory {
   }
 
   #isNamesake(agent: string): boolean {
-    return spellingsOf(this.#user).some((spelled) => `${agent}/`.startsWith(`${this.#stemOf(agent)}/${spelled}/`));
+    return spellingsOf(this.user).some((spelled) => `${agent}/`.startsWith(`${this.#stemOf(agent)}/${spelled}/`));
   }
 
   async *#namesakes(used: readonly string[]): AsyncGenerator<string, void> {
     const stems = new Set(used.filter((id) => id.includes('/')).map((id) => this.#stemOf(id)));
-    for await (const { kinds } of this.#pages({ kind: 'states.kinds' }, kindsSchema))
+    for await (const { kinds } of this.pages({ kind: 'states.kinds' }, kindsSchema))
       for (const [kind] of kinds) stems.add(this.#stemOf(`${kind}/${this.home.name}`));
-    const ids = [...stems].flatMap((stem) => spellingsOf(this.#user).map((spelled) => `${stem}/${spelled}`));
+    const ids = [...stems].flatMap((stem) => spellingsOf(this.user).map((spelled) => `${stem}/${spelled}`));
     for (const id of ids.filter(({ length }) => length < maxNameLength)) {
       if (await this.hasAgent(id)) yield id;
       const below = { kind: 'states.records', of: kindOf(id), prefix: `${id}/` };
-      for await (const { records } of this.#pages(below, recordsSchema)) yield* records.map(([one]) => one);
+      for await (const { records } of this.pages(below, recordsSchema)) yield* records.map(([one]) => one);
     }
   }
 
@@ -158,16 +159,16 @@ export class Inventory {
     const found: SubjectItem[] = [];
     for await (const { name } of this.parts.streams.list({ prefix: `${agent}/`, ...this.options }))
       if (name.lastIndexOf('/') === agent.length) found.push({ type: 'stream', name });
-    for await (const { names } of this.#pages({ kind: 'documents.owned', name: agent }, documentNames))
+    for await (const { names } of this.pages({ kind: 'documents.owned', name: agent }, documentNames))
       for (const name of names) found.push({ type: 'document', name });
     return found;
   }
 
-  async #isShared(...items: readonly SubjectItem[]): Promise<boolean> {
+  async isShared(...items: readonly SubjectItem[]): Promise<boolean> {
     for (const { type: sort, name } of items) {
       if (!(await this.ask({ kind: 'subjects.shared', of: this.subject, sort, name }, v.boolean()))) continue;
       if (this.parts.links.origin === undefined) return true;
-      for await (const { subjects } of this.#pages({ kind: 'subjects.sharers', sort, name }, subjectsSchema))
+      for await (const { subjects } of this.pages({ kind: 'subjects.sharers', sort, name }, subjectsSchema))
         if (subjects.some((one) => this.#isOtherUser(one))) return true;
     }
     return false;
@@ -176,19 +177,15 @@ export class Inventory {
   /** A link that names no user counts as the server. */
   #isOtherUser(subject: string): boolean {
     const peer = linkIn(this.parts.links, subject);
-    const aliases = peer === undefined ? [] : [subjectFrom(peer, undefined), subjectFrom(peer, this.#user)];
-    return ![this.subject, this.#user, ...aliases].includes(subject);
+    const aliases = peer === undefined ? [] : [subjectFrom(peer, undefined), subjectFrom(peer, this.user)];
+    return ![this.subject, this.user, ...aliases].includes(subject);
   }
 
   async ask<S extends v.GenericSchema>(query: Sent, schema: S): Promise<v.InferOutput<S>> {
     return parseReply(schema, unwrap(await this.home.store.client.query(query, this.options)));
   }
 
-  #pages<S extends v.GenericSchema<unknown, { readonly next?: Value }>>(query: Sent, schema: S) {
+  pages<S extends v.GenericSchema<unknown, { readonly next?: Value }>>(query: Sent, schema: S) {
     return this.home.store.client.pages(query, schema, ({ next }) => next, this.options);
   }
 }
-
-/** The topics and documents of an agent that others use are theirs too. */
-const agentAbove = (name: string): SubjectItem[] =>
-  name.includes('/') ? [{ type: 'agent', name: name.slice(0, name.lastIndexOf('/')) }] : [];

@@ -20,8 +20,7 @@ import { acrossHomes, askEach, reportAbsent } from '../../work/homes/listing.ts'
 import type { AcrossHomes } from '../../work/homes/listing-options.ts';
 import { cancelWork, eraseWithAliases, sumOfErasures } from './erase.ts';
 import { exportWithAliases } from './export.ts';
-import { Inventory } from './inventory.ts';
-import { groupsOf, type SubjectParts } from './parts.ts';
+import { groupsOf, Inventory, type SubjectParts } from './inventory.ts';
 
 const common = { ...signalArguments.entries, ...acrossHomes };
 const usageArguments = v.object({

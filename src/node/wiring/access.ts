@@ -8,7 +8,7 @@ import { defineService } from '../service.ts';
 import type { Needs } from '../service-parts.ts';
 
 type Needed = Needs<'platform' | 'coordination' | 'policies' | 'homes' | 'links' | 'definitions'> &
-  Needs<'agents' | 'workflows' | 'streams' | 'documents' | 'warn'>;
+  Needs<'agents' | 'workflows' | 'streams' | 'documents' | 'subjectData' | 'warn'>;
 
 export const accessService = defineService({
   name: 'access',
@@ -19,8 +19,8 @@ export const accessService = defineService({
   start(assembly, parts: Needed) {
     const { options, lifecycle } = assembly;
     const { platform, coordination, policies, homes, links, definitions } = parts;
-    const { agents, workflows, streams, documents, warn } = parts;
-    const subjects = { homes, links, agents, workflows, streams, documents, warn };
+    const { agents, workflows, streams, documents, subjectData, warn } = parts;
+    const subjects = { homes, links, agents, workflows, streams, documents, subjectData, warn };
     const stopping = new AbortController();
     lifecycle.add('access', () => stopping.abort(stopped()));
     const access = accessOver({

@@ -10,6 +10,7 @@ import { alarmsQueue } from '../../work/schedules/commands.ts';
 import { partOf } from '../parts.ts';
 import { defineService } from '../service.ts';
 import type { Needs } from '../service-parts.ts';
+import { answerData, entryData } from '../subjects/data.ts';
 import { sleepersOver } from './sleepers.ts';
 
 /** Of all tasks, only the calls of alarms belong to agents. The key of such a call begins with its agent. */
@@ -72,4 +73,5 @@ export const coordinationService = defineService({
     }),
   }),
   stop: ({ coordination }) => coordination.stop(),
+  subjectData: [entryData, answerData],
 });

@@ -10,6 +10,7 @@ import { printable } from '../../base/reporting/printable.ts';
 import type { DocumentProblems } from '../../protocols/documents/documents.ts';
 import { defineService } from '../service.ts';
 import type { Needs } from '../service-parts.ts';
+import { documentData } from '../subjects/data.ts';
 
 const writing = { hosts: byName, creates: ({ name }: { readonly name: string }) => [name] };
 
@@ -33,6 +34,7 @@ export const documentsService = defineService({
   },
   stop: ({ documents }) => documents.stop(),
   findings: ({ documents }) => ofDocuments(documents.problems()),
+  subjectData: [documentData],
 });
 
 function* ofDocuments({ content: [first, ...more], awareness: [state] }: DocumentProblems): Generator<Finding> {

@@ -8,6 +8,7 @@ import { StreamsReducer } from '../../work/streams/reducer.ts';
 import { heads } from '../../work/streams/store.ts';
 import { defineService } from '../service.ts';
 import type { Needs } from '../service-parts.ts';
+import { streamData } from '../subjects/data.ts';
 
 type WithParts = { readonly parts: readonly { readonly name: string }[] };
 
@@ -36,4 +37,5 @@ export const streamsService = defineService({
     return { streams: new HomeStreams(homes, defer) };
   },
   stop: ({ streams }) => streams.stop(),
+  subjectData: [streamData],
 });

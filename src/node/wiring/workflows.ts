@@ -24,6 +24,7 @@ import type { RunStore } from '../../work/workflows/run/tenure.ts';
 import { ShardWork } from '../../work/workflows/shard-work.ts';
 import { defineService } from '../service.ts';
 import type { Needs } from '../service-parts.ts';
+import { runData, taskData } from '../subjects/data.ts';
 import { agentFactsIn } from './stuck-work.ts';
 
 const guards = guardsOf<JournalCommand>({
@@ -102,6 +103,7 @@ export const workersService = defineService({
   async stop({ coordination, workflows, shardWork }) {
     await Promise.all([coordination.drain(), workflows.stop(), shardWork.stop()]);
   },
+  subjectData: [runData, taskData],
 });
 
 /** Lists the homes whose runs may have stand-ins. There are none until some kind is given a home. */

@@ -1,6 +1,6 @@
 /** The requests that end the work of a subject in one home. */
 import * as v from 'valibot';
-import { bytes, name, since } from '../../protocols/store/declare.ts';
+import { name, since } from '../../protocols/store/declare.ts';
 
 /** See `Scope`. */
 const scope = v.union([v.picklist(['unstored', 'open', 'all']), since(10, v.picklist(['requests', 'ban', 'alarms']))]);
@@ -19,8 +19,6 @@ export const queries = v.variant('kind', [
 ]);
 export type Command = v.InferOutput<typeof commands>;
 export type Query = v.InferOutput<typeof queries>;
-
-export const messageSchema = v.optional(v.object({ name: v.string(), value: v.optional(bytes()) }));
 
 /** `sparedKind` has work that goes on, because the sender of the command is not among its hosts. */
 export const progressSchema = v.object({ isDone: v.boolean(), sparedKind: v.optional(v.string()) });

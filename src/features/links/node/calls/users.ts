@@ -10,7 +10,7 @@ import type { LinkPeer } from '../../../../base/links/links.ts';
 import { linkIn, subjectFrom } from '../../../../base/links/users.ts';
 import { firstOf } from '../../../../base/runtime/waiting.ts';
 import { eraseBrought, sumOfErasures } from '../../../../node/subjects/erase.ts';
-import type { SubjectParts } from '../../../../node/subjects/parts.ts';
+import type { SubjectParts } from '../../../../node/subjects/inventory.ts';
 import { reportAbsent } from '../../../../work/homes/listing.ts';
 import { answersPrefix } from '../../../../work/workflows/journal/rows/asked.ts';
 import { mayShareUsers, type Notice, Notices } from './notices.ts';
