@@ -1,10 +1,29 @@
 /** What the features add to the public types of the core. */
 import type { AllocationFlow } from './allocation/api/allocation.ts';
+import type { MeshLinks } from './links/api/mesh-links.ts';
 import type { MessagesContext, MessagesFlow } from './messages/api/messages.ts';
-import type { RoundsFlow } from './rounds/api/rounds.ts';
+import type { Rounds, RoundsFlow } from './rounds/api/rounds.ts';
 
 /** The verbs that features add to `MeshFlow`. */
 export interface FeatureFlow extends MessagesFlow, RoundsFlow, AllocationFlow {}
 
 /** The verbs that features add to `ActionContext`. */
 export interface FeatureContext extends MessagesContext {}
+
+/** The members that features add to `Mesh`. */
+export interface FeatureMesh {
+  /**
+   * The rounds that `flow.ask` has opened: who is missing, what was answered and decided, and the answers of people.
+   *
+   * @example
+   * for (const { id } of await mesh.rounds.list({ subject: 'ada' })) await mesh.rounds.answer(id, 'yes', { subject: 'ada' });
+   */
+  readonly rounds: Rounds;
+  /**
+   * Invites sites and partners, which may do only what they were granted, and lists them. See docs/guide/sites.md.
+   *
+   * @example
+   * const line = await mesh.links.invite('shop-7', { grant: { agents: [{ name: 'ledger/all', methods: ['count'] }] } });
+   */
+  readonly links: MeshLinks;
+}

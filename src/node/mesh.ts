@@ -15,8 +15,7 @@ import { runtimeProblem } from '../base/runtimes.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import { version } from '../base/version.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
-import type { MeshLinks } from '../features/links/api/mesh-links.ts';
-import type { Rounds } from '../features/rounds/api/rounds.ts';
+import type { FeatureMesh } from '../features/api.ts';
 import type { MeshLibp2p } from '../p2p/libp2p-options.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
 import type { Documents } from '../protocols/documents/documents.ts';
@@ -48,6 +47,7 @@ export type { MeshEvents } from './parts.ts';
 /** A node of a mesh. It runs from `createMesh` until `stop`, and keeps the process alive during that time. */
 export interface Mesh<Custom = Record<string, Value>, Services = Record<string, unknown>>
   extends Messaging,
+    FeatureMesh,
     AsyncDisposable {
   readonly id: NodeId;
   readonly registry: Registry<Custom>;
@@ -83,20 +83,6 @@ export interface Mesh<Custom = Record<string, Value>, Services = Record<string, 
    * console.log(await (await release.start('v2.0.0')).result());
    */
   readonly workflows: Workflows;
-  /**
-   * The rounds that `flow.ask` has opened: who is missing, what was answered and decided, and the answers of people.
-   *
-   * @example
-   * for (const { id } of await mesh.rounds.list({ subject: 'ada' })) await mesh.rounds.answer(id, 'yes', { subject: 'ada' });
-   */
-  readonly rounds: Rounds;
-  /**
-   * Invites sites and partners, which may do only what they were granted, and lists them. See docs/guide/sites.md.
-   *
-   * @example
-   * const line = await mesh.links.invite('shop-7', { grant: { agents: [{ name: 'ledger/all', methods: ['count'] }] } });
-   */
-  readonly links: MeshLinks;
   /**
    * Starts a workflow, adds a task or calls an agent at certain times: once for each tick in the whole mesh.
    *

@@ -16,8 +16,7 @@ import { Lifecycle } from '../base/runtime/lifecycle.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import { version } from '../base/version.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
-import type { MeshLinks } from '../features/links/api/mesh-links.ts';
-import type { Rounds } from '../features/rounds/api/rounds.ts';
+import type { FeatureMesh } from '../features/api.ts';
 import type { MeshLibp2p } from '../p2p/libp2p-options.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
 import type { Documents } from '../protocols/documents/documents.ts';
@@ -199,11 +198,11 @@ export class Node<Custom> {
     return this.#running.workflows;
   }
 
-  get links(): MeshLinks {
+  get links(): FeatureMesh['links'] {
     return this.#running.links.api;
   }
 
-  get rounds(): Rounds {
+  get rounds(): FeatureMesh['rounds'] {
     return this.#running.rounds;
   }
 

@@ -15,8 +15,7 @@ import type { Clock, Rng } from '../base/runtime/clock.ts';
 import type { Emitter } from '../base/runtime/emitter.ts';
 import type { FaultBoundary } from '../base/runtime/fault-boundary.ts';
 import type { Lifecycle } from '../base/runtime/lifecycle.ts';
-import type { NodeLinks } from '../features/links/node/node-links.ts';
-import type { Rounds } from '../features/rounds/api/rounds.ts';
+import type { FeatureMesh } from '../features/api.ts';
 import type { MeshLibp2p } from '../p2p/libp2p-options.ts';
 import type { LinkTransport } from '../p2p/link/transport.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
@@ -151,12 +150,11 @@ export interface MeshParts<Custom> extends PlatformReport {
   /** Returns the problems that the services report. */
   readonly findings: () => readonly Finding[];
   readonly workflows: Workflows;
-  readonly rounds: Rounds;
+  readonly rounds: FeatureMesh['rounds'];
   readonly schedules: Schedules;
   readonly streams: Streams;
   readonly access: Access;
-  /** @internal Its type would lead the published declarations to valibot. */
-  readonly links: NodeLinks;
+  readonly links: { readonly api: FeatureMesh['links']; status(): MeshStatus['links'] };
   readonly outbox: Outbox;
   readonly documents: Documents;
   readonly variables: Variables;
