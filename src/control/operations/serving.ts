@@ -8,20 +8,20 @@ import { argument, json, type Kind, parseJson, text } from '../field.ts';
 import { refuseInternal } from '../internal-names.ts';
 import { type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
+import { type Manifest, manifestSchema, needOf } from '../serving/manifests.ts';
 import { readMessages } from '../serving/messages.ts';
-import { needOf, type Offer, offerSchema } from '../serving/offers.ts';
 import { ServingSession } from '../serving/session.ts';
 import { Worker } from '../serving/worker.ts';
 
-const offerList: Kind<readonly Offer[]> = {
-  schema: v.pipe(v.array(offerSchema), v.minLength(1), v.maxLength(256)),
+const manifestList: Kind<readonly Manifest[]> = {
+  schema: v.pipe(v.array(manifestSchema), v.minLength(1), v.maxLength(256)),
   parse: parseJson,
 };
 
 /** The open sessions of this process. */
 const sessions = new Map<string, ServingSession>();
 const keyOf = (...parts: readonly (string | undefined)[]): string => JSON.stringify(parts);
-const needsOf = (offers: readonly Offer[]) => offers.map(({ type, name }) => needOf(type, name)) as [Need];
+const needsOf = (manifests: readonly Manifest[]) => manifests.map(({ type, name }) => needOf(type, name)) as [Need];
 
 const open = operation({
   name: 'serving open',
@@ -30,7 +30,7 @@ const open = operation({
     help: '`serve` on the offered `agents` and `workflows`, and `work` on `tasks` for the offered queues',
     needs: ({ offers }) => needsOf(offers),
   },
-  input: { offers: argument('<offers>', 'what this client serves', offerList) },
+  input: { offers: argument('<offers>', 'what this client serves', manifestList) },
   reply: v.object({ session: v.optional(replies.text), messages: v.array(replies.value) }),
   isEndless: true,
   repeatable: (input) => input,
@@ -51,7 +51,7 @@ const open = operation({
     try {
       signal.throwIfAborted();
       yield { session: id, messages: [] };
-      session.offer(offers).catch((error: unknown) => session.end(error));
+      session.serve(offers).catch((error: unknown) => session.end(error));
       for (let messages = await session.worker.next(); messages.length > 0; messages = await session.worker.next())
         yield { messages };
       if (session.failure !== undefined) throw session.failure;

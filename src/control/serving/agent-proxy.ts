@@ -5,7 +5,7 @@ import { copies } from '../../base/copies.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { HostLost } from '../../base/forwarding.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import type { Offer } from './offers.ts';
+import type { Manifest } from './manifests.ts';
 import type { Undefine, Workers } from './pool.ts';
 import type { Services } from './worker.ts';
 
@@ -18,7 +18,7 @@ export type Invoke = (message: object, signal: AbortSignal, services: Services) 
 /** A standby node checks its own copy of the registry at this interval, to see whether the agent's id is free. */
 const standByMs = 100;
 
-export function methodProxy({ type: of, name, methods }: Offer<'agent' | 'kind'>, method: string, invoke: Invoke) {
+export function methodProxy({ type: of, name, methods }: Manifest<'agent' | 'kind'>, method: string, invoke: Invoke) {
   return (input: unknown, { signal, subject }: CallContext): unknown => {
     const message = { type: 'call', of, name, method, input, subject };
     return methods[method]?.streams ? streamed(message, signal, invoke) : invoke(message, signal, {});
@@ -42,7 +42,7 @@ async function* streamed(message: object, signal: AbortSignal, invoke: Invoke): 
   }
 }
 
-export const describedMethods = (methods: Offer<'agent'>['methods']) =>
+export const describedMethods = (methods: Manifest<'agent'>['methods']) =>
   Object.fromEntries(Object.entries(methods).map(([name, { streams: _, durable: __, ...rest }]) => [name, rest]));
 
 export class Running {
@@ -64,15 +64,15 @@ export class Running {
 }
 
 /** Registers the client's agent. If another node holds the id, this node stands by until the id is free. */
-export async function defineAgent(mesh: Mesh, offer: Offer<'agent'>, workers: Workers): Promise<Undefine> {
-  const { type, name, methods, concurrency, ...rest } = offer;
+export async function defineAgent(mesh: Mesh, manifest: Manifest<'agent'>, workers: Workers): Promise<Undefine> {
+  const { type, name, methods, concurrency, ...rest } = manifest;
   const running = new Running();
   const invoke: Invoke = async (message, signal, services) => {
     const worker = workers.pick();
     if (worker === undefined) throw new HostLost(false);
     return running.add(worker.invoke(type, message, signal, { services }));
   };
-  const proxies = Object.fromEntries(Object.keys(methods).map((one) => [one, methodProxy(offer, one, invoke)]));
+  const proxies = Object.fromEntries(Object.keys(methods).map((one) => [one, methodProxy(manifest, one, invoke)]));
   const described = describedMethods(methods);
   const metadata = { capabilities: [], ...(described[''] ?? { methods: described }), ...rest };
   const holder = () => mesh.registry.query({ id: name })[0]?.node;

@@ -12,11 +12,11 @@ export const stateForClient = (view: State): State => withNote({ ...view }, note
  * The node opens a state without waiting, but `migrate` is the client's code. So the node wraps an older state with its
  * version, and the client's next save replaces that. Meanwhile the fields that others see stay in their place.
  */
-export function migrationOf(offer: { stateVersion?: number; publish?: State; metadata?: State }) {
-  const shown = { ...offer.publish, ...offer.metadata };
+export function migrationOf(manifest: { stateVersion?: number; publish?: State; metadata?: State }) {
+  const shown = { ...manifest.publish, ...manifest.metadata };
   const migrate = (state: State, from: number): State => ({
     ...Object.fromEntries(Object.entries(state).filter(([name]) => Object.hasOwn(shown, name))),
     [unmigrated]: state[unmigrated] ?? { from, state },
   });
-  return offer.stateVersion === undefined ? {} : { migrate };
+  return manifest.stateVersion === undefined ? {} : { migrate };
 }

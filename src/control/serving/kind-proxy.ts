@@ -13,8 +13,8 @@ import {
 import type { Mesh } from '../../node/mesh.ts';
 import { describedMethods, type Invoke, methodProxy, Running } from './agent-proxy.ts';
 import { migrationOf, stateForClient } from './client-state.ts';
+import type { Manifest } from './manifests.ts';
 import type { Flow } from './mesh-calls.ts';
-import type { Offer } from './offers.ts';
 import type { Undefine, Workers } from './pool.ts';
 import { forwardRun } from './run-proxy.ts';
 import { errorIn, type Scope, type Worker } from './worker.ts';
@@ -33,7 +33,7 @@ const fieldsIn =
       Object.entries(defaults).map(([field, usual]) => [field, Object.hasOwn(state, field) ? state[field] : usual]),
     );
 
-export function defineKind(mesh: Mesh, offer: Offer<'kind'>, workers: Workers): Undefine {
+export function defineKind(mesh: Mesh, manifest: Manifest<'kind'>, workers: Workers): Undefine {
   const {
     type: _,
     answers: _answers,
@@ -47,16 +47,16 @@ export function defineKind(mesh: Mesh, offer: Offer<'kind'>, workers: Workers): 
     metadata,
     initialState = {},
     ...options
-  } = offer;
+  } = manifest;
   if (access === undefined && retryQueries.length > 0) {
     const text = `The kind '${name}' has no queries to retry: without access, any method may write. Add access to its offer.`;
     throw new QuorateError('INVALID_ARGUMENT', text);
   }
-  const factory = (context: Context) => new Instance(offer, workers, context).handler(invitedMethodsOf(mesh));
+  const factory = (context: Context) => new Instance(manifest, workers, context).handler(invitedMethodsOf(mesh));
   const actions = Object.keys(methods).filter((method) => methods[method]?.durable);
   const kind = mesh.agents.define(name, Object.assign(factory, { [forwarded]: true, [copies]: workers.watchCopies }), {
     ...options,
-    ...migrationOf(offer),
+    ...migrationOf(manifest),
     initialState,
     methods: describedMethods(methods),
     ...(access && { order: 'turns', [ofDefinition]: { ...access, actions, retryQueries, isStrict: true } }),
@@ -69,7 +69,7 @@ export function defineKind(mesh: Mesh, offer: Offer<'kind'>, workers: Workers): 
 class Instance {
   static #count = 0;
   readonly #number = ++Instance.#count;
-  readonly #offer: Offer<'kind'>;
+  readonly #manifest: Manifest<'kind'>;
   readonly #workers: Workers;
   readonly #context: Context;
   readonly #isDurable: boolean;
@@ -78,26 +78,26 @@ class Instance {
   /** The saved length of each list that has changed since, or -1 if it was truncated. */
   readonly #unsaved = new Map<string, number>();
 
-  constructor(offer: Offer<'kind'>, workers: Workers, context: Context) {
-    this.#offer = offer;
+  constructor(manifest: Manifest<'kind'>, workers: Workers, context: Context) {
+    this.#manifest = manifest;
     this.#workers = workers;
     this.#context = context;
     this.#isDurable =
-      offer.access !== undefined ||
-      offer.answers !== undefined ||
-      offer.votes ||
-      offer.bids ||
-      Object.values(offer.methods).some(({ durable }) => durable);
+      manifest.access !== undefined ||
+      manifest.answers !== undefined ||
+      manifest.votes ||
+      manifest.bids ||
+      Object.values(manifest.methods).some(({ durable }) => durable);
     context.signal.addEventListener('abort', () => this.#worker?.send({ type: 'sleep', instance: this.#number }));
   }
 
   handler(invitedMethods: InvitedMethods<Flow>) {
-    const { answers: rounds, votes, bids } = this.#offer;
+    const { answers: rounds, votes, bids } = this.#manifest;
     const invited = (method: string) => (flow: Flow, input: unknown, invitation: object) =>
       this.#run(flow, { method, input, invitation });
     const methods = Object.fromEntries(
-      Object.entries(this.#offer.methods).map(([method, { durable }]) => {
-        const proxy = methodProxy(this.#offer, method, this.#invoke);
+      Object.entries(this.#manifest.methods).map(([method, { durable }]) => {
+        const proxy = methodProxy(this.#manifest, method, this.#invoke);
         const code = (flow: Flow, input: unknown) => this.#run(flow, { method, input });
         return [method, durable ? Object.assign(proxy, { [durableCode]: code }) : proxy];
       }),
@@ -166,7 +166,7 @@ class Instance {
   }
 
   #run(flow: Flow, call: object): Promise<unknown> {
-    const start = { name: this.#offer.name, ...call, ...this.#place() };
+    const start = { name: this.#manifest.name, ...call, ...this.#place() };
     return forwardRun(flow, this.#worker, {
       of: 'kind',
       start,

@@ -1,8 +1,8 @@
-/** A pool holds the workers that serve one name on one node. The node defines the offer of the newest worker. */
+/** A pool holds the workers that serve one name on one node. The node defines the manifest of the newest worker. */
 import { isDeepStrictEqual } from 'node:util';
 import { warnUnless, whenSettled } from '../../base/catching.ts';
 import type { WatchCopies } from '../../base/copies.ts';
-import type { Offer } from './offers.ts';
+import type { Manifest } from './manifests.ts';
 import type { Resuming } from './resuming.ts';
 import type { Worker } from './worker.ts';
 
@@ -15,14 +15,14 @@ export interface Workers {
 }
 
 export type Undefine = () => PromiseLike<void> | void;
-type Define = (offer: Offer, workers: Workers) => Undefine | Promise<Undefine>;
+type Define = (manifest: Manifest, workers: Workers) => Undefine | Promise<Undefine>;
 
 export class Pool {
   readonly #define: Define;
   readonly #resuming: Resuming;
   readonly #onEmpty: () => void;
-  readonly #members = new Map<Worker, Offer>();
-  #defined: { readonly offer: Offer; readonly undefine: Undefine } | undefined;
+  readonly #members = new Map<Worker, Manifest>();
+  #defined: { readonly manifest: Manifest; readonly undefine: Undefine } | undefined;
   #changing = Promise.resolve();
   #picks = 0;
   #tellCopies: (() => void) | undefined;
@@ -33,10 +33,10 @@ export class Pool {
     this.#onEmpty = onEmpty;
   }
 
-  /** Adds a worker, and makes its offer the definition. Rejects if the node refuses that definition. */
-  join(worker: Worker, offer: Offer): Promise<void> {
-    const same = [this.#defined?.offer, ...this.#members.values()].find((one) => isDeepStrictEqual(one, offer));
-    this.#members.set(worker, same ?? offer);
+  /** Adds a worker, and makes its manifest the definition. Rejects if the node refuses that definition. */
+  join(worker: Worker, manifest: Manifest): Promise<void> {
+    const same = [this.#defined?.manifest, ...this.#members.values()].find((one) => isDeepStrictEqual(one, manifest));
+    this.#members.set(worker, same ?? manifest);
     return this.#change();
   }
 
@@ -54,30 +54,30 @@ export class Pool {
   }
 
   async #reconcile(): Promise<void> {
-    const latest = (): Offer | undefined => [...this.#members.values()].at(-1);
+    const latest = (): Manifest | undefined => [...this.#members.values()].at(-1);
     const former = this.#defined;
-    if (former?.offer === latest()) return this.#tellCopies?.();
+    if (former?.manifest === latest()) return this.#tellCopies?.();
     this.#tellCopies = undefined;
     try {
       await former?.undefine();
     } finally {
       this.#defined = undefined;
     }
-    const offer = latest();
-    if (offer === undefined) return;
-    const has = (worker: Worker): boolean => this.#members.get(worker) === offer;
+    const manifest = latest();
+    if (manifest === undefined) return;
+    const has = (worker: Worker): boolean => this.#members.get(worker) === manifest;
     const watchCopies: WatchCopies = (listener) => {
       this.#tellCopies = () => listener(Math.max(1, [...this.#members.keys()].filter(has).length));
       this.#tellCopies();
     };
     const pick = (work?: string): Worker | undefined => {
-      const keeper = work === undefined ? undefined : this.#resuming.keeperOf(offer, work);
+      const keeper = work === undefined ? undefined : this.#resuming.keeperOf(manifest, work);
       if (keeper !== undefined && has(keeper)) return keeper;
       const all = [...this.#members.keys()].filter(has);
       const least = Math.min(...all.map(({ load }) => load));
       const best = all.filter(({ load }) => load === least);
       return best[this.#picks++ % best.length];
     };
-    this.#defined = { offer, undefine: await this.#define(offer, { has, pick, watchCopies }) };
+    this.#defined = { manifest, undefine: await this.#define(manifest, { has, pick, watchCopies }) };
   }
 }

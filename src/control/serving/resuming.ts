@@ -5,10 +5,10 @@
 import { ignoring, warnUnless } from '../../base/catching.ts';
 import { pause, realClock } from '../../base/runtime/clock.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import type { Offer } from './offers.ts';
+import type { Manifest } from './manifests.ts';
 import type { Worker } from './worker.ts';
 
-type Named = Pick<Offer, 'type' | 'name'>;
+type Named = Pick<Manifest, 'type' | 'name'>;
 
 /** The leases of a lost node end well within this time. What is held after it runs on another node. */
 export const returnMs = 30_000;
@@ -18,31 +18,31 @@ const keyOf = ({ type, name }: Named): string => `${type} ${name}`;
 
 export class Resuming {
   readonly #mesh: Mesh;
-  /** By offer and worker: the work that the worker has kept, and until when it is expected back. */
+  /** By manifest and worker: the work that the worker has kept, and until when it is expected back. */
   readonly #kept = new Map<string, Map<Worker, Map<string, number>>>();
 
   constructor(mesh: Mesh) {
     this.#mesh = mesh;
   }
 
-  /** Notes a worker's offer until `left` aborts. A work is a task's key, a run or an agent. */
-  join(worker: Worker, offer: Named, works: readonly string[], left: AbortSignal): void {
-    const workers = this.#kept.get(keyOf(offer)) ?? new Map<Worker, Map<string, number>>();
+  /** Notes a worker's manifest until `left` aborts. A work is a task's key, a run or an agent. */
+  join(worker: Worker, manifest: Named, works: readonly string[], left: AbortSignal): void {
+    const workers = this.#kept.get(keyOf(manifest)) ?? new Map<Worker, Map<string, number>>();
     if (workers.has(worker)) return; // With another version of this workflow.
-    const begun = new Set(works.length > 0 ? [...workers.keys()].flatMap((other) => other.worksOf(offer)) : []);
+    const begun = new Set(works.length > 0 ? [...workers.keys()].flatMap((other) => other.worksOf(manifest)) : []);
     const kept = new Map(works.map((work) => [work, begun.has(work) ? 0 : realClock.now() + returnMs]));
-    this.#kept.set(keyOf(offer), workers.set(worker, kept));
+    this.#kept.set(keyOf(manifest), workers.set(worker, kept));
     left.addEventListener('abort', () => {
       workers.delete(worker);
-      if (workers.size === 0) this.#kept.delete(keyOf(offer));
+      if (workers.size === 0) this.#kept.delete(keyOf(manifest));
     });
-    this.#watch(worker, offer, kept, left)
+    this.#watch(worker, manifest, kept, left)
       .catch(ignoring(() => left.aborted))
       .catch(warnUnless('watching the work that a client has kept', 'STOPPED'));
   }
 
-  keeperOf(offer: Named, work: string): Worker | undefined {
-    for (const [worker, kept] of this.#kept.get(keyOf(offer)) ?? []) if (kept.has(work)) return worker;
+  keeperOf(manifest: Named, work: string): Worker | undefined {
+    for (const [worker, kept] of this.#kept.get(keyOf(manifest)) ?? []) if (kept.has(work)) return worker;
     return undefined;
   }
 

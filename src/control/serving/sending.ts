@@ -5,9 +5,9 @@ import { isQuorateError } from '../../base/errors.ts';
 import { type Messaging, messaging, type Subscribing, subscribing } from '../../base/forwarding.ts';
 import { demand, notGranted } from '../access/guard.ts';
 import { refuseInternal } from '../internal-names.ts';
+import { needOf } from './manifests.ts';
 import type { Flow } from './mesh-calls.ts';
 import type { FlowCall } from './messages.ts';
-import { needOf } from './offers.ts';
 
 type Sending = Extract<FlowCall, { type: 'message' }>;
 type Subscription = Extract<FlowCall, { type: 'subscribe' | 'unsubscribe' }>;

@@ -1,4 +1,4 @@
-/** A serving session defines one client's offers on this node, and removes them when the client drains or is lost. */
+/** A serving session defines one client's manifests on this node, and removes them when the client drains or is lost. */
 import { warnUnless } from '../../base/catching.ts';
 import { getOrInsert } from '../../base/collections/maps.ts';
 import { copies } from '../../base/copies.ts';
@@ -8,15 +8,15 @@ import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { defineAgent } from './agent-proxy.ts';
 import { defineKind } from './kind-proxy.ts';
+import type { Manifest } from './manifests.ts';
 import type { Flow } from './mesh-calls.ts';
 import type { Message } from './messages.ts';
-import type { Offer } from './offers.ts';
 import { Pool, type Undefine, type Workers } from './pool.ts';
 import { Resuming } from './resuming.ts';
 import { forwardRun } from './run-proxy.ts';
 import type { Worker } from './worker.ts';
 
-/** Offers of a later stage tend to call those of an earlier one, so earlier stages start first and end last. */
+/** Manifests of a later stage tend to call those of an earlier one, so earlier stages start first and end last. */
 const stages = [['agent'], ['kind'], ['workflow', 'queue']] as const;
 const byNode = new WeakMap<Mesh['access'], { readonly pools: Map<string, Pool>; readonly resuming: Resuming }>();
 
@@ -24,17 +24,18 @@ function sharedOn(mesh: Mesh) {
   return getOrInsert(byNode, mesh.access, () => ({ pools: new Map<string, Pool>(), resuming: new Resuming(mesh) }));
 }
 
-function poolOf(mesh: Mesh, offer: Offer): Pool {
+function poolOf(mesh: Mesh, manifest: Manifest): Pool {
   const { pools, resuming } = sharedOn(mesh);
-  const key = `${offer.type} ${'version' in offer ? offer.version : 1} ${offer.name}`;
-  const defineHere = (latest: Offer, workers: Workers): Undefine | Promise<Undefine> => define(mesh, latest, workers);
+  const key = `${manifest.type} ${'version' in manifest ? manifest.version : 1} ${manifest.name}`;
+  const defineHere = (latest: Manifest, workers: Workers): Undefine | Promise<Undefine> =>
+    define(mesh, latest, workers);
   return getOrInsert(pools, key, () => new Pool(defineHere, resuming, () => pools.delete(key)));
 }
 
-function define(mesh: Mesh, offer: Offer, workers: Workers): Undefine | Promise<Undefine> {
-  if (offer.type === 'agent') return defineAgent(mesh, offer, workers);
-  if (offer.type === 'kind') return defineKind(mesh, offer, workers);
-  const { type: _, name, ...options } = offer;
+function define(mesh: Mesh, manifest: Manifest, workers: Workers): Undefine | Promise<Undefine> {
+  if (manifest.type === 'agent') return defineAgent(mesh, manifest, workers);
+  if (manifest.type === 'kind') return defineKind(mesh, manifest, workers);
+  const { type: _, name, ...options } = manifest;
   const code = (flow: Flow, input: unknown) =>
     forwardRun(flow, workers.pick(flow.id), { of: 'workflow', start: { name, input } });
   // A chosen concurrency may protect something, so it holds for all copies together.
@@ -50,7 +51,7 @@ export class ServingSession {
   failure: unknown;
   readonly #mesh: Mesh;
   readonly #resuming: Resuming;
-  readonly #served: { readonly type: Offer['type']; leave(): Promise<void> }[] = [];
+  readonly #served: { readonly type: Manifest['type']; leave(): Promise<void> }[] = [];
   #draining: Promise<void> | undefined;
 
   constructor(mesh: Mesh, worker: Worker) {
@@ -63,20 +64,20 @@ export class ServingSession {
     };
   }
 
-  async offer(offers: readonly Offer[]): Promise<void> {
+  async serve(manifests: readonly Manifest[]): Promise<void> {
     const { worker } = this;
-    for (const { resumes = [], ...offer } of stages
+    for (const { resumes = [], ...manifest } of stages
       .flat()
-      .flatMap((type) => offers.filter((one) => one.type === type))) {
+      .flatMap((type) => manifests.filter((one) => one.type === type))) {
       if (worker.isLost || this.#draining !== undefined) return;
       const left = new AbortController();
-      this.#served.push({ type: offer.type, leave: async () => left.abort() });
-      this.#resuming.join(worker, offer, resumes, left.signal);
-      if (offer.type === 'queue') this.#work(offer);
+      this.#served.push({ type: manifest.type, leave: async () => left.abort() });
+      this.#resuming.join(worker, manifest, resumes, left.signal);
+      if (manifest.type === 'queue') this.#work(manifest);
       else {
-        const pool = poolOf(this.#mesh, offer);
-        this.#served.push({ type: offer.type, leave: () => pool.leave(worker) });
-        await pool.join(worker, offer);
+        const pool = poolOf(this.#mesh, manifest);
+        this.#served.push({ type: manifest.type, leave: () => pool.leave(worker) });
+        await pool.join(worker, manifest);
       }
     }
     worker.send({ type: 'ready' });
@@ -105,7 +106,7 @@ export class ServingSession {
     this.end();
   }
 
-  #work({ type, name, ...options }: Offer<'queue'>): void {
+  #work({ type, name, ...options }: Manifest<'queue'>): void {
     const over = new AbortController();
     const queue = this.#mesh.coordination.tasks<Value, unknown>(name);
     const working = queue

@@ -6,8 +6,8 @@ import { redacted } from '../../base/access/redact.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { HostLost } from '../../base/forwarding.ts';
 import { describeThrown, reviveThrown, thrownIn } from '../../base/thrown.ts';
+import type { Manifest } from './manifests.ts';
 import type { FlowCall, Message } from './messages.ts';
-import type { Offer } from './offers.ts';
 
 /** Services are the functions of the node that an invocation may call. The public API checks their arguments. */
 export type Services = Readonly<Record<string, (...args: never[]) => unknown>>;
@@ -26,7 +26,7 @@ interface Invocation extends Scope {
 }
 
 interface Open {
-  readonly of: Offer['type'];
+  readonly of: Manifest['type'];
   readonly name: string | undefined;
   /** The agent, the run or the task's key. */
   readonly work: string | undefined;
@@ -59,7 +59,7 @@ export class Worker {
     return this.#open.size;
   }
 
-  worksOf({ type, name }: Pick<Offer, 'type' | 'name'>): (string | undefined)[] {
+  worksOf({ type, name }: Pick<Manifest, 'type' | 'name'>): (string | undefined)[] {
     return [...this.#open.values()].filter((open) => open.of === type && open.name === name).map(({ work }) => work);
   }
 
@@ -81,7 +81,7 @@ export class Worker {
     return this.#unsent.splice(0, count);
   }
 
-  begin(of: Offer['type'], message: object, invocation: Invocation): number {
+  begin(of: Manifest['type'], message: object, invocation: Invocation): number {
     const id = ++this.#lastId;
     const { name, agent, run, key } = message as Partial<Record<string, string>>;
     this.#open.set(id, {
@@ -107,7 +107,7 @@ export class Worker {
    * Runs code in the client, and rejects with the code's error or `HostLost`. `signal` only asks the code to stop: the
    * promise still waits for its end, as it would for a local handler.
    */
-  invoke(of: Offer['type'], message: object, signal: AbortSignal, scope?: Scope): Promise<unknown> {
+  invoke(of: Manifest['type'], message: object, signal: AbortSignal, scope?: Scope): Promise<unknown> {
     return new Promise((resolve, reject) => {
       if (this.isLost) throw new HostLost(false);
       signal.throwIfAborted();
@@ -159,8 +159,8 @@ export class Worker {
     }
   }
 
-  /** Hands over the client's runs of this type of offer, and resolves when no invocation of that type is open. */
-  async drain(type: Offer['type']): Promise<void> {
+  /** Hands over the client's runs of this type of manifest, and resolves when no invocation of that type is open. */
+  async drain(type: Manifest['type']): Promise<void> {
     const unfinished = () => [...this.#open.values()].filter(({ of }) => of === type);
     for (let left = unfinished(); left.length > 0; left = unfinished()) {
       for (const { invocation } of left) invocation.onDrain?.();

@@ -24,10 +24,10 @@ import { correctionOf, encodeJsonSchema } from '../records/schemas.ts';
 import { asWritten, entriesToOpen } from '../validator/opening.ts';
 import { type ParticipantView, type RoundNews, roundNewsSchema } from '../validator/replies.ts';
 import type { RoundTerms } from './ask-arguments.ts';
-import { mayLackKeys, seatingOf } from './participants.ts';
+import { locateParticipants, mayLackKeys } from './participants.ts';
 
-interface CheckedSeat {
-  readonly seat: ParticipantView;
+interface CheckedAnswer {
+  readonly participant: ParticipantView;
   readonly correction: Correction | undefined;
 }
 
@@ -41,8 +41,8 @@ function thresholdOf(rule: AnyRule, answers: readonly RoundAnswer[]): number | u
 }
 
 /** The answers become one value of the journal. This refuses them before they have filled the memory. */
-function checkSize(name: string, seats: readonly ParticipantView[]): void {
-  const bytes = seats.reduce((sum, { value }) => sum + (value === undefined ? 0 : valueBytes(value)), 0);
+function checkSize(name: string, participants: readonly ParticipantView[]): void {
+  const bytes = participants.reduce((sum, { value }) => sum + (value === undefined ? 0 : valueBytes(value)), 0);
   if (bytes <= maxLargeValueBytes) return;
   const text = `The answers in the round '${name}' have ${bytes} bytes, and ${maxLargeValueBytes} is the limit. Ask fewer participants at once, or let them answer with a key to their data.`;
   throw new QuorateError('PAYLOAD_TOO_LARGE', text, { bytes, limit: maxLargeValueBytes });
@@ -52,8 +52,8 @@ export class OpenRound implements Attendant {
   readonly label: string;
   readonly #execution: Execution;
   readonly #terms: RoundTerms;
-  /** The answers by seat, so that each is fetched and checked once. */
-  readonly #checked = new Map<number, Promise<CheckedSeat>>();
+  /** The answers by the index of their participant, so that each is fetched and checked once. */
+  readonly #checked = new Map<number, Promise<CheckedAnswer>>();
   #latest: RoundNews | undefined;
 
   constructor(execution: Execution, terms: RoundTerms) {
@@ -117,7 +117,7 @@ export class OpenRound implements Attendant {
       name,
       home: this.#execution.run.store.home,
       trace: markSending(this.#execution, `ask ${name}`),
-      ...seatingOf(this.#terms, this.#execution.run.store.services),
+      ...locateParticipants(this.#terms, this.#execution.run.store.services),
       question,
       deadlineMs,
       schema: this.#jsonSchema(),
@@ -143,51 +143,53 @@ export class OpenRound implements Attendant {
   async #replyTo(call: number, news: RoundNews): Promise<Written[]> {
     const { id, end } = news;
     const { until } = this.#terms;
-    if (end !== undefined) return this.#closing(call, { id, end }, await this.#seatsOf(news));
+    if (end !== undefined) return this.#closing(call, { id, end }, await this.#answersOf(news));
     // A deploy has removed the rule, so the round takes its full course.
     if (until === undefined) return [];
-    const answers = (await this.#seatsOf(news)).map(({ seat, correction }) => answerOf(seat, correction));
+    const answers = (await this.#answersOf(news)).map(({ participant, correction }) =>
+      answerOf(participant, correction),
+    );
     const seen = answers.filter(({ state }) => state !== 'late').length;
     const threshold = thresholdOf(until, answers);
     if (threshold === undefined) return [asWritten({ kind: 'round', act: 'settles', call })];
     return [asWritten({ kind: 'round', act: 'awaits', call, seen, threshold })];
   }
 
-  #closing(call: number, round: Pick<EndedRound, 'id' | 'end'>, checked: readonly CheckedSeat[]): Written[] {
+  #closing(call: number, round: Pick<EndedRound, 'id' | 'end'>, checked: readonly CheckedAnswer[]): Written[] {
     const subject = `The result of the round '${this.#terms.name}'`;
     const corrections = checked.flatMap(({ correction }) => correction ?? []);
     const verdict = encodeLarge(subject, corrections);
-    const ended: EndedRound = { ...round, seats: checked.map(({ seat }) => seat), verdict };
+    const ended: EndedRound = { ...round, seats: checked.map(({ participant }) => participant), verdict };
     return [
       asWritten({ kind: 'round', act: 'checks', call, value: verdict }),
       { kind: 'done', call, name: this.label, value: encodeLarge(subject, ended) },
     ];
   }
 
-  async #seatsOf({ id, seats, isChecked }: RoundNews): Promise<CheckedSeat[]> {
+  async #answersOf({ id, seats: inNote, isChecked }: RoundNews): Promise<CheckedAnswer[]> {
     // The validators keep no verdict of a round that was opened without a schema.
     const schema = isChecked && this.#terms.schema;
     const { token, run } = this.#execution;
     const stored =
-      seats ?? (await this.#persist((within) => readParticipants(run.store.client, { id, token }, within)));
+      inNote ?? (await this.#persist((within) => readParticipants(run.store.client, { id, token }, within)));
     checkSize(this.#terms.name, stored);
     return Promise.all(
-      stored.map((seat, index) => {
-        if (seat.value === undefined) return { seat, correction: undefined };
-        const checking = this.#checked.get(index) ?? this.#check(seat, index, schema);
+      stored.map((participant, index) => {
+        if (participant.value === undefined) return { participant, correction: undefined };
+        const checking = this.#checked.get(index) ?? this.#check(participant, index, schema);
         this.#checked.set(index, checking);
         return checking;
       }),
     );
   }
 
-  async #check(stored: ParticipantView, index: number, schema: RoundTerms['schema']): Promise<CheckedSeat> {
+  async #check(stored: ParticipantView, index: number, schema: RoundTerms['schema']): Promise<CheckedAnswer> {
     const { client } = this.#execution.run.store;
-    const seat = isLargeValue(stored.value)
+    const participant = isLargeValue(stored.value)
       ? await this.#persist((within) => loadAnswer(client, stored, within))
       : stored;
-    const answer = seat.state === 'answered' ? seat.value : undefined;
-    return { seat, correction: schema && answer && (await correctionOf(schema, index, answer)) };
+    const answer = participant.state === 'answered' ? participant.value : undefined;
+    return { participant, correction: schema && answer && (await correctionOf(schema, index, answer)) };
   }
 
   #persist<T>(read: (within: OrderingOptions) => Promise<T>): Promise<T> {

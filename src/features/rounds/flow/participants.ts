@@ -16,7 +16,10 @@ export function mayLackKeys({ participants, sealed }: RoundTerms, { links }: Flo
   return sealed || !links.isReady || participants.some((one) => 'agent' in one && isOnlyInvited(zoneIn(one.agent)));
 }
 
-export function seatingOf(terms: RoundTerms, mesh: FlowServices | undefined): Pick<Asking, 'participants' | 'signing'> {
+export function locateParticipants(
+  terms: RoundTerms,
+  mesh: FlowServices | undefined,
+): Pick<Asking, 'participants' | 'signing'> {
   const participants = terms.participants.map((one) => (mesh === undefined ? one : located(one, mesh)));
   const keys = participants.flatMap((one) => keyOf(one) ?? []);
   const keyless = terms.sealed ? participants.find((one) => keyOf(one) === undefined) : undefined;

@@ -1,4 +1,4 @@
-/** What a serving client may offer (docs/protocol/serving.md), and the grant that each offer needs. */
+/** A *manifest* describes one thing that a client serves. They arrive in the field `offers` (docs/protocol/serving.md). */
 import * as v from 'valibot';
 import type { Need } from '../../base/access/access.ts';
 
@@ -36,7 +36,7 @@ const ofAgents = {
   ),
 };
 
-export const offerSchema = v.variant('type', [
+export const manifestSchema = v.variant('type', [
   v.strictObject({ type: v.literal('agent'), ...ofAgents }),
   v.strictObject({
     type: v.literal('kind'),
@@ -76,7 +76,7 @@ export const offerSchema = v.variant('type', [
   }),
   v.strictObject({ type: v.literal('queue'), name, concurrency: number, resumes }),
 ]);
-export type Offer<Type = string> = Extract<v.InferOutput<typeof offerSchema>, { type: Type }>;
+export type Manifest<Type = string> = Extract<v.InferOutput<typeof manifestSchema>, { type: Type }>;
 
 export function needOf(type: string | undefined, name?: string): Need {
   if (type === 'queue') return { verb: 'work', resource: 'tasks', name };
