@@ -2,12 +2,12 @@
  * Light sites, thousands in one process. Each has a TCP connection, runs a site's own code for Noise, the handshake and
  * the session, mirrors the prices, and has a channel in each direction. It keeps its state in memory, and has no agents.
  */
+
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import { ignoring } from '../../src/base/catching.ts';
 import { encodeValue } from '../../src/base/encoding/codec.ts';
 import { QuorateError } from '../../src/base/errors.ts';
-import type { LinkRequest } from '../../src/base/links/links.ts';
 import { pooledRng, realClock } from '../../src/base/runtime/clock.ts';
 import type { Runtime } from '../../src/base/runtime/runtime.ts';
 import { version } from '../../src/base/version.ts';
@@ -32,6 +32,7 @@ import { LinkProblem } from '../../src/features/links/node/site/problems.ts';
 import type { LinkSession } from '../../src/features/links/session/session.ts';
 import type { Uplink } from '../../src/features/links/validator/rows.ts';
 import { decodeInvitation, type Invitation } from '../../src/features/links/wire/invitation.ts';
+import type { LinkRequest } from '../../src/features/links/wire/links.ts';
 import { beginning } from '../../src/features/messages/channels/history.ts';
 import { Libp2pLinkTransport } from '../../src/p2p/link/libp2p-transport.ts';
 import { decodeStored } from '../../src/protocols/store/store.ts';

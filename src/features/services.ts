@@ -1,12 +1,18 @@
 /** The services of the features, by their place among the core's (`node/services.ts`). A new one usually goes `last`. */
-import { hubMirrorsService, linksService, linkTrafficService, siteMirrorService } from './links/service.ts';
+import {
+  hubMirrorsService,
+  linkRoutesService,
+  linksService,
+  linkTrafficService,
+  siteMirrorService,
+} from './links/service.ts';
 import { messagesService } from './messages/service.ts';
 import { roundsService } from './rounds/service.ts';
 
 export const featureServices = {
   // The links stop after the agents, which may still need the other side.
   beforeHomes: [linksService],
-  beforeVariables: [siteMirrorService],
+  beforeVariables: [linkRoutesService, siteMirrorService],
   afterVariables: [hubMirrorsService],
   afterWorkers: [messagesService],
   last: [roundsService, linkTrafficService],

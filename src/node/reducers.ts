@@ -24,6 +24,7 @@ export function createReducers(verify: VerifySignature, stateMachines: readonly 
     stateMachines,
     guard: joinGuards(guards),
     agentRows: services.flatMap((service) => service.agentRows ?? []),
+    isOfLink: (rows, subject) => services.some((service) => service.isOfLink?.(rows, subject)),
     endingPasses: services.flatMap((service) => service.endingPass ?? []),
     onBan(subject, isBanned, context) {
       for (const service of services) service.onBan?.(subject, isBanned, context);

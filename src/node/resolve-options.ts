@@ -8,7 +8,7 @@ import { current } from '../base/deprecated.ts';
 import { isNodeId, type NodeId } from '../base/identity/node-id.ts';
 import { hostName } from '../base/identity/node-name.ts';
 import { type Logger, logLevels, logParts } from '../base/reporting/log.ts';
-import { type ReadInvitation, readLink } from '../features/links/node/options.ts';
+import { optionReaders } from '../features/options.ts';
 import { leastQuotaBytes, mostQuotaBytes } from '../protocols/store/machine/quota.ts';
 import { defaultLogger, fullLogger, unfailing } from './default-logger.ts';
 import type { DefinedStateMachine, MeshOptions, OpenTelemetryApi, ResolvedOptions } from './options.ts';
@@ -228,10 +228,10 @@ export const ofClusters = [
 export function resolveOptions<Custom>(
   written: MeshOptions<Custom, unknown>,
   env: NodeJS.ProcessEnv = {},
-  readInvitation?: ReadInvitation,
+  readers: typeof optionReaders = optionReaders,
 ): ResolvedOptions<Custom> {
   const renamed = written?.calls ? { ...written, calls: current('calls', written.calls, 'INVALID_OPTIONS') } : written;
-  const { link, implied, problems: ofLink } = readLink(renamed ?? {}, env, readInvitation);
+  const { link, implied, problems: ofLink } = readers.link(renamed ?? {}, env);
   const options = implied ? { ...renamed, ...implied } : renamed;
   const parsed = v.safeParse(schema, options, { message: problemOf });
   const fields = {

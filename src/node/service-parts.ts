@@ -7,7 +7,7 @@ import type { KnownHomes } from '../agents/shared/homes/known-homes.ts';
 import type { KindHosts } from '../agents/shared/hosts/kind-hosts.ts';
 import type { Policies } from '../agents/shared/policy/policies.ts';
 import type { Access } from '../base/access/access-control.ts';
-import type { Links } from '../base/links/links.ts';
+import type { KnownLinks } from '../base/links/links.ts';
 import type { Finding } from '../base/reporting/finding.ts';
 import type { HybridClock } from '../base/runtime/hlc.ts';
 import type { MeshDocuments } from '../protocols/documents/mesh-documents.ts';
@@ -50,7 +50,7 @@ export interface Parts {
   readonly documents: MeshDocuments;
   readonly messaging: LocalMessaging;
   readonly coordination: PlatformCoordination;
-  readonly links: Links;
+  readonly links: KnownLinks;
   readonly homes: KnownHomes;
   /** Set on a site without a root, whose variables are those of its hub. */
   readonly mirror: { variables(): VariableMirror } | undefined;

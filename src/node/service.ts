@@ -2,6 +2,7 @@
 
 import type { Guards } from '../agents/shared/guard/guard.ts';
 import type { AgentRows } from '../agents/shared/states/reducer.ts';
+import type { IsOfLink } from '../agents/shared/states/saves.ts';
 import type { Finding } from '../base/reporting/finding.ts';
 import type { ReducerParts } from '../protocols/coordination/primitives/primitive.ts';
 import type { Reducers, RowReducer } from '../protocols/store/declare.ts';
@@ -42,6 +43,7 @@ interface ValidatorSide {
   readonly guards?: Guards;
   /** What the service stores for an agent. */
   readonly agentRows?: readonly AgentRows[];
+  readonly isOfLink?: IsOfLink;
   readonly onBan?: OnBan;
   /** Ends the service's share of a subject's work, after the subject's runs and tasks. */
   readonly endingPass?: Pass;
@@ -51,6 +53,7 @@ interface ValidatorSide {
 export interface ValidatorParts extends ReducerParts {
   readonly guard: NonNullable<RowReducer['guard']>;
   readonly agentRows: readonly AgentRows[];
+  readonly isOfLink: IsOfLink;
   readonly onBan: OnBan;
   readonly endingPasses: readonly Pass[];
 }

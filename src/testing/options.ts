@@ -1,4 +1,5 @@
 /** The options of `simulateMesh`, and their defaults. */
+
 import * as v from 'valibot';
 import type { AccessGrant } from '../base/access/access.ts';
 import {
@@ -11,6 +12,7 @@ import {
 } from '../base/checks/arguments.ts';
 import type { Logger } from '../base/reporting/log.ts';
 import type { Latency } from '../base/runtime/clock.ts';
+import { readLink } from '../features/links/node/options.ts';
 import { defaultLogger } from '../node/default-logger.ts';
 import type { CoordinationOptions, MeshOptions, ResolvedOptions } from '../node/options.ts';
 import { resolveOptions } from '../node/resolve-options.ts';
@@ -189,5 +191,5 @@ export function resolveNode(options: SimulatedNodeOptions, index: number): Resol
   // The hub makes the invitation for a grant once it runs.
   const toCome = grant && (() => ({ name: options.home ?? options.zone ?? common.name }));
   const ofSite = { ...common, discover: false, link: { invitation: '', ...long } };
-  return { ...resolveOptions(ofSite, {}, toCome), given: options, grant };
+  return { ...resolveOptions(ofSite, {}, { link: (all, env) => readLink(all, env, toCome) }), given: options, grant };
 }

@@ -18,9 +18,7 @@ import { type Latency, pause, type Rng } from '../base/runtime/clock.ts';
 import { version } from '../base/version.ts';
 import { loadAllOperations, operationsOf } from '../control/for-peers.ts';
 import { loadSolver } from '../features/allocation/solver/solver.ts';
-import { loadLinkCalls } from '../features/links/node/link-calls.ts';
-import { loadLinks } from '../features/links/node/load-side.ts';
-import { loadHubMirrors, loadSiteMirror } from '../features/links/node/mirrors.ts';
+import { loadLinks } from '../features/links/node/lazy-code.ts';
 import { linksOf } from '../features/links/node/node-links.ts';
 import { loadJsonValidator } from '../features/rounds/records/json-validator.ts';
 import { loadMigrations } from '../migrate/reducers.ts';
@@ -164,9 +162,6 @@ export async function startSimulation(options: ResolvedSimulation, extend?: Exte
     loadJsonValidator(),
     loadSolver(),
     loadLinks(),
-    loadHubMirrors(),
-    loadSiteMirror(),
-    loadLinkCalls(),
     loadAllOperations(),
   ]);
   const simulation = new Simulation(options, extend);

@@ -2,14 +2,15 @@
  * The sites of Ada and Bob, and their hub. Each sends every operation and every request that its peer serves, with the
  * names of what it was not granted. It must learn nothing, and those things must stay as they were.
  */
+
 import { inspect } from 'node:util';
 import * as v from 'valibot';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { encodeValue } from '../../src/base/encoding/codec.ts';
-import type { LinkRequest } from '../../src/base/links/links.ts';
 import { operationsByHeading } from '../../src/control/operations.ts';
 import { askOperation, searchAgents } from '../../src/features/links/node/calls/requests.ts';
 import { linksOf, NodeLinks } from '../../src/features/links/node/node-links.ts';
+import type { LinkRequest } from '../../src/features/links/wire/links.ts';
 import type { Mesh } from '../../src/index.ts';
 import { simulateMesh } from '../../src/testing.ts';
 import { type Grant, ledger, till } from '../simulation/links/calls/fleet.ts';

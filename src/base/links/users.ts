@@ -3,7 +3,7 @@
  * `link:shop-7/ada`, so that an erasure finds the work, and no peer can pass for a user of this side or of another peer.
  */
 import { hash } from 'node:crypto';
-import { type Links, subjectOfLink } from './links.ts';
+import { type KnownLinks, subjectOfLink } from './links.ts';
 
 /** A longer name is replaced by its digest, so that the subject stays within 256 bytes. */
 const maxUserBytes = 160;
@@ -21,7 +21,10 @@ export const shortNameOf = (user: string): string =>
 export const peerIn = (subject: string | undefined): string | undefined => /^link:([^/]+)/.exec(subject ?? '')?.[1];
 
 /** Like `peerIn`, but only for an actual link. Applications may have subjects of their own that begin with `link:`. */
-export function linkIn(links: Pick<Links, 'has' | 'isForgotten'>, subject: string | undefined): string | undefined {
+export function linkIn(
+  links: Pick<KnownLinks, 'has' | 'isForgotten'>,
+  subject: string | undefined,
+): string | undefined {
   const peer = peerIn(subject);
   return peer !== undefined && (links.has(peer) || links.isForgotten(peer)) ? peer : undefined;
 }

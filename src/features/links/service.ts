@@ -2,6 +2,8 @@
 
 import { unguarded } from '../../agents/shared/guard/guard.ts';
 import { stopped } from '../../base/errors.ts';
+import { hubName } from '../../base/links/links.ts';
+import { type Finding, warn } from '../../base/reporting/finding.ts';
 import { partOf } from '../../node/parts.ts';
 import { defineService } from '../../node/service.ts';
 import type { Needs } from '../../node/service-parts.ts';
@@ -9,11 +11,12 @@ import { MapReducer } from '../../protocols/coordination/primitives/atoms/map-re
 import type { ChannelDrivers } from '../messages/node/drivers.ts';
 import type { HomeRounds } from '../rounds/records/home-rounds.ts';
 import { MirroredMaps } from './mirrors/rows/reducer.ts';
+import { canLink, lazyCode } from './node/lazy-code.ts';
 import { callAcrossLinks } from './node/link-calls.ts';
-import { loadMail } from './node/load-side.ts';
-import { mirrorOfSite, serveMirrorsAtHub, unmirroredFindings } from './node/mirrors.ts';
+import { NameRoutes } from './node/name-routes.ts';
 import { NodeLinks } from './node/node-links.ts';
 import { followBanOfPeer, LinksReducer } from './validator/reducer.ts';
+import { isOfLink } from './validator/rows.ts';
 
 export const linksService = defineService({
   name: 'links',
@@ -22,6 +25,7 @@ export const linksService = defineService({
   // On a kind with hosts, a link can only call and read.
   guards: unguarded('links'),
   onBan: followBanOfPeer,
+  isOfLink,
   start: (assembly, { platform, entries, policies }: Needs<'platform' | 'entries' | 'policies'>) => ({
     links: new NodeLinks({ ...assembly, entries, policies, networking: platform.member }, platform.former),
     unlinking: new AbortController(),
@@ -33,21 +37,48 @@ export const linksService = defineService({
   findings: ({ links }) => links.findings(),
 });
 
+type WithLinks<Needed> = Needed & { readonly links: NodeLinks };
+
+export const linkRoutesService = defineService({
+  name: 'routes across links',
+  start: (_, { links, homes }: WithLinks<Needs<'homes'>>) =>
+    links.whenUsed(() => homes.useLinks((parts) => new NameRoutes({ ...parts, links }))),
+});
+
 export const siteMirrorService = defineService({
   name: 'mirror',
   extend: (reducer) => (reducer instanceof MapReducer ? new MirroredMaps(reducer) : undefined),
-  start: async (assembly, { links, homes, entries }: Needs<'links' | 'homes' | 'entries'>) => ({
-    mirror: await mirrorOfSite(assembly, links, homes, entries),
-  }),
+  async start({ lifecycle }, { links, homes, entries }: WithLinks<Needs<'homes' | 'entries'>>) {
+    // A partner has a root of its own, and mirrors nothing: a hub must not be able to replace its maps and variables.
+    if (!canLink || homes.hasRoot || homes.own === undefined) return { mirror: undefined };
+    const mirror = new (await lazyCode.siteMirror()).SiteMirror(links, homes.own, entries);
+    lifecycle.add('mirror', () => mirror.stop());
+    await mirror.load();
+    return { mirror };
+  },
   findings: ({ mirror, links }) => mirror?.findings() ?? unmirroredFindings(links),
 });
 
+/** Warns a partner that the hub has granted it what only a mirror could read. */
+function unmirroredFindings(links: NodeLinks): Finding[] {
+  const { maps = [], variables = [] } = (links.site !== undefined && links.grantAt(hubName)) || {};
+  if (maps.length + variables.length === 0) return [];
+  const found = "The hub grants maps or variables, but with mode: 'cluster' those names are this mesh's own.";
+  const advice = "Remove them from the grant, and ask an agent of the hub for the values. Or use mode: 'hybrid'.";
+  return [warn('mirror', found, advice)];
+}
+
 export const hubMirrorsService = defineService({
   name: 'mirrors',
-  start: (
-    assembly,
-    { links, homes, variableEntries, variables }: Needs<'links' | 'homes' | 'variableEntries' | 'variables'>,
-  ) => serveMirrorsAtHub(assembly, { links, root: homes.root, entries: variableEntries, variables }),
+  start({ lifecycle }, parts: WithLinks<Needs<'homes' | 'variableEntries' | 'variables'>>) {
+    const { links, homes, variableEntries: entries, variables } = parts;
+    if (links.site !== undefined) return;
+    let stop: (() => void) | undefined;
+    lifecycle.add('mirrors', () => stop?.());
+    links.whenUsed(async () => {
+      stop = (await lazyCode.hubMirrors()).serveMirrors({ links, root: homes.root, entries, variables });
+    });
+  },
 });
 
 interface Crossing
@@ -69,12 +100,11 @@ export const linkTrafficService = defineService({
     const { links, homes, registry, messaging, agents, hosts, definitions, outbox, rounds, channels, access } = parts;
     links.whenUsed(async () => {
       const { clock } = partOf(assembly, 'coordination');
-      const mail = await loadMail?.();
-      if (mail !== undefined) channels.useCarrier(mail.connectMail({ links, homes, hosts, clock }));
+      channels.useCarrier((await lazyCode.mail()).connectMail({ links, homes, hosts, clock }));
     });
     const forCalls = { ...assembly, ...parts.subjects, registry, messaging, definitions, outbox, rounds, access };
     const linked =
-      'hosts' in agents ? callAcrossLinks({ ...forCalls, agents, stopping: parts.unlinking.signal }) : access;
+      'hosts' in agents ? callAcrossLinks({ ...forCalls, links, agents, stopping: parts.unlinking.signal }) : access;
     await links.start({ homes, definitions, channels: () => channels.statuses() });
     return { access: linked };
   },

@@ -10,7 +10,7 @@ import { allows, defaultLimits, grantEntries, subjectSchema } from '../../base/a
 import { checkCall, checked, invalid, wholeFrom } from '../../base/checks/arguments.ts';
 import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Links } from '../../base/links/links.ts';
+import type { KnownLinks } from '../../base/links/links.ts';
 import { peerIn } from '../../base/links/users.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import { within } from '../../base/runtime/waiting.ts';
@@ -41,7 +41,7 @@ import type { Trusted } from './trusted.ts';
 
 export interface AuthorityParts extends Omit<LedgerParts, 'coordination'>, SignerParts, ProviderParts {
   readonly homes: Homes;
-  readonly links: Links;
+  readonly links: KnownLinks;
   readonly policies: Policies;
   readonly stopping: AbortSignal;
   readonly mirrorAccess: boolean;

@@ -8,7 +8,7 @@ import { getOrInsert } from '../../base/collections/maps.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { latest } from '../../base/forwarding.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Links } from '../../base/links/links.ts';
+import type { KnownLinks } from '../../base/links/links.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import type { Value } from '../../base/value.ts';
@@ -30,7 +30,7 @@ type Hosts = ReadonlyMap<string, readonly NodeId[]>;
 export interface HomeDirectoryParts {
   readonly homes: Homes;
   readonly groups: Pick<Groups, 'announced' | 'seatsOf' | 'isAlone'>;
-  readonly links: Pick<Links, 'isUp'>;
+  readonly links: Pick<KnownLinks, 'isUp'>;
   readonly entries: SharedEntries;
   /** Undefined on a node that holds only its zone. */
   readonly hosts: KindHosts | undefined;

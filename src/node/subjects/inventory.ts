@@ -7,7 +7,7 @@ import { documentNames } from '../../agents/shared/documents/commands.ts';
 import { kindsSchema, recordsSchema } from '../../agents/shared/states/commands.ts';
 import { spellingsOf } from '../../base/access/owned-ids.ts';
 import type { SubjectDataOptions, SubjectItem } from '../../base/access/subjects.ts';
-import type { Links } from '../../base/links/links.ts';
+import type { KnownLinks } from '../../base/links/links.ts';
 import { linkIn, subjectFrom } from '../../base/links/users.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
@@ -23,7 +23,7 @@ import type { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
 /** What the code about subjects uses of a node. */
 export interface SubjectParts {
   readonly homes: Homes;
-  readonly links: Links;
+  readonly links: KnownLinks;
   readonly clock: Clock;
   readonly definitions?: Definitions | undefined;
   readonly agents: Pick<Agents, 'inspect' | 'delete'>;

@@ -52,7 +52,7 @@ type Needed = Needs<'platform' | 'hlc' | 'registry' | 'entries' | 'settled' | 'p
 export const agentsService = defineService({
   name: 'agents',
   logsAs: 'agents',
-  reducers: ({ agentRows }) => [Object.assign(new StatesReducer(agentRows), { voiceOf })],
+  reducers: ({ agentRows, isOfLink }) => [Object.assign(new StatesReducer(agentRows, isOfLink), { voiceOf })],
   guards,
   start(assembly, parts: Needed): Pick<Parts, 'agents' | 'hosts' | 'definitions'> {
     const { options, clock } = assembly;

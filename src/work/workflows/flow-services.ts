@@ -1,4 +1,4 @@
-import type { Links } from '../../base/links/links.ts';
+import type { KnownLinks } from '../../base/links/links.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { FindOptions, FoundAgents } from '../../crdt/registry/search.ts';
 import type { ObservedVariable } from '../../protocols/variables/variables.ts';
@@ -32,7 +32,7 @@ export interface DeadlockWatch {
 /** What flows need of their node besides the store: `execution.run.store.services`. */
 export interface FlowServices {
   readonly homes: Homes;
-  readonly links: Links;
+  readonly links: KnownLinks;
   readonly deadlocks: DeadlockWatch;
   readonly holdUps: HoldUps;
   workflows(): Workflows;

@@ -1,8 +1,9 @@
 /** Requests of a test's own, for the link below the parts that use it. */
+
 import * as v from 'valibot';
 import { expect } from 'vitest';
-import type { LinkRequest, Links } from '../../../src/base/links/links.ts';
 import { linksOf } from '../../../src/features/links/node/node-links.ts';
+import type { LinkRequest, Links } from '../../../src/features/links/wire/links.ts';
 import type { Mesh } from '../../../src/index.ts';
 import type { SimulatedMesh } from '../../../src/testing.ts';
 

@@ -1,7 +1,7 @@
 /** What a hub refuses of a mirror's requests, and what a fleet of mirrors costs it. */
+
 import { expect, it, vi } from 'vitest';
 import { defaultLimits } from '../../../src/base/access/grant.ts';
-import type { LinkContext } from '../../../src/base/links/links.ts';
 import {
   changesRequest,
   differenceRequest,
@@ -14,6 +14,7 @@ import {
 } from '../../../src/features/links/mirrors/protocol.ts';
 import { parcelCodec } from '../../../src/features/links/mirrors/variables/parcel.ts';
 import { linksOf, NodeLinks } from '../../../src/features/links/node/node-links.ts';
+import type { LinkContext } from '../../../src/features/links/wire/links.ts';
 import type { Mesh } from '../../../src/index.ts';
 import { CommandClient } from '../../../src/protocols/store/client/client.ts';
 import { simulateMesh } from '../../../src/testing.ts';

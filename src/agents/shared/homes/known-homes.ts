@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { ignoring } from '../../../base/catching.ts';
 import { QuorateError, stopped } from '../../../base/errors.ts';
-import type { Links } from '../../../base/links/links.ts';
+import type { KnownLinks } from '../../../base/links/links.ts';
 import { Emitter } from '../../../base/runtime/emitter.ts';
 import type { Runtime } from '../../../base/runtime/runtime.ts';
 import { untilAborted, within } from '../../../base/runtime/waiting.ts';
@@ -24,7 +24,7 @@ import { type Policies, patienceMs } from '../policy/policies.ts';
 import { refusalOf } from '../policy/policy.ts';
 import { hasUsed } from '../policy/usage.ts';
 import { Enrolment, originOf } from './enrolment.ts';
-import { LinkRoutes } from './link-routes.ts';
+import type { NamesAcrossLinks, RoutingParts } from './link-routes.ts';
 import type { Delay } from './new-keys.ts';
 import { PinCache } from './pin-cache.ts';
 import { Pins } from './pins.ts';
@@ -36,7 +36,7 @@ export interface KnownHomesParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly entries: SharedEntries;
   readonly registry: Pick<LocalRegistry, 'query' | 'lookup'>;
   readonly policies: Policies;
-  readonly links: Links;
+  readonly links: KnownLinks;
 }
 
 /** A delayed search is repeated after each change, and this often. Milliseconds. */
@@ -58,7 +58,7 @@ export class KnownHomes implements Homes {
   /** The kinds for which `isDeclared` has seen a host. They stay declared while this node is cut off. */
   readonly #onceHosted = new Set<string>();
   readonly #expected = new Set<string>();
-  #routes: LinkRoutes | undefined;
+  #routes: NamesAcrossLinks | undefined;
   #rules: ReadonlyMap<string, HomeRule> = new Map();
   /** The term and the listings on which the cached pins rest. */
   #cachedFor: Pick<Directory, 'term' | 'homes'> = { term: undefined, homes: new Map() };
@@ -94,7 +94,6 @@ export class KnownHomes implements Homes {
     const hosting = (kind: string): Set<string> => this.#homesOfHosts(kind);
     this.#pins = new Pins({ groups, directory, cache, facts: this.#facts, hosting, enrolment: this.enrolment });
     policies.on('homes', () => this.#update());
-    parts.links.whenUsed(() => this.#useLinks());
   }
 
   stop(): void {
@@ -166,9 +165,10 @@ export class KnownHomes implements Homes {
     return this.#rules.keys();
   }
 
-  #useLinks(): void {
+  /** Called once, when this node turns out to belong to a hub or a site. */
+  useLinks(route: (parts: RoutingParts) => NamesAcrossLinks): void {
     const onChange = (): void => this.#events.emit('change', undefined);
-    this.#routes = new LinkRoutes({ ...this.#parts, root: this.root, expected: this.#expected, onChange });
+    this.#routes = route({ ...this.#parts, root: this.root, expected: this.#expected, onChange });
     // A member may have become a site.
     this.#parts.links.onChange((peer) => this.#facts.of('home').has(peer) && this.#update());
   }

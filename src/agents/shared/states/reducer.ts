@@ -88,6 +88,7 @@ import {
   filterOf,
   forgetDeletion,
   hasSaves,
+  type IsOfLink,
   inputs,
   pageOfSaves,
   payerOfState,
@@ -119,9 +120,11 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
   readonly queries = queries;
   readonly renewal = 'states.attend';
   readonly #agentRows: readonly AgentRows[];
+  readonly #isOfLink: IsOfLink;
 
-  constructor(agentRows: readonly AgentRows[] = []) {
+  constructor(agentRows: readonly AgentRows[] = [], isOfLink: IsOfLink = () => false) {
     this.#agentRows = agentRows;
+    this.#isOfLink = isOfLink;
   }
 
   quotaClassOf(command: Command | IndexCommand): QuotaClass {
@@ -136,7 +139,7 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
       case 'states.save':
         return file(command, this.#agentRows, context);
       case 'states.write':
-        return write(command, context);
+        return write(command, this.#isOfLink, context);
       case 'states.trial':
         return noteTrial(command, context);
       case 'states.keep':
@@ -246,7 +249,7 @@ function replaces(a: OrderedSave, b: OrderedSave, { features }: RowCommandContex
 }
 
 /** Stores a fenced save. */
-function write(command: CommandOf<'write'>, context: RowCommandContext): Answer {
+function write(command: CommandOf<'write'>, isOfLink: IsOfLink, context: RowCommandContext): Answer {
   const { id, token, save, lists, listing, ends, subject } = command;
   const { rows, client } = context;
   const hold = validHoldOf(rows, id);
@@ -263,7 +266,7 @@ function write(command: CommandOf<'write'>, context: RowCommandContext): Answer 
   if (subject !== undefined && isNamedAfter(id, subject)) context.limitTo(subject);
   const payer = { node: client, name: kind, share: shareOf(writer, 'agent', id) };
   if (lists && !editLists(id, lists, payer, context)) return refused('INVALID_ARGUMENT', { id });
-  putSave(id, { ...save, kind }, { before, subject: payerOfState(context, id, before, writer) }, context);
+  putSave(id, { ...save, kind }, { before, subject: payerOfState(context, id, before, writer, isOfLink) }, context);
   list(kind, id, listing, context);
   if (!before.some((other) => other.kind === kind && isFenced(other) && other.state !== undefined)) {
     noteUse(id, context);

@@ -5,9 +5,7 @@
  */
 
 import { isNamedAfter } from '../../../base/access/owned-ids.ts';
-import { hubName } from '../../../base/links/links.ts';
-import { peerIn, userIn } from '../../../base/links/users.ts';
-import { sites, uplinkRow } from '../../../features/links/validator/rows.ts';
+import { userIn } from '../../../base/links/users.ts';
 import {
   type Payer,
   type RangeOptions,
@@ -99,11 +97,8 @@ export function pageOfSaves(rows: RowReader, prefix: string, after: string | und
   return { found, next: undefined };
 }
 
-/** Only a hub's root and a site's own home store their links. */
-function isOfLink(rows: RowReader, subject: string | undefined): boolean {
-  const peer = peerIn(subject);
-  return peer !== undefined && (peer === hubName ? rows.has(uplinkRow, []) : rows.has(sites, [peer]));
-}
+/** Returns whether a subject is that of a stored link. An application's own subjects may also begin with `link:`. */
+export type IsOfLink = (rows: RowReader, subject: string | undefined) => boolean;
 
 /**
  * Returns the subject that pays for a state which `writer` saves. Nobody pays for what others may have added: a state is
@@ -114,6 +109,7 @@ export function payerOfState(
   id: string,
   before: readonly StoredSave[],
   writer: string | undefined,
+  isOfLink: IsOfLink,
 ): string | undefined {
   const former = rows.subjectOf(saves, [id, fencedKey]);
   if (writer === former || before.every(({ state }) => state === undefined)) return writer;

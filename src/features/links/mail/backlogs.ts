@@ -1,10 +1,11 @@
 /** What waits for each peer, or was refused by it, for the listing of a fleet. */
+
 import { ignoring } from '../../../base/catching.ts';
-import type { Links } from '../../../base/links/links.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { isRetryable } from '../../../protocols/store/store.ts';
 import { type Homes, servedBy } from '../../../work/homes/homes.ts';
 import { survey } from '../../messages/channels/survey.ts';
+import type { Links } from '../wire/links.ts';
 import { farGroupOf } from './far-groups.ts';
 
 /** Adds up the channels of all homes by peer. A home that is absent is left out, unless it is this node's. */

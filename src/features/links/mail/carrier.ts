@@ -1,13 +1,14 @@
 /** Carries the channels of a group across links, and leaves the others to the carrier of its mesh. */
+
 import { defaultLimits } from '../../../base/access/grant.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import type { Links } from '../../../base/links/links.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { Deadline } from '../../../base/runtime/waiting.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
 import { rootName } from '../../../work/homes/names.ts';
 import type { Carrier, LinkState, Receiver, SendingGroup } from '../../messages/channels/carrier.ts';
 import type { Lane, Mark } from '../../messages/channels/commands.ts';
+import type { Links } from '../wire/links.ts';
 import { exportBatch } from './border.ts';
 import { type FarGroup, farGroupOf, type Side } from './far-groups.ts';
 import { type Delivery, deliverRequest, type Receipt, type WireBatch } from './wire.ts';

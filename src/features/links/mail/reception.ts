@@ -1,8 +1,8 @@
 /** Answers the deliveries of peers, on the node that holds the connection. That node acts as a client of the receiving group. */
+
 import type { Need } from '../../../base/access/access.ts';
 import { namesAgent } from '../../../base/access/grant.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import type { LinkContext, LinkPeer, Links } from '../../../base/links/links.ts';
 import type { RefusalReason } from '../../../base/reporting/link-refusals.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { unknownGraceMs } from '../../../work/gone.ts';
@@ -11,6 +11,7 @@ import { rootName, zoneIn } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
 import type { Carrier, SendingGroup } from '../../messages/channels/carrier.ts';
 import { accepted, type Batch } from '../../messages/channels/commands.ts';
+import type { LinkContext, LinkPeer, Links } from '../wire/links.ts';
 import { importBatch } from './border.ts';
 import { farName, mainGroupOf, type Side } from './far-groups.ts';
 import { type Delivery, deliverRequest, type Receipt, type WireBatch } from './wire.ts';

@@ -1,11 +1,12 @@
 /** Messages as they cross a link. docs/protocol/link-messages.md describes them. */
+
 import * as v from 'valibot';
-import type { LinkRequest } from '../../../base/links/links.ts';
 import { refusalReasons } from '../../../base/reporting/link-refusals.ts';
 import { maxNameLength, trace, whole } from '../../../protocols/store/declare.ts';
 import { askingRound, attestation } from '../../../work/workflows/journal/rows/attestation.ts';
 import { bounceReasons, maxMethodLength } from '../../../work/workflows/journal/rows/message.ts';
 import { batchSize } from '../../messages/channels/commands.ts';
+import type { LinkRequest } from '../wire/links.ts';
 
 const text = (most: number) =>
   v.pipe(

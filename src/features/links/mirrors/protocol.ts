@@ -1,10 +1,11 @@
 /** The requests of mirrors on a link, as docs/protocol/link-mirrors.md gives them. The site makes them all. */
+
 import { hash } from 'node:crypto';
 import * as v from 'valibot';
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import type { LinkRequest } from '../../../base/links/links.ts';
 import { bytes, whole } from '../../../protocols/store/declare.ts';
+import type { LinkRequest } from '../wire/links.ts';
 import { type Rule, type Sort, sorts } from './rules.ts';
 import { parcelCodec } from './variables/parcel.ts';
 

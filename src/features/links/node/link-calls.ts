@@ -1,13 +1,8 @@
 /** Loads the code for calls across links once this mesh has one. */
+
 import type { Access } from '../../../base/access/access-control.ts';
 import type { LinkCallsParts, LinkedAccess } from './calls/connect.ts';
-
-let loading: Promise<typeof import('./calls/connect.ts')> | undefined;
-
-export function loadLinkCalls(): NonNullable<typeof loading> {
-  loading ??= import('./calls/connect.ts');
-  return loading;
-}
+import { lazyCode } from './lazy-code.ts';
 
 /** Returns `mesh.access`, which then reaches the peers too. */
 export function callAcrossLinks(parts: LinkCallsParts & { readonly access: Access }): Access {
@@ -15,7 +10,7 @@ export function callAcrossLinks(parts: LinkCallsParts & { readonly access: Acces
   const { gate } = access;
   let linked: LinkedAccess | undefined;
   links.whenUsed(async () => {
-    linked = (await loadLinkCalls()).connectCalls(parts);
+    linked = (await lazyCode.calls()).connectCalls(parts);
   });
   const users = (): Promise<Access | LinkedAccess> => links.ready().then(() => linked ?? access);
   return {

@@ -3,12 +3,12 @@
 import { originOf } from '../../../agents/shared/homes/enrolment.ts';
 import type { KnownHomes } from '../../../agents/shared/homes/known-homes.ts';
 import type { KindHosts } from '../../../agents/shared/hosts/kind-hosts.ts';
-import type { Links } from '../../../base/links/links.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import type { Carrier, SendingGroup } from '../../messages/channels/carrier.ts';
 import { MeshCarrier } from '../../messages/node/carrier.ts';
 import { LinkCarrier } from '../mail/carrier.ts';
 import { receiveMessages } from '../mail/reception.ts';
+import type { Links } from '../wire/links.ts';
 
 interface MailParts {
   readonly links: Links;

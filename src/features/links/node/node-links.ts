@@ -1,20 +1,16 @@
 /** The links of a node. The code of a hub or a site is loaded only when the node turns out to belong to one. */
+
 import type { AccessGrant } from '../../../base/access/access.ts';
 import { reportUnless, whenSettled } from '../../../base/catching.ts';
 import { QuorateError, stopped } from '../../../base/errors.ts';
-import {
-  hubName,
-  type LinkCallOptions,
-  type LinkPeer,
-  type LinkRequest,
-  type Links,
-} from '../../../base/links/links.ts';
+import { hubName } from '../../../base/links/links.ts';
 import type { Finding } from '../../../base/reporting/finding.ts';
 import { Emitter } from '../../../base/runtime/emitter.ts';
 import type { FormerFeed } from '../../../crdt/feeds/feed-file.ts';
 import type { MeshStatus } from '../../../node/health/status.ts';
 import type { MeshLinks } from '../api/mesh-links.ts';
-import { loadSide } from './load-side.ts';
+import type { LinkCallOptions, LinkPeer, LinkRequest, Links } from '../wire/links.ts';
+import { canLink, lazyCode } from './lazy-code.ts';
 import { hubEntry, type LateParts, type NodeParts, relayProtocol, type Served, type Side } from './side.ts';
 
 const byApi = new WeakMap<MeshLinks, Links>();
@@ -67,7 +63,7 @@ export class NodeLinks implements Links {
 
   get #isUsed(): boolean {
     const { options, entries } = this.#parts;
-    if (loadSide === undefined) return false;
+    if (!canLink) return false;
     const isConfigured = this.site !== undefined || options.acceptLinks !== undefined;
     return isConfigured || this.#loading !== undefined || this.#wasHub || entries.of(hubEntry).size > 0;
   }
@@ -75,15 +71,16 @@ export class NodeLinks implements Links {
   async #load(): Promise<Side> {
     if (this.#hasStopped) throw stopped();
     const { networking } = this.#parts;
-    const load = this.#isUsed ? loadSide : undefined;
-    if (load === undefined || networking === undefined) {
+    if (!this.#isUsed || networking === undefined) {
       const text =
         "No node of this mesh accepts links. Start one with acceptLinks: ['0.0.0.0:4710'], or with --accept-links.";
       throw new QuorateError('INVALID_OPTIONS', text, { fields: { acceptLinks: 'is not set' } });
     }
     this.#loading ??= this.#late.promise.then(async (late) => {
       const onChange = (peer: string): void => this.#events.emit('change', peer);
-      const side = await load({ ...this.#parts, ...late, networking, links: this, served: this.#served, onChange });
+      const parts = { ...this.#parts, ...late, networking, links: this, served: this.#served, onChange };
+      const { link } = parts.options;
+      const side = link ? new (await lazyCode.site()).SiteSide(parts, link) : new (await lazyCode.hub()).HubSide(parts);
       this.#side = side;
       for (const use of this.#users) await use();
       await side.start();

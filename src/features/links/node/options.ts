@@ -49,7 +49,7 @@ const linkSchema = v.strictObject({
 type Options = MeshOptions<unknown, unknown>;
 
 /** Returns the names of the site and of its hub's mesh. */
-export type ReadInvitation = (line: string) => { readonly name: string; readonly mesh?: string };
+type ReadInvitation = (line: string) => { readonly name: string; readonly mesh?: string };
 
 interface LinkReading {
   readonly link?: ResolvedOptions['link'];

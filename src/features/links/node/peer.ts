@@ -1,11 +1,13 @@
 /** The other side of a link under one key and grant. When either changes, this one ends and another takes its place. */
+
 import type { AccessGrant, ClientLimits, Need, Principal } from '../../../base/access/access.ts';
 import { allows, defaultLimits, ofAgents } from '../../../base/access/grant.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { type LinkPeer, subjectOfLink } from '../../../base/links/links.ts';
+import { subjectOfLink } from '../../../base/links/links.ts';
 import { callListener } from '../../../base/runtime/emitter.ts';
 import type { LinkGrant } from '../api/mesh-links.ts';
+import type { LinkPeer } from '../wire/links.ts';
 import { bytesOfKey } from './keys.ts';
 import type { SideParts } from './side.ts';
 

@@ -1,9 +1,10 @@
 /** The requests with which a link begins, and keeps itself up to date (docs/protocol/links.md). */
+
 import * as v from 'valibot';
 import { QuorateError } from '../../../base/errors.ts';
-import { type LinkRequest, linkRequest } from '../../../base/links/links.ts';
 import { ratchetSchema } from '../validator/ratchet.ts';
 import { maxSuccessions, successionSchema } from '../validator/rows.ts';
+import { type LinkRequest, linkRequest } from '../wire/links.ts';
 import { addresses, count, key, kinds, secret, signature, siteName, word } from '../wire/shapes.ts';
 import { statedGrant } from './grants.ts';
 

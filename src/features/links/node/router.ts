@@ -1,12 +1,13 @@
 /** Sends a request across a link from any node: over its own connection, or through the node that has one. */
+
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
 import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import type { LinkCallOptions, LinkRequest, Links } from '../../../base/links/links.ts';
 import type { Channel } from '../../../p2p/network.ts';
 import { isExpected } from '../../../protocols/store/store.ts';
 import type { LinkSession } from '../session/session.ts';
+import type { LinkCallOptions, LinkRequest, Links } from '../wire/links.ts';
 import { Relay } from './relay.ts';
 import { checkReply } from './requests.ts';
 import type { Replies } from './serving.ts';

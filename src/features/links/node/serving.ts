@@ -1,9 +1,10 @@
 /** Runs one request of a peer: checks its input, ends it when the grant changes, and redacts its error. */
+
 import type { ClientLimits } from '../../../base/access/access.ts';
 import { redacted } from '../../../base/access/redact.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
-import type { LinkContext, LinkPeer } from '../../../base/links/links.ts';
 import type { SessionLimits } from '../session/session.ts';
+import type { LinkContext, LinkPeer } from '../wire/links.ts';
 import { checkInput } from './requests.ts';
 import type { SideParts } from './side.ts';
 

@@ -1,7 +1,7 @@
 /** What the two sides of a link need from their node, and what they give to it. */
+
 import type { Definitions } from '../../../agents/durable/definition/callers.ts';
 import type { Policies } from '../../../agents/shared/policy/policies.ts';
-import type { LinkContext, LinkRequest, Links } from '../../../base/links/links.ts';
 import type { ChannelStatus } from '../../../base/reporting/channel-status.ts';
 import type { Finding } from '../../../base/reporting/finding.ts';
 import type { Runtime } from '../../../base/runtime/runtime.ts';
@@ -13,6 +13,7 @@ import { entryKeys } from '../../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
 import type { MeshLinks } from '../api/mesh-links.ts';
+import type { LinkContext, LinkRequest, Links } from '../wire/links.ts';
 
 /** Carries a request from any node of a mesh to the one that has the link's connection. */
 export const relayProtocol = '/quorate/link-relay/1';

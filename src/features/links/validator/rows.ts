@@ -1,5 +1,8 @@
 /** The rows of links. A hub has its key and its sites in the root, and a site has its *uplink* in its home. */
+
 import * as v from 'valibot';
+import { hubName } from '../../../base/links/links.ts';
+import { peerIn } from '../../../base/links/users.ts';
 import { bytes, node, type RowReader, table } from '../../../protocols/store/declare.ts';
 import { addresses, count, key, kinds, secret, signature, word } from '../wire/shapes.ts';
 import { ratchetSchema } from './ratchet.ts';
@@ -102,4 +105,10 @@ export const uplinkRow = table<[], Uplink>('links.uplink');
 export function siteKeyOf(rows: RowReader): { readonly seed: Uint8Array; readonly hub: string } | undefined {
   const enrolment = rows.get(uplinkRow, [])?.enrolment;
   return enrolment && { seed: enrolment.seed, hub: enrolment.origin };
+}
+
+/** Returns whether a subject is a peer's. Only a hub's root and a site's own home store links, so only they can tell. */
+export function isOfLink(rows: RowReader, subject: string | undefined): boolean {
+  const peer = peerIn(subject);
+  return peer !== undefined && (peer === hubName ? rows.has(uplinkRow, []) : rows.has(sites, [peer]));
 }

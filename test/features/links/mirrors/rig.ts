@@ -1,14 +1,15 @@
 /** The rows of a hub and of a site, and the real code between them, without nodes. */
+
 import * as v from 'valibot';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { QuorateError } from '../../../../src/base/errors.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
-import type { LinkContext } from '../../../../src/base/links/links.ts';
 import { MapSource } from '../../../../src/features/links/mirrors/hub/map-source.ts';
 import { serveMaps } from '../../../../src/features/links/mirrors/hub/serve.ts';
 import { MirroredMaps } from '../../../../src/features/links/mirrors/rows/reducer.ts';
 import { catalogMap, copyOf, type Item, itemKey } from '../../../../src/features/links/mirrors/site/catalog.ts';
 import { type CopyParts, MapCopy } from '../../../../src/features/links/mirrors/site/map-copy.ts';
+import type { LinkContext } from '../../../../src/features/links/wire/links.ts';
 import { type MapPage, MapReducer } from '../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import { answerIn, decodeStored, unwrap } from '../../../../src/protocols/store/client/answers.ts';
 import type { Answer } from '../../../../src/protocols/store/declare.ts';

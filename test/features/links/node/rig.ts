@@ -2,7 +2,7 @@
 import { QuorateError } from '../../../../src/base/errors.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import { type Clock, pause, type Rng } from '../../../../src/base/runtime/clock.ts';
-import { loadLinks } from '../../../../src/features/links/node/load-side.ts';
+import { loadLinks } from '../../../../src/features/links/node/lazy-code.ts';
 import { NodeLinks } from '../../../../src/features/links/node/node-links.ts';
 import type { LateParts, NodeParts } from '../../../../src/features/links/node/side.ts';
 import { LinksReducer } from '../../../../src/features/links/validator/reducer.ts';

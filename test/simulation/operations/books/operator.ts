@@ -8,11 +8,8 @@ let operations: typeof import('../../../../src/control/operations.ts');
 /** Reading files would take real time in the middle of a run. */
 export async function loadLazyParts(): Promise<void> {
   operations = await import('../../../../src/control/operations.ts');
-  const mirrors = await import('../../../../src/features/links/node/mirrors.ts');
-  await Promise.all([mirrors.loadHubMirrors(), mirrors.loadSiteMirror()]);
   await import('../../../../src/node/access/authority.ts');
-  await (await import('../../../../src/features/links/node/load-side.ts')).loadLinks();
-  await (await import('../../../../src/features/links/node/link-calls.ts')).loadLinkCalls();
+  await (await import('../../../../src/features/links/node/lazy-code.ts')).loadLinks();
 }
 
 export function on<T>({ programs: [program] }: Host, work: (mesh: Mesh) => Promise<T>): Promise<T> {

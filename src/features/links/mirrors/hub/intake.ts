@@ -2,9 +2,9 @@
  * Adds the parcels of sites to the sums of one variable. One command stores the base and a receipt for each site, so a
  * parcel counts once. The receipts are rows of their own, and the base does not grow with the number of sites.
  */
+
 import { encodeLarge, encodeValue } from '../../../../base/encoding/codec.ts';
 import { QuorateError, stopped } from '../../../../base/errors.ts';
-import type { LinkPeer } from '../../../../base/links/links.ts';
 import { Alarm } from '../../../../base/runtime/alarm.ts';
 import { msToStamp } from '../../../../base/runtime/hlc.ts';
 import { inSlices } from '../../../../base/runtime/slices.ts';
@@ -15,6 +15,7 @@ import type { Definition } from '../../../../protocols/variables/definition.ts';
 import { baseKeyOf } from '../../../../protocols/variables/learning/trial-log.ts';
 import { sumsMap } from '../../../../protocols/variables/learning/trial-logs.ts';
 import type { Home } from '../../../../work/homes/homes.ts';
+import type { LinkPeer } from '../../wire/links.ts';
 import { fold } from '../variables/parcel.ts';
 
 /** A node saves its own trials only after the base has rested for up to 6 s, so the parcels of all nodes leave it more. */

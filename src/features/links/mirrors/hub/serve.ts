@@ -1,16 +1,17 @@
 /** Answers the requests of mirrors at a hub, within each site's grant. */
+
 import type { AccessGrant } from '../../../../base/access/access.ts';
 import { attempt, reportUnless } from '../../../../base/catching.ts';
 import { invalid } from '../../../../base/checks/arguments.ts';
 import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { QuorateError } from '../../../../base/errors.ts';
-import type { LinkContext, Links } from '../../../../base/links/links.ts';
 import type { SharedEntries } from '../../../../protocols/sharing/shared-entries.ts';
 import { maxNameLength } from '../../../../protocols/store/declare.ts';
 import type { Following } from '../../../../protocols/store/store.ts';
 import type { Definition } from '../../../../protocols/variables/definition.ts';
 import type { MeshVariables } from '../../../../protocols/variables/mesh-variables.ts';
 import type { Home } from '../../../../work/homes/homes.ts';
+import type { LinkContext, Links } from '../../wire/links.ts';
 import {
   changesRequest,
   differenceRequest,

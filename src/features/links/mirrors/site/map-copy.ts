@@ -2,13 +2,15 @@
  * Brings the copy of one map up to date. It follows the hub's log, and compares ranges of keys where that has a gap: for
  * the first copy, after a long absence, and after a restore. Each page is stored with its progress, so it resumes anywhere.
  */
+
 import type * as v from 'valibot';
 import { ignoring } from '../../../../base/catching.ts';
 import { maxLargeValueBytes, referenceIn, valueBytes } from '../../../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
-import { hubName, type LinkRequest, type Links } from '../../../../base/links/links.ts';
+import { hubName } from '../../../../base/links/links.ts';
 import { storedSchema } from '../../../../protocols/coordination/primitives/atoms/map-reducer.ts';
 import { type CommandClient, parseReply, unwrap } from '../../../../protocols/store/store.ts';
+import type { LinkRequest, Links } from '../../wire/links.ts';
 import { changesRequest, differenceRequest, digestOf, matchRequest, pieceBytes, valueRequest } from '../protocol.ts';
 import { type Change, fingerprintsPage } from '../rows/requests.ts';
 import { type Catalog, copyOf, type Item, itemKey } from './catalog.ts';

@@ -1,7 +1,7 @@
 import { isOneOf } from '../../../../base/catching.ts';
-import type { Links } from '../../../../base/links/links.ts';
 import { isExpected } from '../../../../protocols/store/store.ts';
 import type { Home } from '../../../../work/homes/homes.ts';
+import type { Links } from '../../wire/links.ts';
 import type { Age } from './age.ts';
 import type { Catalog } from './catalog.ts';
 

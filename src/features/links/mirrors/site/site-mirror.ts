@@ -2,13 +2,14 @@
 
 import { reportUnless } from '../../../../base/catching.ts';
 import { stopped } from '../../../../base/errors.ts';
-import { hubName, type Links } from '../../../../base/links/links.ts';
+import { hubName } from '../../../../base/links/links.ts';
 import { type Finding, warn } from '../../../../base/reporting/finding.ts';
 import { within } from '../../../../base/runtime/waiting.ts';
 import type { Coordination } from '../../../../protocols/coordination/coordination.ts';
 import type { SharedEntries } from '../../../../protocols/sharing/shared-entries.ts';
 import type { VariableMirror } from '../../../../protocols/variables/mirror.ts';
 import type { Home } from '../../../../work/homes/homes.ts';
+import type { Links } from '../../wire/links.ts';
 import type { VariableCopy } from '../variables/edition.ts';
 import { readEdition } from '../variables/edition.ts';
 import { FleetTrials } from '../variables/fleet-trials.ts';

@@ -26,7 +26,7 @@ import { serveUsers, type UserAccess, type UsersParts, usersOver } from './users
 
 export interface LinkCallsParts
   extends Omit<PeersParts, 'timeoutMs'>,
-    Omit<UsersParts, 'definitions'>,
+    Omit<UsersParts, 'definitions' | 'links'>,
     Omit<ServingParts, 'own' | 'isHosted'> {
   readonly messaging: LocalMessaging;
   readonly registry: Pick<Registry, 'lookup'>;

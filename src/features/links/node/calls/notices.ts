@@ -2,17 +2,18 @@
  * A *notice* tells a peer of an erasure or a ban. It is stored before it is sent, and deleted once the peer has carried
  * it out. So a site that is off gets it when it returns, whatever has become of the node that wrote it.
  */
+
 import { hash } from 'node:crypto';
 import { allows } from '../../../../base/access/grant.ts';
 import type { Erasure } from '../../../../base/access/subjects.ts';
 import { ignoring, reportUnless } from '../../../../base/catching.ts';
 import { addCount } from '../../../../base/collections/maps.ts';
-import type { Links } from '../../../../base/links/links.ts';
 import { delay } from '../../../../base/runtime/clock.ts';
 import type { StrongMap } from '../../../../protocols/coordination/primitives/atoms/atoms.ts';
 import type { OrderingOptions } from '../../../../protocols/store/options.ts';
 import { isRetryable } from '../../../../protocols/store/store.ts';
 import type { Homes } from '../../../../work/homes/homes.ts';
+import type { Links } from '../../wire/links.ts';
 import type { Peers } from './peers.ts';
 import { endUser, type InputOf } from './requests.ts';
 import { maxSitesAsked } from './search.ts';

@@ -1,14 +1,15 @@
 /** Sends operations to the peers of this mesh, and waits for peers that are away. */
+
 import * as v from 'valibot';
 import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
-import type { LinkRequest, Links } from '../../../../base/links/links.ts';
 import { linkIn, userIn } from '../../../../base/links/users.ts';
 import { Backoff } from '../../../../base/runtime/backoff.ts';
 import { type Clock, delay, type Rng } from '../../../../base/runtime/clock.ts';
 import { endsNormally } from '../../../../base/runtime/closable.ts';
 import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
 import type { OrderingOptions } from '../../../../protocols/store/options.ts';
+import type { LinkRequest, Links } from '../../wire/links.ts';
 import { errorFromPeer, peerInWords } from './errors.ts';
 import { askOperation, followOperation, type InputOf, type ReplyOf } from './requests.ts';
 

@@ -1,12 +1,13 @@
 /** The requests by which operations, searches and erasures cross a link (docs/protocol/link-operations.md). */
+
 import * as v from 'valibot';
 import { subjectSchema } from '../../../../base/access/grant.ts';
 import { text, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { isNodeId, type NodeId } from '../../../../base/identity/node-id.ts';
-import { type LinkRequest, linkRequest } from '../../../../base/links/links.ts';
 import type { Value } from '../../../../base/value.ts';
 import { maxFound } from '../../../../crdt/registry/search.ts';
 import { maxActivities } from '../../../../work/workflows/journal/commands.ts';
+import { type LinkRequest, linkRequest } from '../../wire/links.ts';
 
 export type InputOf<Request> = Request extends LinkRequest<infer Input, unknown> ? Input : never;
 export type ReplyOf<Request> = Request extends LinkRequest<unknown, infer Reply> ? Reply : never;

@@ -1,11 +1,11 @@
 /** Serves the operations and searches of peers, within their grants. Nothing passes from one link to another. */
+
 import type { Definitions } from '../../../../agents/durable/definition/callers.ts';
 import type { AgentListings } from '../../../../agents/durable/linked-agents.ts';
 import type { Need, Principal } from '../../../../base/access/access.ts';
 import { isMethodOpen } from '../../../../base/access/grant.ts';
 import { isMessageId, startSuffix } from '../../../../base/access/owned-ids.ts';
 import { QuorateError } from '../../../../base/errors.ts';
-import type { LinkContext, LinkPeer, Links } from '../../../../base/links/links.ts';
 import type { RunForPeer } from '../../../../base/links/operations.ts';
 import { peerIn, subjectFrom, userIn } from '../../../../base/links/users.ts';
 import type { Criteria } from '../../../../crdt/registry/criteria.ts';
@@ -15,6 +15,7 @@ import { zoneIn } from '../../../../work/homes/names.ts';
 import { kindAbove } from '../../../../work/host-rules.ts';
 import { answersPrefix } from '../../../../work/workflows/journal/rows/asked.ts';
 import { farName } from '../../mail/far-groups.ts';
+import type { LinkContext, LinkPeer, Links } from '../../wire/links.ts';
 import { errorForPeer } from './errors.ts';
 import { isAllAcross, listPage } from './listing.ts';
 import {

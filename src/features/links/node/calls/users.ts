@@ -2,17 +2,18 @@
  * Erasures, exports and bans across links. A site that has left its offer at the default shares its users with the hub.
  * Any other peer has users of its own, so a notice reaches only what its sender has brought there.
  */
+
 import type { Access } from '../../../../base/access/access-control.ts';
 import { isMessageId } from '../../../../base/access/owned-ids.ts';
 import type { Erasure, ExportedItem, SubjectDataOptions, SubjectItem } from '../../../../base/access/subjects.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
-import type { LinkPeer } from '../../../../base/links/links.ts';
 import { linkIn, subjectFrom } from '../../../../base/links/users.ts';
 import { firstOf } from '../../../../base/runtime/waiting.ts';
 import { eraseBrought, sumOfErasures } from '../../../../node/subjects/erase.ts';
 import type { SubjectParts } from '../../../../node/subjects/inventory.ts';
 import { reportAbsent } from '../../../../work/homes/listing.ts';
 import { answersPrefix } from '../../../../work/workflows/journal/rows/asked.ts';
+import type { LinkPeer } from '../../wire/links.ts';
 import { mayShareUsers, type Notice, Notices } from './notices.ts';
 import type { Peers } from './peers.ts';
 import { endUser, exportUser, maxKept, type ReplyOf } from './requests.ts';

@@ -2,14 +2,15 @@
  * The connections of sites to this node. A site's row names its one connection, and `reconcile` makes this node agree
  * with that row. So a ban, a replacement and a newer connection at another node all end a connection in the same way.
  */
+
 import { codeOf, reportUnless } from '../../../../base/catching.ts';
 import { QuorateError } from '../../../../base/errors.ts';
-import type { LinkPeer } from '../../../../base/links/links.ts';
 import { every } from '../../../../base/runtime/clock.ts';
 import type { LinkConnection, LinkTransport } from '../../../../p2p/link/transport.ts';
 import { isExpected } from '../../../../protocols/store/store.ts';
 import { LinkSession } from '../../session/session.ts';
 import type { Hub } from '../../validator/rows.ts';
+import type { LinkPeer } from '../../wire/links.ts';
 import { lineageSince, randomWord } from '../keys.ts';
 import {
   challenge,

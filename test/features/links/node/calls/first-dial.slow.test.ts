@@ -1,8 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import type { Links } from '../../../../../src/base/links/links.ts';
 import { seededRng } from '../../../../../src/base/runtime/clock.ts';
 import { Peers } from '../../../../../src/features/links/node/calls/peers.ts';
+import type { Links } from '../../../../../src/features/links/wire/links.ts';
 import { ManualClock } from '../../../../manual-clock.ts';
 
 it('lets a read wait for the first attempt of a slow device, and no longer once that has failed', async () => {

@@ -1,0 +1,3 @@
+/** A page has no links. */
+export const canLink = false;
+export const lazyCode = {};

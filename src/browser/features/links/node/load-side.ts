@@ -1,3 +1,0 @@
-/** A page has no links. */
-export const loadSide = undefined;
-export const loadMail = undefined;

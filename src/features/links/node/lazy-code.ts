@@ -1,0 +1,22 @@
+/** The code that only a hub or a site needs. A mesh without links never loads it. */
+
+/** Even a repeated `import()` takes real time, for which a simulation does not wait. */
+function once<Module>(load: () => Promise<Module>): () => Promise<Module> {
+  let loading: Promise<Module> | undefined;
+  return () => (loading ??= load());
+}
+
+/** False in a page, where `lazyCode` is empty. */
+export const canLink: boolean = true;
+
+export const lazyCode = {
+  hub: once(() => import('./hub/hub.ts')),
+  site: once(() => import('./site/site.ts')),
+  mail: once(() => import('./mail.ts')),
+  calls: once(() => import('./calls/connect.ts')),
+  hubMirrors: once(() => import('../mirrors/hub/serve.ts')),
+  siteMirror: once(() => import('../mirrors/site/site-mirror.ts')),
+};
+
+/** Loads all of it. A simulation does so before its time begins to run. */
+export const loadLinks = (): Promise<unknown> => Promise.all(Object.values(lazyCode).map((load) => load()));
