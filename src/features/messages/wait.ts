@@ -2,6 +2,7 @@
 import { nameOfRun } from '../../work/workflows/deadlocks/graph.ts';
 import { abortCode } from '../../work/workflows/failures.ts';
 import { behind, delay } from '../../work/workflows/handles/delays.ts';
+import { maxSleepBytes, noteHas } from '../../work/workflows/journal/activity.ts';
 import { callees } from '../../work/workflows/journal/rows/tables.ts';
 import type { Delay, OpenWait, WaitKind, WaitReader } from '../../work/workflows/wait-kind.ts';
 import { cancelCallee } from './validator/post.ts';
@@ -16,6 +17,8 @@ export const callWait: WaitKind = {
     const callee = rows.get(callees, [run, call]);
     return callee && { of: 'run', id: callee.id, call: { number: call, at } };
   },
+  // A call with a delay first sleeps.
+  meaningOfNote: (note) => (noteHas('until', note, maxSleepBytes) ? 'sleeps' : undefined),
   timeout: 'chosen',
   searchedBy: 'owner',
   readGathering: undefined,

@@ -4,6 +4,8 @@ import { ignoring } from '../../base/catching.ts';
 import type { Value } from '../../base/value.ts';
 import { abortCode } from '../../work/workflows/failures.ts';
 import { delay, timeOf } from '../../work/workflows/handles/delays.ts';
+import { noteHas } from '../../work/workflows/journal/activity.ts';
+import { maxToldBytes } from '../../work/workflows/journal/commands.ts';
 import { gatheringOf } from '../../work/workflows/journal/rows/wait-rules.ts';
 import {
   type Delay,
@@ -34,6 +36,8 @@ export const roundWait: WaitKind = {
     const { threshold, weight } = round;
     return { ...gatheringOf(roundWait, idOf(round)), lacks: threshold === undefined ? undefined : threshold - weight };
   },
+  // The validators tell the asker about its round in notes.
+  meaningOfNote: (note) => (noteHas('id', note, maxToldBytes) ? 'waits' : undefined),
   timeout: 'deadline',
   searchedBy: 'nobody',
   async readGathering({ id, lacks = Number.POSITIVE_INFINITY }, { client }, options) {

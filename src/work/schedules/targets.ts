@@ -46,7 +46,7 @@ export function stateOfTask(rows: RowReader, queue: string, key: string): string
 export function stateOfWork(rows: RowReader, queue: TargetQueue, id: string): Pick<ShownTick, 'state' | 'error'> {
   const answer =
     queue === undefined
-      ? answerTo({ kind: 'journal.get', id }, rows)
+      ? answerTo({ kind: 'journal.get', id }, rows, [])
       : tasks.query({ kind: 'tasks.get', queue, key: id }, rows);
   if (!answer.ok || answer.value === undefined) return { state: 'forgotten' };
   const { state, error } = queue === undefined ? v.parse(run, answer.value).head : v.parse(work, answer.value);

@@ -376,8 +376,7 @@ export interface RunDelay {
   /**
    * - `approval`, `event`: `waitsFor` has the details.
    * - `lock`, `vote`, `auction`, `barrier`: `message` names it. A semaphore counts as a lock. `run` holds it.
-   * - `call`: `run` is the callee of its oldest `flow.call`. In a deadlock, `call` and `lock` have `needsRepair`, and
-   *   `message` names the cycle.
+   * - `call`: `run` is the callee of its oldest `flow.call`.
    * - `round`: `message` names who is missing, and `until` is the deadline. `run` is an answer that is held up.
    * - `sleep`, `child`: `until` and `run` have them.
    * - `retry`: a step has failed, and is tried again. `limit`: a rate limit, a budget or a breaker holds it back.
@@ -387,6 +386,8 @@ export interface RunDelay {
    * - `host`: no live node defines its workflow in its version, its agent's kind, or that of an agent that a step calls.
    * - `agent`: its agent is about to wake, or cannot.
    * - `paused`, `stuck`: as its state.
+   *
+   * In a deadlock, `message` names the cycle. `needsRepair` is then set, unless a deadline of less than a day ends it.
    */
   readonly kind:
     | 'approval'

@@ -4,9 +4,10 @@ import * as v from 'valibot';
 import { decodeValue, encodeValue } from '../../../base/encoding/codec.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import { bytes, integer, type RowReader } from '../../../protocols/store/declare.ts';
-import { maxToldBytes } from './commands.ts';
+import type { JournalWaits } from './rows/change.ts';
 import { findRun, isHalted, isOutOfQueue, type Run, readRun, stateOf } from './rows/run.ts';
 import { children, doubts, entries, open, part } from './rows/tables.ts';
+import { parseLabel } from './rows/wait-rules.ts';
 
 const activitySchema = v.object({
   /** The latest `retrying` note of an open step. */
@@ -34,19 +35,20 @@ const maxRead = 256;
 const maxRows = 1_000;
 const maxBytes = 48 * 1024;
 /** Larger values are not those of a sleep. */
-const maxSleepBytes = 64;
+export const maxSleepBytes = 64;
 
 interface Budget {
   rows: number;
 }
 
-export function activitiesOf(rows: RowReader, ids: readonly string[]): Activity[] {
+export function activitiesOf(rows: RowReader, waits: JournalWaits, ids: readonly string[]): Activity[] {
   const all: Activity[] = [];
   const budget = { rows: maxRows };
   let room = maxBytes;
   for (const id of ids) {
     const run = findRun(rows, id);
-    const one = run === undefined || run.ended !== undefined ? { isWorking: false } : activityOf(rows, run, budget);
+    const one =
+      run === undefined || run.ended !== undefined ? { isWorking: false } : activityOf(rows, waits, run, budget);
     all.push(one);
     budget.rows -= 2;
     room -=
@@ -58,7 +60,7 @@ export function activitiesOf(rows: RowReader, ids: readonly string[]): Activity[
   return all;
 }
 
-function activityOf(rows: RowReader, run: Run, budget: Budget): Activity {
+function activityOf(rows: RowReader, waits: JournalWaits, run: Run, budget: Budget): Activity {
   if (run.isSuspended) return { doubted: rows.first(doubts, [run.number])?.[1].lock, isWorking: false };
   const waitsForItsDate = run.dueDate !== undefined && run.token === 0;
   if (waitsForItsDate) return { sleep: encodeValue({ until: run.dueDate }), isWorking: false };
@@ -81,8 +83,9 @@ function activityOf(rows: RowReader, run: Run, budget: Budget): Activity {
     if (kind !== 'began') explained.add(call);
     if (kind === 'retrying') found.retry ??= { name, tries, at, error: value };
     if (kind !== 'began' || (child !== undefined && name.startsWith('run '))) continue;
-    if (isRoundNews(name, value)) continue;
-    const isDelayed = isDelayedCall(name, value);
+    const meaning = value && parseLabel(waits, name).kind?.meaningOfNote?.(value);
+    if (meaning === 'waits') continue;
+    const isDelayed = meaning === 'sleeps';
     // An earlier note of this call has only the marks of a serving client, and must not count as work.
     if (isDelayed) explained.add(call);
     if (name !== 'sleep' && !isDelayed) begun.add(call);
@@ -91,16 +94,10 @@ function activityOf(rows: RowReader, run: Run, budget: Budget): Activity {
   return { ...found, isWorking: begun.difference(explained).size > 0 };
 }
 
-/** A `flow.call` with a delay first sleeps. A step may have such a name too, but its note has no date. */
-function isDelayedCall(name: string, value: Uint8Array | undefined): boolean {
-  const note = name.startsWith('call ') && value && value.length <= maxSleepBytes ? decodeValue(value) : undefined;
-  return note?.ok === true && fieldOf(note.value, 'until') !== undefined;
-}
-
-/** The validators add such notes to the wait of a round. The note of a step with such a name has no id. */
-function isRoundNews(name: string, value: Uint8Array | undefined): boolean {
-  const note = name.startsWith('round ') && value && value.length <= maxToldBytes ? decodeValue(value) : undefined;
-  return note?.ok === true && fieldOf(note.value, 'id') !== undefined;
+/** Returns whether a note has a field. One above `mostBytes` is not decoded, and has none. */
+export function noteHas(field: string, note: Uint8Array, mostBytes: number): boolean {
+  const found = note.length <= mostBytes ? decodeValue(note) : undefined;
+  return found?.ok === true && fieldOf(found.value, field) !== undefined;
 }
 
 function childOf(rows: RowReader, { number }: Run, budget: Budget): string | undefined {

@@ -14,6 +14,7 @@ import { refused } from './refusals.ts';
 import type { Head } from './replies.ts';
 import { keptFor } from './retention.ts';
 import { isAnswer, sealed } from './rows/asked.ts';
+import type { JournalWaits } from './rows/change.ts';
 import { entryAt, isResult, isShort } from './rows/entries.ts';
 import { indexIn, waitIdOf } from './rows/questions.ts';
 import { agentOf, findRun, isHalted, isOwed, type Run, readRun, stateOf, subjectOf, unpackRun } from './rows/run.ts';
@@ -33,6 +34,7 @@ import {
   waits,
 } from './rows/tables.ts';
 import { readWorker } from './rows/workers.ts';
+import { pageOfContended, waitsOf } from './wait-for.ts';
 import { restingSince, restingWorkers } from './worker-leases.ts';
 
 /** A page ends when it has this many bytes of names and values. Its last item may exceed that. */
@@ -44,15 +46,13 @@ const maxPageNames = 200;
 /** The most bytes of questions in one head. */
 const maxQuestionBytes = 40 * 1024;
 
-/** `wait-for.ts` answers the two other queries. */
-export function answerTo(
-  query: Exclude<JournalQuery, { kind: 'journal.waits' | 'journal.contended' }>,
-  rows: RowReader,
-): Answer {
+export function answerTo(query: JournalQuery, rows: RowReader, kinds: JournalWaits): Answer {
   if (query.kind === 'journal.list') return done(pageOfRuns(rows, query));
   if (query.kind === 'journal.owned') return done(pageOfOwned(rows, query));
   if (query.kind === 'journal.open') return done(pageOfOpenRuns(rows, query));
-  if (query.kind === 'journal.activity') return done(activitiesOf(rows, query.ids));
+  if (query.kind === 'journal.activity') return done(activitiesOf(rows, kinds, query.ids));
+  if (query.kind === 'journal.waits') return done(waitsOf(rows, kinds, query));
+  if (query.kind === 'journal.contended') return done(pageOfContended(rows, kinds, query));
   if (query.kind === 'journal.callers')
     return done(query.ids.map((id) => findRun(rows, id)).map((one) => one && [one.workflow, one.agent, one.subject]));
   if (query.kind === 'journal.failedMessages')

@@ -91,7 +91,6 @@ import { events, labelOf } from './rows/wait-rules.ts';
 import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
 import { continueAsNew, invalidateSources, recordCalls, rerun, start, startCall } from './starts.ts';
-import { pageOfContended, waitsOf } from './wait-for.ts';
 import { rest, restingSince } from './worker-leases.ts';
 
 type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` };
@@ -163,9 +162,7 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
   }
 
   query(query: JournalQuery, rows: RowReader): Answer {
-    if (query.kind === 'journal.waits') return done(waitsOf(rows, this.#declared.waits, query));
-    if (query.kind === 'journal.contended') return done(pageOfContended(rows, this.#declared.waits, query));
-    return answerTo(query, rows);
+    return answerTo(query, rows, this.#declared.waits);
   }
 
   onAnswer([number, call]: RunCall, value: Value, context: RowContext): void {

@@ -5,6 +5,7 @@ import type { Change } from './rows/change.ts';
 import { add, entryAt, makesLarge } from './rows/entries.ts';
 import { mailboxOf, payerOf, type Run } from './rows/run.ts';
 import { labels, mail, part, senders, signals } from './rows/tables.ts';
+import { events, isOfKind } from './rows/wait-rules.ts';
 
 export interface Signal {
   /** `event <name>`. */
@@ -42,7 +43,7 @@ export function putBack(rows: Rows, run: Run, unread: readonly number[]): void {
   const indexes = [...new Set(unread)].filter((index) => index < run.length);
   for (const index of indexes.sort((a, b) => b - a)) {
     const { kind, name = '', node, value } = entryAt(rows, run, index);
-    if (kind !== 'done' || !name.startsWith('event ')) continue;
+    if (kind !== 'done' || !isOfKind(events, name)) continue;
     run.returned += 1;
     store(rows, run, { name, node: node as NodeId, value }, -run.returned);
   }

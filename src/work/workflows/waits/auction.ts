@@ -23,6 +23,7 @@ export const auctionWait = {
   // A bidder's turn comes with any bid, or with a falling price.
   waitsFor: ({ holding }): Target | undefined =>
     holding?.[0] === 'auction.open' ? gatheringOf(auctionWait, holding[1]) : undefined,
+  meaningOfNote: undefined,
   timeout: 'chosen',
   searchedBy: 'nobody',
   async readGathering({ id }, { client, home }, options) {

@@ -26,6 +26,7 @@ export const barrierWait: WaitKind = {
   ],
   withdraw: undefined,
   waitsFor: ({ holding }) => holding && gatheringOf(barrierWait, holding[1]),
+  meaningOfNote: undefined,
   timeout: 'chosen',
   // Two agents can wait for each other at two barriers, with no lock and no queued call.
   searchedBy: 'validators',

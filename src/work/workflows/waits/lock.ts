@@ -14,6 +14,7 @@ export const lockWait = {
   ],
   withdraw: undefined,
   waitsFor: ({ holding }) => holding && { of: 'lock', id: holding[1] },
+  meaningOfNote: undefined,
   timeout: 'chosen',
   searchedBy: 'owner',
   readGathering: undefined,

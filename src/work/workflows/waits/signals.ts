@@ -10,6 +10,7 @@ export const eventWait: WaitKind = {
   holdings: [],
   withdraw: undefined,
   waitsFor: undefined,
+  meaningOfNote: undefined,
   timeout: 'chosen',
   searchedBy: 'nobody',
   readGathering: undefined,

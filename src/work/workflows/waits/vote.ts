@@ -18,6 +18,7 @@ export const voteWait = {
   ],
   withdraw: undefined,
   waitsFor: ({ holding }): Target | undefined => holding && gatheringOf(voteWait, holding[1]),
+  meaningOfNote: undefined,
   timeout: 'chosen',
   searchedBy: 'nobody',
   async readGathering({ id }, store, options) {

@@ -1,10 +1,10 @@
 /** What runs hold, against a plain model of the lock, with any order of claims, releases, timeouts and ends. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { createReducers } from '../../../../src/node/reducers.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { noNode } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';
+import { createReducers } from '../../../../src/node/reducers.ts';
 import { configFromOptions } from '../../../../src/protocols/coordination/primitives/barrier/config.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
 import { firstTurn } from '../../../../src/work/workflows/journal/rows/large-runs.ts';
@@ -120,4 +120,17 @@ it('no client can take or free what belongs to runs, and format 7 knows none of 
   const deposit = { kind: 'auction.deposit', id: 'lot', opening: 1, agent: 'a', amount: 1, number: 1 };
   for (const command of [lock, ...others('a').slice(0, 2), ...frees, deposit])
     expect(earlier.say(0, command as Value)).toMatchObject(['INVALID_ARGUMENT', { reason: 'malformed' }]);
+});
+
+it.each([9, 10])('in format %i, only a query with the flag of format 10 sees a gathering', (format) => {
+  const journals = new Journals(newMachine(format));
+  journals.say(0, { kind: 'journal.attend', session: [1, firstTurn], leaseMs: 60_000, serves: [['job', 1, 1]] });
+  journals.say(0, { kind: 'journal.start', id: 'a', workflow: 'job', input });
+  const hold = { kind: 'journal.hold', id: 'a', token: journals.owned(0)[0]?.[3] };
+  journals.say(0, { ...hold, call: 0, name: 'barrier meet', command: others('a')[0] } as Value);
+  const query = { kind: 'journal.waits', of: 'run', id: 'a' };
+  const run = { number: expect.any(Number), length: 3, settled: 0, owner: expect.any(String), isQueued: false };
+  expect(journals.ask(query)).toStrictEqual({ on: [], canEnd: true, run });
+  const seen = { on: [{ of: 'gathering', id: 'barrier meet' }], canEnd: false, run };
+  expect(journals.ask({ ...query, gatherings: true })).toEqual(format === 9 ? 'INVALID_ARGUMENT' : seen);
 });

@@ -55,6 +55,8 @@ export interface WaitRules<Change> {
   readonly withdraw: ((change: Change, run: Run, call: number) => void) | undefined;
   /** Without it, or without a result, anybody may end the wait. For a wait through a stand-in, it gets the stand-in's. */
   readonly waitsFor: ((wait: StoredWait, rows: RowReader) => Target | undefined) | undefined;
+  /** Says what a `began` note with its label means. Without a result, it is that of a working step with such a name. */
+  readonly meaningOfNote: ((note: Uint8Array) => 'sleeps' | 'waits' | undefined) | undefined;
   /** Whether a stored timeout is one that the caller has chosen, or the deadline of the gathering. */
   readonly timeout: 'chosen' | 'deadline';
   /**

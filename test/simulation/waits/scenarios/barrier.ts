@@ -1,0 +1,11 @@
+import { helper, lead, type Scenario } from '../stage.ts';
+
+const team = { participants: [lead, helper] };
+
+export const scenarios: Record<string, Scenario> = {
+  barrier: {
+    wait: (flow) => flow.arrive('epoch', team).then(({ arrived }) => arrived === 2),
+    help: (flow, work) => work(flow).then(() => flow.arrive('epoch', team)),
+    cycle: 'reported',
+  },
+};
