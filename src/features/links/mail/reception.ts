@@ -11,10 +11,10 @@ import { rootName, zoneIn } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
 import type { Carrier, SendingGroup } from '../../messages/channels/carrier.ts';
 import { accepted, type Batch } from '../../messages/channels/commands.ts';
-import type { LinkContext, LinkPeer, Links } from '../wire/links.ts';
+import type { LinkContext, LinkPeer } from '../wire/links.ts';
 import { importBatch } from './border.ts';
 import { farName, mainGroupOf, type Side } from './far-groups.ts';
-import { type Delivery, deliverRequest, type Receipt, type WireBatch } from './wire.ts';
+import type { Delivery, Receipt, WireBatch } from './wire.ts';
 
 export interface ReceptionParts {
   readonly homes: Homes;
@@ -28,11 +28,7 @@ export interface ReceptionParts {
   originOf(home: Home): string | undefined;
 }
 
-export function receiveMessages(links: Links, parts: ReceptionParts): void {
-  links.serve(deliverRequest, (delivery, context) => receive(parts, delivery, context));
-}
-
-async function receive(parts: ReceptionParts, delivery: Delivery, context: LinkContext): Promise<Receipt> {
+export async function receive(parts: ReceptionParts, delivery: Delivery, context: LinkContext): Promise<Receipt> {
   const { homes, side } = parts;
   const { to, lane, batch } = delivery;
   const { peer, signal } = context;

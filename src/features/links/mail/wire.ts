@@ -7,6 +7,7 @@ import { askingRound, attestation } from '../../../work/workflows/journal/rows/a
 import { bounceReasons, maxMethodLength } from '../../../work/workflows/journal/rows/message.ts';
 import { batchSize } from '../../messages/channels/commands.ts';
 import type { LinkRequest } from '../wire/links.ts';
+import { home, listOf } from '../wire/shapes.ts';
 
 const text = (most: number) =>
   v.pipe(
@@ -16,7 +17,6 @@ const text = (most: number) =>
     v.check((given) => given.isWellFormed()),
   );
 const name = text(maxNameLength);
-const home = v.pipe(v.string(), v.regex(/^[\w.-]{0,64}$/));
 const origin = v.pipe(text(128), v.excludes(' '));
 const agent = v.pipe(name, v.regex(/^[^/]{1,128}\/./s));
 const flag = v.optional(v.literal(true));
@@ -73,16 +73,16 @@ const place = {
 };
 const cursor = v.object({
   ...place,
-  refused: v.optional(v.pipe(v.array(v.tuple([whole(), refusal])), v.maxLength(batchSize))),
+  refused: v.optional(listOf(v.tuple([whole(), refusal]), batchSize)),
 });
 
 const batch = v.object({
   after: cursor,
   end: v.object(place),
   /** Each message is read by itself, so one from a later release does not block those behind it. */
-  rows: v.pipe(v.array(v.tuple([whole(), v.unknown()])), v.maxLength(batchSize)),
+  rows: listOf(v.tuple([whole(), v.unknown()]), batchSize),
   /** The large values, which several messages may share. */
-  values: v.pipe(v.array(bytes), v.maxLength(batchSize)),
+  values: listOf(bytes, batchSize),
   hasGap: flag,
 });
 export type WireBatch = v.InferOutput<typeof batch>;

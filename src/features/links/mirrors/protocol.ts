@@ -6,6 +6,7 @@ import { encodeValue } from '../../../base/encoding/codec.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { bytes, whole } from '../../../protocols/store/declare.ts';
 import type { LinkRequest } from '../wire/links.ts';
+import { listOf } from '../wire/shapes.ts';
 import { type Rule, type Sort, sorts } from './rules.ts';
 import { parcelCodec } from './variables/parcel.ts';
 
@@ -23,13 +24,12 @@ export const pieceBytes = 64 * 1024;
 /** The last date that a stamp can hold. */
 const maxDate = 2 ** 42 - 2 ** 36;
 
-const list = <Item extends v.GenericSchema>(most: number, item: Item) => v.pipe(v.array(item), v.maxLength(most));
 const key = v.pipe(v.string(), v.maxLength(256));
 const name = v.pipe(key, v.minLength(1));
 const sort = v.picklist(sorts);
 const range = { name, after: v.optional(key), until: v.optional(key) };
-const fingerprints = list(256, whole());
-const changes = list(500, v.tuple([key, v.optional(bytes(32 * 1024))]));
+const fingerprints = listOf(whole(), 256);
+const changes = listOf(v.tuple([key, v.optional(bytes(32 * 1024))]), 500);
 
 function request<Input, Reply>(
   verb: string,
@@ -55,8 +55,8 @@ export const headsRequest = request<{ digest: number }, Listing>(
   v.object({ digest: whole() }),
   v.object({
     date: whole(0, maxDate),
-    rules: v.optional(list(maxMirroredItems, v.tuple([sort, v.pipe(v.string(), v.maxLength(1_024)), v.boolean()]))),
-    heads: list(2 * maxMirroredItems, v.tuple([sort, name, whole()])),
+    rules: v.optional(listOf(v.tuple([sort, v.pipe(v.string(), v.maxLength(1_024)), v.boolean()]), maxMirroredItems)),
+    heads: listOf(v.tuple([sort, name, whole()]), 2 * maxMirroredItems),
   }),
 );
 

@@ -1,6 +1,7 @@
 /** Which of a hub's maps and variables a grant mirrors. */
+
 import type { AccessGrant } from '../../../base/access/access.ts';
-import { allows } from '../../../base/access/grant.ts';
+import { readableIn } from '../wire/readable.ts';
 
 export const sorts = ['variables', 'maps'] as const;
 export type Sort = (typeof sorts)[number];
@@ -13,15 +14,7 @@ export const covers = ([of, start, isPrefix]: Rule, sort: Sort, name: string): b
 
 /** Returns the rules of a grant that allow reading. */
 export function rulesOf(grant: AccessGrant): Rule[] {
-  return sorts.flatMap((sort) =>
-    (grant[sort] ?? []).flatMap((given): Rule[] => {
-      const alone = { subject: grant.subject, [sort]: [given] };
-      if (!allows(alone, { verb: 'read', resource: sort, name: undefined })) return [];
-      const { name = '', prefix }: { name?: string; prefix?: string } =
-        typeof given === 'string' ? { name: given } : given;
-      return [[sort, prefix ?? name, prefix !== undefined]];
-    }),
-  );
+  return sorts.flatMap((sort) => readableIn(grant, sort).map(({ start, isExact }): Rule => [sort, start, !isExact]));
 }
 
 /** Returns rules for the names that both lists cover. */

@@ -6,11 +6,11 @@ import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Channel } from '../../../p2p/network.ts';
 import { isExpected } from '../../../protocols/store/store.ts';
+import type { Replies } from '../session/responder.ts';
 import type { LinkSession } from '../session/session.ts';
 import type { LinkCallOptions, LinkRequest, Links } from '../wire/links.ts';
 import { Relay } from './relay.ts';
 import { checkReply } from './requests.ts';
-import type { Replies } from './serving.ts';
 import type { SideParts } from './side.ts';
 
 export interface Routes {

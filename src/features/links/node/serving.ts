@@ -3,12 +3,11 @@
 import type { ClientLimits } from '../../../base/access/access.ts';
 import { redacted } from '../../../base/access/redact.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import type { Replies } from '../session/responder.ts';
 import type { SessionLimits } from '../session/session.ts';
 import type { LinkContext, LinkPeer } from '../wire/links.ts';
 import { checkInput } from './requests.ts';
 import type { SideParts } from './side.ts';
-
-export type Replies = Promise<unknown> | AsyncIterable<unknown>;
 
 /** Room for the request around a value of `maxBytes`. */
 const envelopeBytes = 64 * 1024;

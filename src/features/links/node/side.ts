@@ -13,6 +13,7 @@ import { entryKeys } from '../../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
 import type { MeshLinks } from '../api/mesh-links.ts';
+import type { Replies } from '../session/responder.ts';
 import type { LinkContext, LinkRequest, Links } from '../wire/links.ts';
 
 /** Carries a request from any node of a mesh to the one that has the link's connection. */
@@ -25,7 +26,7 @@ export const uplinkEntry = entryKeys.uplink;
 
 export interface Served {
   readonly request: LinkRequest<unknown, unknown>;
-  readonly handler: (input: unknown, context: LinkContext) => Promise<unknown> | AsyncIterable<unknown>;
+  readonly handler: (input: unknown, context: LinkContext) => Replies;
 }
 
 /** What a single process lacks. */

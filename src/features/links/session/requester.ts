@@ -3,16 +3,11 @@
 import { MalformedFrame } from '../../../base/encoding/payload-reader.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { maxFrameBytes } from '../../../p2p/link/transport.ts';
+import type { LinkCallOptions } from '../wire/links.ts';
 import { costOfItem, type Head, initialCredit } from './frames.ts';
 import type { Deliver } from './reassembly.ts';
 import type { Sender, Sending } from './sender.ts';
 import { readError, readValue, tooLarge, writeValue } from './values.ts';
-
-export interface RequestOptions {
-  readonly signal?: AbortSignal | undefined;
-  /** The handlers of such requests start in the order of sending. Otherwise a small one overtakes a large one. */
-  readonly inOrder?: boolean | undefined;
-}
 
 interface OpenRequest {
   readonly sending: Sending;
@@ -42,7 +37,7 @@ export class Requester {
     this.#events = events;
   }
 
-  async *request(name: string, input: unknown, { signal, inOrder }: RequestOptions): AsyncGenerator<unknown, void> {
+  async *request(name: string, input: unknown, { signal, inOrder }: LinkCallOptions): AsyncGenerator<unknown, void> {
     signal?.throwIfAborted();
     if (this.#closedBy !== undefined) throw notDelivered(this.#closedBy);
     const id = this.#nextId++;

@@ -9,15 +9,13 @@ import type { RequestLimiter } from './request-limiter.ts';
 import type { Sender, Sending } from './sender.ts';
 import { readValue, tooLarge, writeError, writeValue } from './values.ts';
 
+export type Replies = Promise<unknown> | AsyncIterable<unknown>;
+
 /**
  * Returns the reply, or the replies, or undefined for a request that it does not know. The input is unchecked. The peer
  * gets what it throws. The signal aborts when the peer cancels or the session ends.
  */
-export type RequestHandler = (
-  name: string,
-  input: unknown,
-  signal: AbortSignal,
-) => Promise<unknown> | AsyncIterable<unknown> | undefined;
+export type RequestHandler = (name: string, input: unknown, signal: AbortSignal) => Replies | undefined;
 
 interface Running {
   readonly id: number;

@@ -2,17 +2,19 @@
  * Requests in both directions over one connection of a link (docs/protocol/link-frames.md). A session does not know who
  * its peer is. Its owner finds that out with ordinary requests, under tight limits, and then calls `admit`.
  */
+
 import { MalformedFrame } from '../../../base/encoding/payload-reader.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Timer } from '../../../base/runtime/clock.ts';
 import type { Runtime } from '../../../base/runtime/runtime.ts';
 import type { LinkConnection } from '../../../p2p/link/transport.ts';
+import type { LinkCallOptions } from '../wire/links.ts';
 import { decodeFrame, type Frame } from './frames.ts';
 import { Keepalive, pongTimeoutMs } from './keepalive.ts';
 import { Reassembly } from './reassembly.ts';
 import { RequestLimiter, type RequestLimits } from './request-limiter.ts';
-import { Requester, type RequestOptions } from './requester.ts';
+import { Requester } from './requester.ts';
 import { type RequestHandler, Responder } from './responder.ts';
 import { Sender } from './sender.ts';
 import { readError, writeError } from './values.ts';
@@ -103,13 +105,13 @@ export class LinkSession {
    * Resolves with the first reply, unchecked, or rejects with the peer's error or the signal's reason. If the session
    * ends, it rejects with `NOT_DELIVERED` or `UNKNOWN_OUTCOME`, whose `cause` is the reason.
    */
-  async ask(name: string, input: unknown, options: RequestOptions = {}): Promise<unknown> {
+  async ask(name: string, input: unknown, options: LinkCallOptions = {}): Promise<unknown> {
     for await (const reply of this.follow(name, input, options)) return reply;
     return undefined;
   }
 
   /** Like `ask`, for all replies. The first read sends the request, and leaving the loop cancels it. */
-  follow(name: string, input: unknown, options: RequestOptions = {}): AsyncIterable<unknown> {
+  follow(name: string, input: unknown, options: LinkCallOptions = {}): AsyncIterable<unknown> {
     return this.#requester.request(name, input, options);
   }
 
@@ -200,6 +202,6 @@ export class LinkSession {
   }
 }
 
-function ended(why: string, cause?: unknown): QuorateError {
+export function ended(why: string, cause?: unknown): QuorateError {
   return new QuorateError('PEER_UNREACHABLE', `The connection has ended: ${why}.`, { why }, { cause });
 }

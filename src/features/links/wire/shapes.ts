@@ -1,4 +1,4 @@
-/** The values that invitations, the handshake and the rows of links share. A change is a protocol change. */
+/** The values that invitations, the requests and the rows of links share. A change is a protocol change. */
 import * as v from 'valibot';
 import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
 import { hubName } from '../../../base/links/links.ts';
@@ -10,6 +10,11 @@ import { hubName } from '../../../base/links/links.ts';
 export const maxAddresses = 16;
 export const secretBytes = 32;
 
+export const listOf = <Item extends v.GenericSchema>(item: Item, most: number) =>
+  v.pipe(v.array(item), v.maxLength(most));
+
+/** The name of a home in the peer's mesh. The root's is empty. */
+export const home = v.pipe(v.string(), v.regex(/^[\w.-]{0,64}$/));
 export const siteName = v.custom<string>(
   (given) => typeof given === 'string' && /^[\w.-]{1,64}$/.test(given) && given !== hubName,
   `must have 1 to 64 letters, digits, '.', '_' or '-', and must not be '${hubName}'`,
@@ -21,7 +26,7 @@ export const secret = v.custom<Uint8Array>((given) => given instanceof Uint8Arra
 export const signature = v.custom<Uint8Array>((given) => given instanceof Uint8Array && given.length === 64);
 /** A digest, a random id or a version. Its characters are safe to print. */
 export const word = v.pipe(v.string(), v.regex(/^[\w.+-]{1,64}$/));
-export const addresses = v.pipe(v.array(v.pipe(v.string(), v.regex(/^\/[!-~]{1,320}$/))), v.maxLength(maxAddresses));
+export const addresses = listOf(v.pipe(v.string(), v.regex(/^\/[!-~]{1,320}$/)), maxAddresses);
 
 /**
  * Kinds that a hub learns from one site. It reaches further ones only if its own code defines them.
@@ -29,4 +34,4 @@ export const addresses = v.pipe(v.array(v.pipe(v.string(), v.regex(/^\/[!-~]{1,3
  */
 export const maxKinds = 64;
 export const kind = v.pipe(v.string(), v.regex(/^[\w.@-]{1,30}$/));
-export const kinds = v.pipe(v.array(kind), v.maxLength(maxKinds));
+export const kinds = listOf(kind, maxKinds);

@@ -9,6 +9,7 @@ export const maxPageBytes = 40 * 1024;
 export const maxCompared = 256;
 
 const key = v.pipe(v.string(), v.maxLength(maxNameLength));
+const range = { name, after: v.optional(key), until: v.optional(key) };
 const value = v.optional(bytes(maxValueBytes));
 const changes = v.pipe(v.array(v.tuple([key, value])), v.maxLength(maxPageChanges));
 const fingerprints = v.pipe(v.array(whole()), v.maxLength(maxCompared));
@@ -39,14 +40,8 @@ export const mirrorQuery = v.variant('kind', [
   v.strictObject({ kind: v.literal('map.notices') }),
   v.strictObject({ kind: v.literal('map.heads'), start: key, isPrefix: v.boolean(), after: v.optional(key) }),
   v.strictObject({ kind: v.literal('map.changes'), name, cursor: whole() }),
-  v.strictObject({ kind: v.literal('map.fingerprints'), name, after: v.optional(key), until: v.optional(key) }),
-  v.strictObject({
-    kind: v.literal('map.difference'),
-    name,
-    after: v.optional(key),
-    until: v.optional(key),
-    fingerprints,
-  }),
+  v.strictObject({ kind: v.literal('map.fingerprints'), ...range }),
+  v.strictObject({ kind: v.literal('map.difference'), ...range, fingerprints }),
 ]);
 
 export type MirrorCommand = v.InferOutput<typeof mirrorCommand>;

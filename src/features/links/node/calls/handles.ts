@@ -64,12 +64,8 @@ export function runAt(peers: Peers, peer: string, id: string): Partial<WorkflowR
   const tell = async (word: string, given: object, options: OrderingOptions & ForSubject): Promise<void> => {
     const input = { ...(copyPayload(given) as object), id };
     await untilStored();
-    await peers.run(
-      peer,
-      { name: `workflows ${word}`, input, user: peers.userOf(options.subject) },
-      statusReply,
-      options,
-    );
+    const asked = { name: `workflows ${word}`, input, user: peers.userOf(options.subject) };
+    await peers.run(peer, asked, statusReply, options);
   };
   async function* statuses(signal: AbortSignal): AsyncGenerator<WorkflowStatus, void> {
     const replies = peers.follow(peer, { name: 'workflows watch', input: { id } }, statusReply, signal);
@@ -82,11 +78,8 @@ export function runAt(peers: Peers, peer: string, id: string): Partial<WorkflowR
     result: async (options) => resultAt(peers, peer, id, checkCall('result', orderingArguments, options)),
     async status(given) {
       const options = checkCall('status', statusArguments, given);
-      return statusOf(
-        peer,
-        id,
-        await peers.run(peer, { name: 'workflows status', input: { id } }, statusReply, options),
-      );
+      const sent = await peers.run(peer, { name: 'workflows status', input: { id } }, statusReply, options);
+      return statusOf(peer, id, sent);
     },
     watch: (options) => closable(checkCall('watch', signalArguments, options).signal, statuses),
     cancel: async (options) => tell('cancel', {}, checkCall('cancel', orderingArguments, options)),

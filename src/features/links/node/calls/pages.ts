@@ -1,6 +1,4 @@
 /** Merges pages of agents that are ordered by id. Pure. */
-import type { AccessGrant } from '../../../../base/access/access.ts';
-import { allows } from '../../../../base/access/grant.ts';
 import { byText } from '../../../../base/collections/sorted.ts';
 import type { AgentId } from '../../../../base/value.ts';
 
@@ -47,19 +45,4 @@ export function prefixWithin({ prefix, after = '' }: Range, start: string): stri
   const longer = prefix.length > start.length ? prefix : start;
   const isPassed = after > longer && !after.startsWith(longer);
   return longer.startsWith(prefix) && longer.startsWith(start) && !isPassed ? longer : undefined;
-}
-
-/** The agents that one permission lets a peer read: those with a prefix, or the one whose id is `start`. */
-export interface Readable {
-  readonly start: string;
-  readonly isExact: boolean;
-}
-
-export function readableIn(grant: AccessGrant): Readable[] {
-  return (grant.agents ?? []).flatMap((permission) => {
-    const { name, prefix = '' }: { name?: string; prefix?: string } =
-      typeof permission === 'string' ? { name: permission } : permission;
-    const isRead = allows({ ...grant, agents: [permission] }, { verb: 'read', resource: 'agents', name: undefined });
-    return isRead ? [{ start: name ?? prefix, isExact: name !== undefined }] : [];
-  });
 }

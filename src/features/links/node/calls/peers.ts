@@ -1,7 +1,7 @@
 /** Sends operations to the peers of this mesh, and waits for peers that are away. */
 
 import * as v from 'valibot';
-import { getOrInsert } from '../../../../base/collections/maps.ts';
+import { SetMap } from '../../../../base/collections/maps.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { linkIn, userIn } from '../../../../base/links/users.ts';
 import { Backoff } from '../../../../base/runtime/backoff.ts';
@@ -39,7 +39,7 @@ export class Peers {
   readonly links: Links;
   readonly clock: Clock;
   readonly #parts: PeersParts;
-  readonly #waiting = new Map<string, Set<() => void>>();
+  readonly #waiting = new SetMap<string, () => void>();
 
   constructor(parts: PeersParts) {
     this.links = parts.links;
@@ -70,15 +70,13 @@ export class Peers {
 
   #waitWhile(peer: string, mustWait: () => boolean, signal: AbortSignal): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
-    const waiting = getOrInsert(this.#waiting, peer, () => new Set());
     const look = (): void => {
       if (mustWait() && !signal.aborted) return;
-      waiting.delete(look);
-      if (waiting.size === 0) this.#waiting.delete(peer);
+      this.#waiting.remove(peer, look);
       signal.removeEventListener('abort', look);
       resolve();
     };
-    waiting.add(look);
+    this.#waiting.add(peer, look);
     signal.addEventListener('abort', look);
     look();
     return promise;

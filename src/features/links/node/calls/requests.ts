@@ -8,6 +8,7 @@ import type { Value } from '../../../../base/value.ts';
 import { maxFound } from '../../../../crdt/registry/search.ts';
 import { maxActivities } from '../../../../work/workflows/journal/commands.ts';
 import { type LinkRequest, linkRequest } from '../../wire/links.ts';
+import { home, listOf } from '../../wire/shapes.ts';
 
 export type InputOf<Request> = Request extends LinkRequest<infer Input, unknown> ? Input : never;
 export type ReplyOf<Request> = Request extends LinkRequest<unknown, infer Reply> ? Reply : never;
@@ -16,7 +17,6 @@ const name = v.pipe(v.string(), v.maxLength(256));
 const whole = wholeFrom(0, Number.MAX_SAFE_INTEGER);
 const value = v.optional(v.custom<Value>(() => true));
 const node = v.optional(v.custom<NodeId>((given) => typeof given === 'string' && isNodeId(given)));
-const listOf = <Item extends v.GenericSchema>(item: Item, most: number) => v.pipe(v.array(item), v.maxLength(most));
 
 const operation = {
   servedBy: 'both',
@@ -25,14 +25,7 @@ const operation = {
     input: v.record(v.string(), v.unknown()),
     user: v.optional(text(1_024)),
     isForClient: v.optional(v.boolean()),
-    step: v.optional(
-      v.object({
-        home: v.pipe(v.string(), v.regex(/^[\w.-]{0,64}$/)),
-        run: v.pipe(name, v.nonEmpty()),
-        token: whole,
-        call: v.optional(whole),
-      }),
-    ),
+    step: v.optional(v.object({ home, run: v.pipe(name, v.nonEmpty()), token: whole, call: v.optional(whole) })),
   }),
   // The operation's own error is a reply, so that nobody takes it for a failure of the link.
   reply: v.object({ value: v.optional(v.unknown()), error: v.optional(v.unknown()) }),

@@ -2,6 +2,7 @@
  * Adds the agents of peers to searches and listings. The ids of a site begin with `KIND/SITE`, so the sites are asked in
  * that order until the page is full, and reading all pages costs about one request for each site and page.
  */
+
 import { ignoring } from '../../../../base/catching.ts';
 import { byText } from '../../../../base/collections/sorted.ts';
 import { isQuorateError } from '../../../../base/errors.ts';
@@ -11,16 +12,8 @@ import { isRetryable } from '../../../../protocols/store/store.ts';
 import type { Homes } from '../../../../work/homes/homes.ts';
 import { rootName } from '../../../../work/homes/names.ts';
 import { kindAbove } from '../../../../work/host-rules.ts';
-import {
-  emptyPage,
-  type Listed,
-  mergedPages,
-  type Page,
-  prefixWithin,
-  type Range,
-  readableIn,
-  type SentPage,
-} from './pages.ts';
+import { readableIn } from '../../wire/readable.ts';
+import { emptyPage, type Listed, mergedPages, type Page, prefixWithin, type Range, type SentPage } from './pages.ts';
 import type { Peers } from './peers.ts';
 
 /**
@@ -83,7 +76,7 @@ export class PeerSearch {
     const { links } = this.#peers;
     if (search.homes?.every((home) => home === links.site)) return [];
     const grant = links.grantAt(hubName);
-    const granted = grant === undefined ? [''] : readableIn(grant).map(({ start }) => start);
+    const granted = grant === undefined ? [''] : readableIn(grant, 'agents').map(({ start }) => start);
     const mayMatch = granted.some((start) => {
       const prefix = prefixWithin(search, start);
       if (prefix === undefined) return false;

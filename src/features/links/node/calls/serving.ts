@@ -16,18 +16,10 @@ import { kindAbove } from '../../../../work/host-rules.ts';
 import { answersPrefix } from '../../../../work/workflows/journal/rows/asked.ts';
 import { farName } from '../../mail/far-groups.ts';
 import type { LinkContext, LinkPeer, Links } from '../../wire/links.ts';
+import { readableIn } from '../../wire/readable.ts';
 import { errorForPeer } from './errors.ts';
 import { isAllAcross, listPage } from './listing.ts';
-import {
-  emptyPage,
-  type Listed,
-  mergedPages,
-  type Page,
-  prefixWithin,
-  type Range,
-  readableIn,
-  type SentPage,
-} from './pages.ts';
+import { emptyPage, type Listed, mergedPages, type Page, prefixWithin, type Range, type SentPage } from './pages.ts';
 import type { Asked } from './peers.ts';
 import { askCallers, askOperation, followOperation, listAgents, type ReplyOf, searchAgents } from './requests.ts';
 
@@ -143,7 +135,7 @@ async function pageFor<Item extends Listed>(
   const isShown = ({ id }: Listed): boolean =>
     !id.startsWith('quorate/') && mayHave(homes, peer, { verb: 'read', resource: 'agents', name: id });
   let page: Page<Item> = emptyPage;
-  for (const { start, isExact } of peer.grant ? readableIn(peer.grant) : [{ start: '', isExact: false }]) {
+  for (const { start, isExact } of peer.grant ? readableIn(peer.grant, 'agents') : [{ start: '', isExact: false }]) {
     const prefix = prefixWithin(range, start);
     if (prefix === undefined) continue;
     let { after } = range;

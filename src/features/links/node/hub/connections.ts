@@ -4,11 +4,11 @@
  */
 
 import { codeOf, reportUnless } from '../../../../base/catching.ts';
-import { QuorateError } from '../../../../base/errors.ts';
 import { every } from '../../../../base/runtime/clock.ts';
 import type { LinkConnection, LinkTransport } from '../../../../p2p/link/transport.ts';
 import { isExpected } from '../../../../protocols/store/store.ts';
-import { LinkSession } from '../../session/session.ts';
+import type { Replies } from '../../session/responder.ts';
+import { ended, LinkSession } from '../../session/session.ts';
 import type { Hub } from '../../validator/rows.ts';
 import type { LinkPeer } from '../../wire/links.ts';
 import { lineageSince, randomWord } from '../keys.ts';
@@ -22,7 +22,7 @@ import {
   report,
   type Terms,
 } from '../requests.ts';
-import { logAndRedact, type Replies, serve, sessionLimits } from '../serving.ts';
+import { logAndRedact, serve, sessionLimits } from '../serving.ts';
 import type { SideParts } from '../side.ts';
 import { openTransport } from '../transport.ts';
 import { Departures } from './departures.ts';
@@ -209,7 +209,7 @@ export class Connections {
   }
 
   #close(connection: Connection, why: string): void {
-    connection.session.close(new QuorateError('PEER_UNREACHABLE', `The connection has ended: ${why}.`, { why }));
+    connection.session.close(ended(why));
     this.#remove(connection);
   }
 

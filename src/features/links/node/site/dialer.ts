@@ -2,6 +2,7 @@
  * Keeps one device of a site connected to the hub. A device dials while no other says that it is connected, so the link
  * needs no lease, and moves to whichever device can reach the hub. If two connect at once, the hub keeps the later one.
  */
+
 import { reportUnless } from '../../../../base/catching.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
@@ -10,10 +11,11 @@ import { Backoff } from '../../../../base/runtime/backoff.ts';
 import { delay, pause, type Rng } from '../../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { LinkTransport } from '../../../../p2p/link/transport.ts';
+import type { Replies } from '../../session/responder.ts';
 import type { LinkSession } from '../../session/session.ts';
 import type { Invitation } from '../../wire/invitation.ts';
 import { randomWord } from '../keys.ts';
-import { type Replies, serve } from '../serving.ts';
+import { serve } from '../serving.ts';
 import { type SideParts, uplinkEntry } from '../side.ts';
 import { openTransport } from '../transport.ts';
 import { connect, credentialsOf, type HandshakeParts } from './handshake.ts';

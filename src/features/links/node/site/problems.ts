@@ -24,6 +24,7 @@ const newInvitation = (site: string): string =>
 
 /** The text may come from any host, so it is made safe for a log. */
 const quoted = (error: unknown): string => printable(messageOf(error).slice(0, 300)).replace(/\.$/, '');
+const whyOf = (error: unknown): string => quoted((isQuorateError(error) && error.data['why']) || error);
 
 const refusalTexts: Readonly<Record<Exclude<Refusal, 'banned' | 'overtaken'>, string>> = {
   unknown:
@@ -60,7 +61,7 @@ export const wrongHub = (address: string, site: string): LinkProblem =>
 
 export const unreachable = (address: string, error: unknown): LinkProblem =>
   new LinkProblem(
-    `the hub cannot be reached at ${address} (${quoted((isQuorateError(error) && error.data['why']) || error)})`,
+    `the hub cannot be reached at ${address} (${whyOf(error)})`,
     `${keepsTrying} Check its network, and that a node of the hub accepts links there.`,
   );
 
@@ -71,10 +72,7 @@ export const failedAt = (address: string, error: unknown): LinkProblem =>
   );
 
 export const lost = (reason: Error): LinkProblem =>
-  new LinkProblem(
-    `the connection was lost (${quoted((isQuorateError(reason) && reason.data['why']) || reason)})`,
-    keepsTrying,
-  );
+  new LinkProblem(`the connection was lost (${whyOf(reason)})`, keepsTrying);
 
 export const failedHere = (error: unknown): LinkProblem =>
   new LinkProblem(`the site cannot use its own store (${quoted(error)})`, "Run 'quorate doctor' here.");
