@@ -1,4 +1,4 @@
-/** What waits for each peer, or was refused by it, for the listing of a fleet. */
+/** Counts the messages that wait for each peer, or that it has refused, for `links.list()`. */
 
 import { ignoring } from '../../../base/catching.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';

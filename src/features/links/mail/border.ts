@@ -7,7 +7,7 @@
  * - Each value is well formed and whole, and never a reference into this store.
  * - No date of its clock decides anything here.
  *
- * Only the validators know whether a result is awaited from the peer (`channels/from-link.ts`).
+ * Only the validators know whether a result is awaited from the peer (`messages/channels/from-link.ts`).
  */
 import * as v from 'valibot';
 import type { ClientLimits, Need } from '../../../base/access/access.ts';
@@ -36,7 +36,7 @@ const largestValue = ({ maxBytes, storedBytes = Number.POSITIVE_INFINITY }: Limi
 export interface Departure {
   /** The name of the sending group. */
   readonly home: string;
-  /** What the peer takes, as it has said. */
+  /** The size limits of the grant that the peer has given this mesh. */
   readonly limits: Limits;
 }
 
@@ -128,7 +128,7 @@ export interface Arrival {
 
 type Unpack = (value: Uint8Array | number) => Uint8Array | RefusalReason;
 
-/** Returns the batch without the messages that are refused. Its end names those. */
+/** Returns the batch without the refused messages, whose numbers and reasons are in `end.refused`. */
 export function importBatch({ after, end, rows, values, hasGap }: WireBatch, arrival: Arrival): Batch {
   const check = (value: Uint8Array): ReturnType<Unpack> => {
     if (value.length > largestValue(arrival.limits)) return 'too-large';
@@ -158,7 +158,7 @@ const envelopeOf = (message: Imported, peer: string): Envelope => ({
   message,
 });
 
-/** The numbers of a waiting call stay with the caller, whose validators put them back into the result. */
+/** A placeholder for the caller's place in its journal. The caller's validators fill in the real one. */
 const someCall = [1, 0] as const;
 
 /** Returns undefined for a message that concerns nobody here. */
@@ -172,7 +172,7 @@ function importMessage(given: WireMessage, arrival: Arrival, unpack: Unpack): Im
     case 'ended':
       return importCall(given, arrival, unpack);
     case 'cancel': {
-      // A cancellation may be held back and give its agent a home, so it needs a grant too.
+      // A cancellation needs a grant too, because it may be stored, and may assign its agent to a home.
       const { kind, agent } = given;
       const isOpen = arrival.grantsSome(agent) && arrival.livesHere(agent);
       return isOpen ? { kind, id: localIdOf(given, arrival), agent } : undefined;
@@ -223,7 +223,7 @@ function importCall(
   return { kind: 'call', id, agent, method, input, subject, trace, sender, unlessGone, ...ending };
 }
 
-/** A device may repeat the ids of the one that it has replaced, so the origin counts. The label is only for readers. */
+/** Derives a message's id in this mesh. The origin is part of it, as a new device may repeat the old one's ids. */
 function localIdOf({ id, agent }: WireOf<'call' | 'ended' | 'cancel'>, { peer, from }: Arrival): string {
   const label = /\/([\w.@-]+):[^/]*$/.exec(id)?.[1] ?? 'message';
   return messageIdOf(agent, label, [subjectOfLink(peer), from.name, from.origin, id], peer);

@@ -13,7 +13,7 @@ import { exportBatch } from './border.ts';
 import { type FarGroup, farGroupOf, type Side } from './far-groups.ts';
 import { type Delivery, deliverRequest, type Receipt, type WireBatch } from './wire.ts';
 
-/** The border adds to each message, and the batch must still fit into a command. */
+/** Messages grow when the peer translates them, and their batch must still fit into one command. */
 const batchBytes = 16 * 1024;
 /** A peer has this long to answer, and more for large values, as on a link of 64 kbit/s. Milliseconds. */
 const answerMs = 60_000;
@@ -30,9 +30,9 @@ export interface LinkCarrierParts {
 
 export class LinkCarrier implements Carrier {
   readonly #parts: LinkCarrierParts;
-  /** By peer. */
+  /** How often each peer's link has changed, such as by a new connection or grant. */
   readonly #changes = new Map<string, number>();
-  /** The homes that have answered with another origin than their channel has. */
+  /** The far homes that seem to have been replaced. Each is asked for its origin before the next delivery. */
   readonly #doubted = new Set<string>();
 
   constructor(parts: LinkCarrierParts) {
@@ -71,7 +71,7 @@ export class LinkCarrier implements Carrier {
 
     if (!links.isUp(group.peer)) throw new QuorateError('NOT_DELIVERED', 'The link is down.');
     const [known, hub = links.origin] = former?.split(' ') ?? [];
-    // The further homes of a former hub have no successors.
+    // This site has moved to another hub, which takes over only the channel to the former hub's root.
     if (hub !== links.origin && group.home !== rootName) return undefined;
     const isSure = known !== undefined && !this.#doubted.has(home);
     const origin = isSure ? known : (await this.#ask(group, { lane: 'calls' }, signal)).origin;
@@ -88,7 +88,7 @@ export class LinkCarrier implements Carrier {
       throw new QuorateError('CONFLICT', 'The receiver has been replaced. The channel turns to its successor.');
     };
     return {
-      // All roots have the same origin, and another hub must not get what the former one has acknowledged.
+      // All roots have the same origin, so a site adds its hub's id. A new hub then counts as a new receiver.
       origin: links.site === undefined ? origin : `${origin} ${links.origin}`,
       formerOrigin: origin,
       batchBytes,

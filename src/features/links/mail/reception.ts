@@ -21,7 +21,7 @@ export interface ReceptionParts {
   readonly side: Side;
   readonly clock: Clock;
   readonly startedAt: number;
-  /** Returns the way to the groups of this mesh in the name of a far one. */
+  /** Returns a carrier that delivers to this mesh's groups on behalf of a peer's group. */
   carrierOf(from: SendingGroup): Carrier;
   /** Whether this node has seen a host of the kind, and so knows which methods that opens to clients. */
   knowsMethods(kind: string): boolean;
@@ -41,7 +41,7 @@ export async function receive(parts: ReceptionParts, delivery: Delivery, context
   if (batch !== undefined)
     return { origin, cursor: await receiver.deliver(lane, checked(parts, delivery, batch, peer)) };
 
-  // A further home of the peer can be restored while the link stays up. It then asks this, and may lack our results.
+  // A peer's home asks for its cursor after a restore, which may have lost results. So those are sent again.
   if (lane === 'calls' && delivery.from !== mainGroupOf(peer.name).home) {
     const command = { kind: 'channels.retry', channel: [from, 'results'] };
     accepted(await homes.at(to).store.client.submit(command, { signal }));
@@ -54,10 +54,10 @@ const isOfThisMesh = (homes: Homes, home: string): boolean =>
   homes.isForgotten(home) ||
   homes.all().some(({ name }) => name === home);
 
-/** A link may be up before the application hosts its kinds. For a while, this throws if the answer depends on one. */
+/** Checks a call against the grant. Soon after a start, it throws for a kind without a host, so the peer retries. */
 function refusalOf(parts: ReceptionParts, { grant, principal }: LinkPeer, need: Need): RefusalReason | undefined {
   const { side, clock, startedAt, knowsMethods } = parts;
-  // Such a site offers its whole home, and has no other agents.
+  // A site without a root or an `offer` lets its hub call all its agents.
   if (grant === undefined && !side.hasRoot) return undefined;
   const isGranted = principal.may(need);
   const isCertain = grant !== undefined && isGranted === principal.may({ ...need, mustBeNamed: true });

@@ -62,7 +62,7 @@ export const wireMessage = v.variant('kind', [
 ]);
 export type WireMessage = v.InferOutput<typeof wireMessage>;
 
-/** This bound leaves the sender room to count on from a peer's cursor. */
+/** Stays well below the largest safe integer, because the sender adds to the numbers that a peer returns. */
 const counter = whole(0, Number.MAX_SAFE_INTEGER - 2 ** 32);
 const place = {
   epoch: counter,
@@ -91,7 +91,7 @@ const delivery = v.object({
   from: home,
   origin,
   to: home,
-  /** The origin that the sender expects of the receiver. With any other, or none, the reply has only the true one. */
+  /** The receiver's origin, as the sender knows it. Unless it matches, the receiver only replies with its own. */
   expected: v.optional(origin),
   lane: v.picklist(['calls', 'results']),
   /** Without a batch, the sender only asks for the cursor. */

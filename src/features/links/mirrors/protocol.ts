@@ -21,7 +21,7 @@ export const maxMirroredItems = 1_000;
  */
 const maxEditionBytes = 512 * 1024;
 export const pieceBytes = 64 * 1024;
-/** The last date that a stamp can hold. */
+/** The latest date that fits into a stamp of the hybrid clock, with some room. */
 const maxDate = 2 ** 42 - 2 ** 36;
 
 const key = v.pipe(v.string(), v.maxLength(256));
@@ -45,7 +45,7 @@ export type Head = readonly [sort: Sort, name: string, head: number];
 export interface Listing {
   /** The hub's date, in milliseconds since 1970. */
   readonly date: number;
-  /** If present, `heads` lists all that these cover. Otherwise it has the changes. */
+  /** Set in a full listing, whose `heads` are all that the site mirrors. Other listings have only changed heads. */
   readonly rules?: readonly Rule[] | undefined;
   readonly heads: readonly Head[];
 }

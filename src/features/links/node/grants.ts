@@ -18,7 +18,7 @@ const texts = v.optional(v.array(v.string()));
 const permissions = v.array(v.union([v.string(), v.object({ name: text, prefix: text, can: texts, methods: texts })]));
 const limits = v.object(v.entriesFromList(Object.keys(defaultLimits), v.optional(v.pipe(v.number(), v.minValue(1)))));
 
-/** A later release may know more resources, verbs and limits. What a peer states guards nothing, so those are dropped. */
+/** A grant as a peer reports it. It is only informative, so what a later release has added can be dropped. */
 export const statedGrant = v.object({
   ...v.entriesFromList(resources, v.optional(permissions)),
   limits: v.optional(limits),

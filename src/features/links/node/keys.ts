@@ -18,7 +18,7 @@ export const siteStatement = (binding: Uint8Array, name: string): Uint8Array => 
 export const digestOf = (purpose: string, ...parts: readonly Value[]): string =>
   hash('sha256', statement(purpose, ...parts), 'base64url');
 
-/** Each invitation gives a site another key, and trying one needs no write. */
+/** Derives a site's key from its invitation, so a new invitation can be tried without storing a key first. */
 export const seedOfSite = (siteSecret: Uint8Array, invitationSecret: Uint8Array): Uint8Array =>
   new Uint8Array(hash('sha256', statement('seed', siteSecret, invitationSecret), 'buffer'));
 

@@ -33,9 +33,9 @@ export class NameRoutes implements NamesAcrossLinks {
   readonly #hosted = new Set<string>();
   /** The kinds that each peer has named, and of which the root has nothing. */
   readonly #accepted = new Map<string, readonly string[]>();
-  /** The root's answers, which the sites of a fleet share. */
+  /** For each kind, whether the root has nothing of it. It is cached, because many sites name the same kinds. */
   readonly #isVacant = new Map<string, Promise<boolean>>();
-  /** Each peer has at most one check under way, and that has one query. */
+  /** The running check of each peer's kinds. Each makes one query at a time, which bounds the load on the root. */
   readonly #checks = new Map<string, Promise<void>>();
   #firstChecks: Promise<unknown> | undefined;
 
@@ -136,7 +136,7 @@ export class NameRoutes implements NamesAcrossLinks {
     );
   }
 
-  /** All hosts of one of this mesh's kinds may be down, so only the root can tell that it is not one. */
+  /** Returns the kinds that this mesh does not use. It asks the root, because all hosts of a kind may be down. */
   async #vacantAmong(kinds: readonly string[]): Promise<string[]> {
     const { root } = this.#parts;
     const vacant: string[] = [];

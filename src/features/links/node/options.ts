@@ -13,7 +13,7 @@ const noInvitation = "must be the line that 'quorate invite' has printed";
 
 const crossing: readonly Resource[] = ['agents', 'workflows', 'runs', 'rounds', 'tasks', 'maps', 'variables'];
 
-/** A site reads its mirror, and uploads its sums with `report`. These verbs would give it nothing. */
+/** Verbs that a link's grant refuses: a site can only `read` its mirror, and `report` its trials. */
 const unmirroredVerbs: readonly string[] = ['write', 'rate', 'try'];
 
 const fitsMirror = (permission: Permission): boolean =>

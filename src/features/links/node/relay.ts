@@ -10,7 +10,7 @@ import type { RequestHandler } from '../session/responder.ts';
 import { LinkSession, type SessionLimits } from '../session/session.ts';
 import { relayProtocol, type SideParts } from './side.ts';
 
-/** The limits of each link apply behind these. */
+/** These limits between nodes are loose, because each link still applies its own. */
 const limits: SessionLimits = {
   requestsPerSecond: Number.POSITIVE_INFINITY,
   /**

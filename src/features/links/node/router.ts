@@ -17,11 +17,11 @@ export interface Routes {
   /** Returns this node's connection to a peer. */
   sessionOf(peer: string): LinkSession | undefined;
   holderOf(peer: string): NodeId | undefined;
-  /** Resolves when this node knows all connections that another node may have heard of. */
+  /** Rereads the stored connections. Another node may relay a request before this one has read its admission. */
   refresh?(): Promise<void>;
   /** Returns a sentence on why a peer has no connection. */
   whyDown(peer: string): string;
-  /** Returns what the peers that are connected to this node have reported. */
+  /** Returns how many messages wait at each peer that is connected to this node, by its last report. */
   backlogs?(): readonly (readonly [peer: string, backlog: number])[];
 }
 
@@ -63,7 +63,7 @@ export class LinkRouter implements Pick<Links, 'ask' | 'follow'> {
       signal?.throwIfAborted();
       if (this.#hasStopped) throw stopped();
       if (!isQuorateError(error, 'STOPPED')) throw error;
-      // Callers take that code to mean that their own mesh has stopped.
+      // Callers would take `STOPPED` to mean that their own mesh has stopped.
       const text = `A node of the link to '${peer}' has stopped, and the request may have taken effect.`;
       throw new QuorateError('UNKNOWN_OUTCOME', text, { link: peer });
     }

@@ -29,7 +29,7 @@ export interface Served {
   readonly handler: (input: unknown, context: LinkContext) => Replies;
 }
 
-/** What a single process lacks. */
+/** The network between the nodes of a mesh. A node in `local` mode has none. */
 interface Networking {
   readonly network: Network;
   readonly membership: Pick<MeshMembership, 'ensureConnected'>;

@@ -78,7 +78,7 @@ export class Requester {
     }
   }
 
-  /** Returns what takes the reply, item or error that begins with this frame, if it is wanted. */
+  /** Returns the callback for the whole reply, item or error that this frame begins, or undefined to skip it. */
   onHead({ type, id, length }: Head, maxBytes: number): Deliver | undefined {
     const request = this.#open.get(id);
     if (request === undefined) return undefined;

@@ -41,7 +41,7 @@ export class Responder {
     this.#handle = handle;
   }
 
-  /** Returns what takes the request that begins with this frame, unless it is refused. */
+  /** Returns the callback for the whole request that this frame begins, or undefined if it is too large. */
   onHead({ id, length }: Head, maxBytes: number): Deliver | undefined {
     if (length <= maxBytes) return (bytes) => this.#start(id, bytes);
     this.#refuse(id, tooLarge('request', length, maxBytes));
@@ -66,7 +66,7 @@ export class Responder {
     for (const id of this.#running.keys()) this.cancel(id, reason);
   }
 
-  /** A refusal is not queued, because nothing would bound that queue. */
+  /** A refusal bypasses the send queue, which a flood of requests could otherwise grow without bound. */
   #refuse(id: number, error: Error): void {
     const bytes = writeError(error);
     this.#sender.sendNow({ type: 'error', id, lane: 0, length: bytes.length, bytes });

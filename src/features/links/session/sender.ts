@@ -84,7 +84,7 @@ export class Sender {
     const ping = this.#pings.shift();
     if (ping === undefined) return;
     const tripMs = this.#clock.now() - ping.at;
-    // With the smallest window, the delay is the route's own, and that may have grown.
+    // With the smallest window nothing of ours is queued, so measure the route anew: it may have become slower.
     const isAlone = this.#windowBytes === minWindowBytes && this.#pings.length === 0;
     this.#shortestTripMs = isAlone ? tripMs : Math.min(this.#shortestTripMs, tripMs);
     if (tripMs > this.#shortestTripMs + targetDelayMs) {

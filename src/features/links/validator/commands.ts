@@ -42,7 +42,7 @@ export const commands = v.variant('kind', [
   request('links.kinds', { name: siteName, connection: word, kinds }),
   request('links.copy', { name: siteName, key, mark: v.optional(word) }),
   request('links.leave', { departures: v.pipe(v.array(departure), v.maxLength(maxDepartures)) }),
-  // It takes effect only if its revision is the next one.
+  // A compare-and-set: it is ignored unless `revision` is one above the stored one.
   request('links.save', { uplink: uplinkSchema }),
 ]);
 export const queries = v.variant('kind', [

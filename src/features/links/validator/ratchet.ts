@@ -9,7 +9,7 @@
 import * as v from 'valibot';
 import { count, word } from '../wire/shapes.ts';
 
-/** A full list is presented as it is, so a site that is refused for months stops writing. */
+/** A full list gets no further mark, so a site that is refused for months stops writing to its disk. */
 const maxMarks = 32;
 
 export const ratchetSchema = v.object({

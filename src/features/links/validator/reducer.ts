@@ -38,7 +38,7 @@ export class LinksReducer implements RowReducer<Command, Query> {
   readonly commands = since(9, commands);
   readonly queries = since(9, queries);
 
-  /** A full site must connect to get rid of its backlog, and a full hub must be able to narrow a grant. */
+  /** Only invitations need free quota. A full site must still connect, and a full hub narrow a grant. */
   quotaClassOf({ kind }: Command): QuotaClass {
     return kind === 'links.invite' ? 'new' : 'end';
   }
@@ -96,7 +96,7 @@ export function followBanOfPeer(subject: string, isBanned: boolean, context: Row
   else saveSite(name, site, context);
 }
 
-/** A link belongs to the mesh, whichever node has last written it. */
+/** The rows of links are charged to no node's quota, whichever node writes them. */
 const payer: Payer = { node: noNode, name: 'links' };
 
 function saveHub(hub: Hub, context: RowContext): Answer {
@@ -127,7 +127,7 @@ function onFound({ origin, seed }: CommandOf<'found'>, context: RowContext): Ans
   return saveHub({ origin, generation: 0, successions: [], restores: 0 }, context);
 }
 
-/** If another rotation came first, the key that this one would retire is retired already. */
+/** A rotation that has lost a race succeeds without a change, because the old key is retired either way. */
 function onRotate({ generation, seed, succession }: CommandOf<'rotate'>, context: RowContext): Answer {
   const hub = context.rows.get(hubRow, []);
   if (hub === undefined || generation > hub.generation + 1) return refused('CONFLICT');

@@ -25,10 +25,10 @@ export const successionSchema = v.object({ key, signature });
 export type Succession = v.InferOutput<typeof successionSchema>;
 
 export const hubSchema = v.object({
-  /** Its first key. */
+  /** The hub's first key, which stays its id after rotations. */
   origin: key,
   generation: count,
-  /** The last one is that of `generation`. */
+  /** The latest keys, oldest first. The last is the present one. */
   successions: v.array(successionSchema),
   restores: count,
 });
@@ -50,20 +50,20 @@ const deviceSchema = v.object({
   /** When its last connection began or ended. */
   seenAt: v.number(),
   holder: v.optional(holderSchema),
-  /** When a copy was last refused, and marks that only copies have. */
+  /** When a clone of the device's disk was last refused, and the ratchet marks by which clones are recognised. */
   copies: v.optional(v.object({ seenAt: v.number(), marks: v.array(word) })),
 });
 export type Device = v.InferOutput<typeof deviceSchema>;
 
 /** A forgotten site has no `grant`. */
 export const siteSchema = v.object({
-  /** Its key in `changes`. */
+  /** The token of this row's last change, under which the table `changes` lists the site. */
   change: count,
   grant: v.optional(encodedGrant),
-  /** `restores` is the hub's at the time. */
+  /** `restores` is the hub's count of restores when it invited. A later restore voids the invitation. */
   invitation: v.optional(v.object({ digest: word, expiresAt: v.number(), restores: count })),
   device: v.optional(deviceSchema),
-  /** The key of the device that was replaced or forgotten last, which is told so. */
+  /** The key of the last replaced or forgotten device, so that the hub can tell that device why it is refused. */
   formerKey: v.optional(key),
 });
 export type Site = v.InferOutput<typeof siteSchema>;

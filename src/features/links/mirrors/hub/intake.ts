@@ -18,12 +18,12 @@ import type { Home } from '../../../../work/homes/homes.ts';
 import type { LinkPeer } from '../../wire/links.ts';
 import { fold } from '../variables/parcel.ts';
 
-/** A node saves its own trials only after the base has rested for up to 6 s, so the parcels of all nodes leave it more. */
+/** The pause between two writes of parcels. The hub saves its own trials only after up to 6 s without a write. */
 const restMs = 7_000;
 /** The receipts of this many sites fit into one command. */
 const maxFolded = 200;
 const maxWaiting = 1_000;
-/** An earlier parcel may still wait at a node that the site has left. */
+/** The parcel ids remembered for each site. An older parcel may still arrive through the site's former node. */
 const keptIds = 3;
 
 /** The ids of a site's latest parcels, and the dates between which its rate allows no further one. */
@@ -104,7 +104,7 @@ export class Intake {
   async #store(batch: readonly Waiting[]): Promise<void> {
     const { coordination, store } = this.#home;
     const key = baseKeyOf(this.#variable);
-    // The receipts are read after the base, whose version then guards them too.
+    // Receipts change only together with the sums. Reading them second lets `ifVersion` protect both.
     const { value: base, version: ifVersion = 0 } = (await coordination.map(sumsMap).get(key)) ?? {};
     const receipts = await Promise.all(
       batch.map(({ peer }) => coordination.map<Receipt>(this.#receipts).get(peer.name)),
@@ -113,7 +113,7 @@ export class Intake {
     const fresh: (Waiting & { readonly ids: readonly number[] })[] = [];
     for (const [index, waiting] of batch.entries()) {
       const { value: [ids, from, until] = [[], 0, 0], version = 0 } = receipts[index] ?? {};
-      // A receipt is written just before its base. A deleted base has the version 0.
+      // This parcel is already counted: reply with the version of its receipt, or 0 if the sums were deleted.
       if (ids.some((id) => id === waiting.id)) waiting.resolve(ifVersion && version);
       else if (waiting.signal.aborted) waiting.reject(waiting.signal.reason);
       else if (from <= date && date < until) waiting.reject(tooSoon());

@@ -37,7 +37,7 @@ export class Listings {
     for (const shared of this.#byRule.values()) outdate(shared);
   }
 
-  /** `digest` is that of the listing which the site has. */
+  /** Yields a full listing, unless `digest` shows that the site has it, and then each change. */
   async *follow(rules: readonly Rule[], digest: number, signal: AbortSignal): AsyncGenerator<Listing> {
     checkCount(rules.length);
     const wakeup = new Wakeup();

@@ -44,7 +44,7 @@ export class MapSource {
       if (names.length > 0) unwrap(await this.#client.repeat({ kind: 'map.track', names }));
     }
     if (all.some(([, , head]) => head === 0)) return this.list(rule);
-    // A listing may be ahead of the notices, and no answer may be older than the head that a site was told.
+    // These heads may be newer than the last notice of a change, so cached pages may be stale. Drop them.
     for (const [, name] of all) this.onChange(name);
     return all;
   }

@@ -4,7 +4,7 @@ import { integer } from '../../../../protocols/store/declare.ts';
 import { type CommandClient, type Following, parseReply, unwrap } from '../../../../protocols/store/store.ts';
 import { noticeSchema, noticesTopic } from '../rows/requests.ts';
 
-/** Finds a lost last notice, and a lost quorum, during which no site may be told that it is current. */
+/** How often the node polls, to detect a lost notice or a lost quorum. Either makes its listings stale. */
 const checkMs = 30_000;
 
 interface NoticeListener {

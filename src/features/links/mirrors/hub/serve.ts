@@ -35,12 +35,12 @@ import { VariableSource } from './variable-source.ts';
 export interface HubParts {
   readonly links: Pick<Links, 'serve'>;
   readonly root: Home;
-  /** The store `variables`. */
+  /** The nodes' definitions of variables, and their contributions. */
   readonly entries: SharedEntries;
   readonly variables: Pick<MeshVariables, 'definitionOf'>;
 }
 
-/** Returns a function that stops. */
+/** Registers the handlers. Returns a function that stops their watches and timers. */
 export function serveMirrors(parts: HubParts): () => void {
   const { links, root, entries } = parts;
   const { client, clock, onError } = root.store;
@@ -123,7 +123,7 @@ function serveParcels({ links, root, variables }: HubParts): ReadonlyMap<string,
 
 type Stream<Input, Reply> = (input: Input, context: LinkContext) => AsyncIterable<Reply>;
 
-/** An open stream holds memory at the hub, and a site needs only one of each kind. */
+/** Refuses a site's second stream of the same request. It needs only one, and each holds memory at the hub. */
 function oneAtATime<Input, Reply>(open: Stream<Input, Reply>): Stream<Input, Reply> {
   const running = new Map<string, AbortSignal>();
   return async function* (input, context) {

@@ -15,10 +15,10 @@ import { checkCount, digestOf, type Head, maxMirroredItems } from '../protocol.t
 import type { Rule } from '../rules.ts';
 import { editionOf } from '../variables/edition.ts';
 
-/** What a variable that learns all day costs each site: about 1 MB a day. */
+/** The rate at which one variable's editions are sent. It costs each site about 1 MB a day. */
 const bytesPerSecond = 12;
 const burstBytes = 16 * 1024;
-/** The head, the request, and the packets around them. */
+/** The traffic of an edition besides its own bytes: its announcement, the request and packet headers. */
 const overheadBytes = 600;
 /** The longest that the rate holds back a change of contributions. An agreed value never waits. */
 const contributionsMs = 30_000;
@@ -43,7 +43,7 @@ interface SourceParts {
 
 export class VariableSource {
   readonly #parts: SourceParts;
-  /** By the `keyPart` of the name, which is all that the key of a base has. */
+  /** By the `keyPart` of the variable's name, because a notice about its sums has only that. */
   readonly #published = new Map<string, Published>();
   readonly #unsubscribe: () => void;
 
@@ -87,7 +87,7 @@ export class VariableSource {
       edited = await published.edition;
       return edited;
     } finally {
-      // A site may ask for any number of names.
+      // Unknown names are not cached, or a site could fill the memory by asking for many.
       if (edited === undefined && this.#published.get(keyPart(name)) === published)
         this.#published.delete(keyPart(name));
     }
@@ -114,7 +114,7 @@ export class VariableSource {
     const edition = editionOf(name, entries, agreed, base);
     if (edition === undefined) return undefined;
     const bytes = encodeValue(edition);
-    // An edition that could not wait adds nothing to a debt, which would hold back later ones for days.
+    // Urgent editions ignore the budget. Charging them while it is overdrawn could delay others for days.
     if (budget.level(clock.now()) >= 0) budget.spend(bytes.length + overheadBytes, clock.now());
     return { bytes, head: digestOf(bytes) };
   }

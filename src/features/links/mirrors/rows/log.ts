@@ -18,7 +18,7 @@ import { type Change, type changesPage, type headsPage, noticesTopic, type Query
 
 const log = table<[map: string, version: number], string>('map.log');
 const horizons = table<[map: string], number>('map.horizon');
-/** `notices` exists from the first `map.track`. `restored` is a horizon of all logs. */
+/** `notices` counts changes since the first `map.track`. Sites with a cursor below `restored` must compare. */
 const counters = table<[name: 'notices' | 'restored'], number>('map.mirroring');
 
 /**
@@ -26,7 +26,7 @@ const counters = table<[name: 'notices' | 'restored'], number>('map.mirroring');
  * @limit Links
  */
 const keepTombstoneMs = 180 * 86_400_000;
-/** The key of a user's entry may name the user, and must not outlast an erasure for long. */
+/** How long the deletion of a user's entry is logged. Its key may name the user, who may have been erased. */
 const keepPersonalMs = 600_000;
 
 const payerOf = (name: string): Payer => ({ node: '' as NodeId, name });

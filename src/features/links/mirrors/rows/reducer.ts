@@ -42,7 +42,7 @@ type Command = MapCommand | MirrorCommand;
 type Query = MapQuery | MirrorQuery;
 
 const mirrored = table<[name: 'bytes'], number>('map.mirrored');
-/** More than a row takes beside its map's name, its key and its value. */
+/** An upper bound on the overhead of a row, besides its map's name, its key and its value. */
 const rowBytes = 128;
 
 const sizeOf = (name: string, key: string, value: Uint8Array | undefined): number =>
@@ -131,7 +131,7 @@ export class MirroredMaps implements RowReducer<Command, Query> {
     for (const write of [...others, command]) {
       const { name, key, value } = write;
       const present = rows.get(entries, [name, key])?.[0];
-      // A log may repeat what a comparison has brought, and a watcher must not see that twice.
+      // Skip unchanged values. A site may fetch a change twice, and its watchers must see it once.
       if (write !== command && present && value && Buffer.compare(present, value) === 0) continue;
       added += sizeOf(name, key, value) - sizeOf(name, key, present);
       answer = this.#change(value ? { kind: 'map.set', name, key, value } : { kind: 'map.delete', name, key }, context);

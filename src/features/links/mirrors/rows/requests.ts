@@ -18,7 +18,7 @@ const fingerprints = v.pipe(v.array(whole()), v.maxLength(maxCompared));
 export type Change = readonly [key: string, value: Uint8Array | undefined];
 
 export const mirrorCommand = v.variant('kind', [
-  /** Begins the logs of these maps, and the notices. */
+  /** Starts to log the changes of these maps. The first such command also turns on notices of changes. */
   v.strictObject({ kind: v.literal('map.track'), names: v.pipe(v.array(name), v.maxLength(maxPageChanges)) }),
   /** Sets or deletes one entry if it has the version, together with changes of another map. */
   v.strictObject({
@@ -28,13 +28,13 @@ export const mirrorCommand = v.variant('kind', [
     value,
     ifVersion: whole(),
     along: v.optional(v.strictObject({ name, changes })),
-    /** Counts the bytes as mirrored, and refuses to let those grow beyond this. */
+    /** If set, the write counts towards the size of the site's mirror, which may not grow beyond this. */
     maxMirrored: v.optional(whole()),
   }),
 ]);
 
 export const mirrorQuery = v.variant('kind', [
-  /** The bytes that count as mirrored. */
+  /** The size of a site's mirror, in bytes. */
   v.strictObject({ kind: v.literal('map.mirrored') }),
   /** The number of the latest notice. Undefined before the first `map.track`. */
   v.strictObject({ kind: v.literal('map.notices') }),

@@ -13,7 +13,7 @@ import type { Catalog } from './catalog.ts';
 const unnoticedMs = 90_000;
 /** A mirror that catches up within this time stores nothing about its age. */
 const briefMs = 5_000;
-/** A site that writes anyway stores the date this often, for the time after a power cut. */
+/** How often a busy site stores the mirror's date, to know its age after a power cut. An idle one does not. */
 const refreshMs = 3_600_000;
 
 export const neverMirrored: MirrorAge = { ageMs: Number.POSITIVE_INFINITY, asOf: undefined };
@@ -28,7 +28,7 @@ export class Age {
   #offset: number | undefined;
   #asOf: number | undefined;
   #isCurrent = false;
-  /** The number of this node's commands after the last save. */
+  /** The client's count of commands at the last save. A higher count shows that the site is not idle. */
   #answered = 0;
 
   constructor(store: Store, catalog: Catalog, isConnected: (device: string) => boolean) {
@@ -61,14 +61,14 @@ export class Age {
     return { ageMs: Math.max(1, this.date() - asOf, clock.wallNow() - asOf), asOf };
   }
 
-  /** The hub has listed its heads at this date. */
+  /** Called when a listing arrives, with the hub's date. The mirror is behind until `onCopied`. */
   onListing(date: number): void {
     this.#offset = date - this.#store.clock.now();
     if (this.#isCurrent) this.#asOf = date;
     this.#setCurrent(false);
   }
 
-  /** All that was listed at this date is stored. */
+  /** Called when the listing of this date has been copied. `isLatest` is false if another has arrived since. */
   onCopied(date: number, isLatest: boolean): void {
     this.#asOf = date;
     this.#setCurrent(isLatest);

@@ -47,7 +47,7 @@ export interface Parcel {
 }
 
 export interface Records {
-  /** A name that these cover, and that has no item, does not exist at the hub. */
+  /** The names that the site may read. If such a name has no item, it does not exist at the hub. */
   readonly rules: readonly Rule[];
   /** `keeper` is the device that has kept the mirror current since `asOf`, if any. */
   readonly age: { readonly asOf: number; readonly keeper?: string | undefined };
@@ -108,7 +108,7 @@ export class Catalog {
     const maxMirrored = await this.#limit();
     const value = record && encodeLarge('A mirror', record);
     const write = { kind: 'map.write', name: catalogMap, key, value, ifVersion: before?.version ?? 0, along };
-    // The other records are few, and must be stored when the mirror is full.
+    // Only items count towards the limit. The other records must be writable when the mirror is full.
     const answer = await store.client.submit(key.startsWith('item/') ? { ...write, maxMirrored } : write);
     if (!answer.ok && answer.data['limit'] === maxMirrored) throw tooLarge(maxMirrored);
     if (unwrap(answer) === false) return;

@@ -35,7 +35,7 @@ import { isTransient, type SiteParts } from './parts.ts';
 const maxEditionsBytes = 8 * 2 ** 20;
 const firstRetryMs = 500;
 const longestRetryMs = 30_000;
-/** An item that fails for a lasting reason downloads a page with each attempt. */
+/** The longest pause after a lasting failure of one map or variable. Each attempt downloads a page. */
 const longestItemRetryMs = 3_600_000;
 
 /** What the hub had at a date. */
@@ -46,7 +46,7 @@ interface Target {
 }
 
 interface Failure {
-  /** Undefined after a first failure that is likely to pass. */
+  /** What health reports. Undefined after a first failure that is likely to be temporary. */
   readonly text: string | undefined;
   readonly backoff: Backoff;
   readonly retryAt: number;
@@ -77,7 +77,7 @@ export class Copier {
         // The hub's errors arrive without their texts.
         const isTooMany =
           isQuorateError(error, 'LIMIT_EXCEEDED') && (error.data['limit'] ?? maxMirroredItems) === maxMirroredItems;
-        // Every change of the grant ends one session.
+        // Health reports only a second failure in a row, because each change of the grant causes one.
         if (this.#hasFailed) this.#problem = isTooMany ? tooManyText : messageOf(error);
         this.#hasFailed = true;
       });
@@ -88,7 +88,7 @@ export class Copier {
     }
   }
 
-  /** One half listens to the hub while the other copies, so a slow site skips to the latest listing. */
+  /** Starts two loops: one receives listings, and one copies the latest. So a slow site skips those between. */
   #session(signal: AbortSignal): Promise<void>[] {
     const { links, catalog, age, home } = this.#parts;
     const wakeup = new Wakeup();
@@ -201,7 +201,7 @@ export class Copier {
     }
     const copied = { ...item, edition, head: digestOf(edition), isReadable: true };
     if (copied.head !== item.head) await catalog.write(itemKey('variables', item.name), copied);
-    // If the variable returns to the listed edition, no further listing says so.
+    // Retry if this is not the listed edition. Should the variable change back, no new listing would announce it.
     if (copied.head !== head) throw changedAgain();
   }
 }

@@ -65,7 +65,7 @@ export class MapCopy {
     }
   }
 
-  /** Updates only the keys that a full mirror has. The changes that make room may come after one that does not fit. */
+  /** Makes room in a full mirror, by applying the hub's changes only to the keys that the copy already has. */
   async #updateHeld(): Promise<void> {
     let after: string | undefined;
     for (let own = await this.#ownRange(after); own.keys.length > 0; own = await this.#ownRange(after)) {
@@ -83,12 +83,12 @@ export class MapCopy {
       if (page.cursor === cursor && !page.hasGap) return;
       if (page.hasMore && page.cursor <= cursor) throw malformed('a page of changes that does not advance');
       await this.#store(page.changes, { head: page.cursor, ...(page.hasGap && { comparing: {} }) });
-      // A map that never rests must not hold up the others.
+      // Stop at the listed head, or a map that keeps changing would hold up the others.
       if (!page.hasMore || page.cursor >= head) return;
     }
   }
 
-  /** Deletes the entries of a range that the hub lacks, and returns those that differ. Both end at `next`. */
+  /** Deletes the entries that the hub lacks in a range, and returns those that differ, up to the key `next`. */
   async #compare(
     after: string | undefined,
     { keys, fingerprints, next: until }: OwnRange,

@@ -15,7 +15,7 @@ export function mirroredMap<V>(parts: SiteParts, name: string): StrongMap<V> {
   const reading = new Reading(parts, 'maps', name);
   const refuse = (): Promise<never> => Promise.reject(reading.readOnly());
 
-  // A copy is deleted when its grant ends. So each read checks again at its end, and never takes that for the hub's state.
+  // The grant is checked again after a read. Revoking it deletes the copy, which must not look like an empty map.
   async function read<T>(options: ReadOptions | undefined, from: () => PromiseLike<T>): Promise<T> {
     await reading.ready(options);
     const found = await from();

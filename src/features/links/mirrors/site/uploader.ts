@@ -19,7 +19,7 @@ import { Wakeup } from '../wakeup.ts';
 import { type Catalog, catalogMap, itemKey, type Parcel, parcelKey } from './catalog.ts';
 import { isTransient, type SiteParts } from './parts.ts';
 
-/** Trials gather for this long. */
+/** The pause between two uploads, so that many trials share a parcel. */
 const gatherMs = 60_000;
 /** A parcel is sent again after this time if the hub has refused it, or has taken it but does not show it. */
 const resendMs = 3_600_000;
@@ -50,7 +50,7 @@ export class Uploader {
     this.#learning = learning;
   }
 
-  /** Says why trials cannot go up, if so. */
+  /** Why the hub refuses this site's trials, if it does. */
   get problem(): string | undefined {
     return this.#answers.values().find(({ refusal }) => refusal !== undefined)?.refusal;
   }
@@ -89,7 +89,7 @@ export class Uploader {
     return new Map(names.map((name) => [name, catalog.get(itemKey('variables', name))?.head ?? 0]));
   }
 
-  /** Resolves with whether the variable needs another look. */
+  /** Sends a variable's parcel if that is due. Resolves with false if there is nothing to send or to await. */
   async #attempt(name: string, head: number, signal: AbortSignal): Promise<boolean> {
     const { links, catalog, home } = this.#parts;
     const at = home.store.clock.now();
@@ -102,7 +102,7 @@ export class Uploader {
       if (parcel === undefined) return false;
       const { id, sums } = parcel;
       const { version } = await links.ask(hubName, parcelRequest, { name, id, sums }, { signal });
-      // Another device may have taken over, and cut the next one.
+      // Another device may have taken over the link meanwhile, and stored the next parcel.
       if (catalog.get(parcelKey(name))?.id === id) await catalog.write(parcelKey(name), { id, sums, version });
       this.#answers.set(name, { at, head });
     } catch (error) {
@@ -119,7 +119,7 @@ export class Uploader {
     const base = await home.coordination.map(sumsMap).get(key, { signal });
     const parts = cut(base?.value);
     if (base === undefined || parts === undefined) return undefined;
-    // The catalog may lag behind a cut. This is read after the base, whose version then guards it too.
+    // The catalog in memory may lack another device's parcel. Reading it after the sums lets `ifVersion` protect both.
     const stored = await home.coordination.map<Parcel>(catalogMap).get(parcelKey(name), { signal });
     if (stored?.value.id !== finished?.id) return undefined;
     const parcel: Parcel = { id: randomId(home.store.rng), sums: parts.parcel };

@@ -1,4 +1,4 @@
-/** The trials that count at a site beside those in its own base: the hub's sums, and the parcel on its way there. */
+/** The trials that a site learns from, besides its unsent ones: the hub's sums, and the parcel on its way there. */
 
 import type { Cell } from '../../../../protocols/variables/learning/evidence.ts';
 import type { ImportedList, ImportedTrials } from '../../../../protocols/variables/learning/imported-trials.ts';

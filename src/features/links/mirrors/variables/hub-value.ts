@@ -37,7 +37,7 @@ export class HubValue<T> implements MirroredValue<T> {
     });
   }
 
-  /** Any value is right for a trial, so only a variable that learns goes on without its first copy. */
+  /** Waits for the first copy. A variable that learns goes on after the timeout, because it may try any value. */
   async load(timeoutMs: number): Promise<void> {
     const ready = this.reading.ready({ timeoutMs: this.#hasWaited ? 0 : timeoutMs });
     await (this.#definition.learns ? ready.catch(ignoring('NO_VALIDATORS')) : ready);
@@ -68,7 +68,7 @@ export class HubValue<T> implements MirroredValue<T> {
     }
     this.verdicts = verdicts;
 
-    // With the same definition, the hub ignores the same inputs.
+    // An unreadable input is a conflict only if the definitions differ. Otherwise the hub ignores it too.
     const [reason] = isAlike ? [] : unreadable;
     this.conflict = reason === undefined ? undefined : cannotRead(own.name, reason);
   }

@@ -32,10 +32,10 @@ export const maxParcelEvents = 1_000_000;
 /** The rows that are added between two compactions. */
 const maxLooseRows = 512;
 
-/** A parcel is a base without writers and reporters. */
+/** A parcel is encoded like a variable's stored sums, with empty lists of writers and reporters. */
 export const parcelCodec: typeof baseCodec = { ...baseCodec, maxBytes: segmentCodec.maxBytes };
 
-/** Splits a site's base into its sums and the rest, which still lists their events. Returns undefined without sums. */
+/** Takes a site's sums out into a parcel, if it has any. `rest` remembers their events, so none counts twice. */
 export function cut(stored: unknown): { readonly parcel: Uint8Array; readonly rest: Uint8Array } | undefined {
   const base = baseCodec.decode(stored);
   if (base === undefined || base.tally.rows.length === 0) return undefined;

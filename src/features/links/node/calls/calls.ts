@@ -33,7 +33,7 @@ import { resultReply } from './requests.ts';
 
 /** A waiting step checks this often whether it is still wanted. Milliseconds. */
 const lookMs = 1_000;
-/** The peer gives up this much earlier, at most, so that its reason arrives in time. Milliseconds. */
+/** The peer's timeout is up to this much shorter than the caller's, so its error arrives in time. Milliseconds. */
 const replyMs = 1_000;
 /** The longest `timeoutMs` that an operation takes. */
 const dayMs = 24 * 3_600_000;
@@ -126,13 +126,13 @@ export async function callPatiently(peers: Peers, peer: string, call: LinkedCall
       if (deadline.signal.aborted) throw unknown ?? obstacle ?? linkDown(peer, agent);
     }
     try {
-      // Only a durable method can be started, so a start shows that the call may be sent again.
+      // The lost call may have run, so only a durable method may be resent. `NAME.start` fails for any other.
       if (unknown !== undefined && isDurable === undefined)
         await call.send({ ...rest(), method: method + startSuffix });
       return await call.send(rest());
     } catch (error) {
       if (isQuorateError(error, 'HANDLER_FAILED')) throw error;
-      // A later attempt that was not delivered says nothing about the first.
+      // An earlier unknown outcome takes precedence over this error, because that attempt may have run.
       if (!isInterrupted(error) || !peers.links.has(peer)) throw unknown ?? error;
       const isLost = error.code === 'UNKNOWN_OUTCOME';
       if (isLost ? isDurable === false : !isPatient && error.code !== 'RATE_LIMITED') throw error;

@@ -57,7 +57,7 @@ function withHintOnKey({ links: { site }, homes }: LinkCallsParts, agent: AgentI
 }
 
 function routesOf({ homes, stopping }: LinkCallsParts): Pick<LinkRoutes, 'peerOf' | 'whenRouted'> {
-  // The mesh's own agents, and the replicas of a kind, are never a peer's.
+  // The library's internal agents, and `KIND@*` for any replica, are never at a peer.
   const mayCross = (agent: unknown): agent is AgentId =>
     typeof agent === 'string' && !agent.startsWith('quorate/') && !agent.endsWith('@*') && !stopping.aborted;
   let isRouted = !homes.hasRoot;

@@ -9,7 +9,7 @@ import { handlerFailed } from '../../../../protocols/messaging/outcome.ts';
 /** The agent or the run that an operation names. */
 export type Target = { readonly agent?: unknown; readonly id?: unknown; readonly method?: unknown };
 
-/** These tell a caller whether to wait. They name nothing. */
+/** The fields of an error's data that tell a caller whether to wait. They reveal no names. */
 const obstacles = ['what', 'hosts'];
 const accepted = [...obstacles, 'reason', 'retryAfterMs', 'afterMs', 'state', 'limit', 'most', 'issues', 'fields'];
 
@@ -44,7 +44,7 @@ function causeForPeer(thrown: Thrown, target: Target): Thrown {
   };
 }
 
-/** An error that a handler has passed on may be about any agent, so even a harmless code loses its text. */
+/** Redacts a mesh error that a handler has rethrown. Its text is always dropped, as it may name any agent. */
 function nestedForPeer(error: QuorateError, target: Target): Thrown {
   const { message } = redacted(new QuorateError('HANDLER_FAILED', '', {}, { cause: error }));
   const data = picked(error.data, [...obstacles, 'reason', 'retryAfterMs', 'state', 'limit', 'most'], target);

@@ -18,7 +18,7 @@ import { peerInWords } from './errors.ts';
 import type { Peers } from './peers.ts';
 import { resultReply, statusReply, viewReply } from './requests.ts';
 
-/** A watch that begins again repeats its last reply. */
+/** Drops consecutive duplicates, because a watch repeats its last reply after a reconnection. */
 async function* changesIn<T>(all: AsyncIterable<T>): AsyncGenerator<T, void> {
   let last: unknown;
   for await (const one of all) {

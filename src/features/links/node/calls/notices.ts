@@ -29,11 +29,11 @@ interface Parts {
   readonly onDone: (peer: string, notice: Notice) => Promise<unknown>;
 }
 
-/** An erasure waits for runs that are being undone. Milliseconds. */
+/** The time for a peer to answer. It is long, because an erasure waits for runs to be undone. Milliseconds. */
 const answerMs = 60_000;
 const againMs = 30_000;
 
-/** The lifting of a ban replaces that ban. Erasures with other kinds stay apart. */
+/** A ban and its lifting share a key, so the later one wins. Erasures of different kinds get different keys. */
 function keyOf(peer: string, { user, act, kinds }: Notice): string {
   const about = JSON.stringify(act === 'erase' ? [user, kinds] : user);
   return `${peer}/${hash('sha256', about, 'base64url')}`;
@@ -42,7 +42,7 @@ function keyOf(peer: string, { user, act, kinds }: Notice): string {
 const noticesIn = ({ root, own = root, hasRoot }: Homes): StrongMap<Notice> =>
   (hasRoot ? root : own).coordination.map('quorate/links/notices');
 
-/** A site that offers only some agents has users of its own. The offer of one that has never connected is unknown. */
+/** Whether a site's users may be the hub's: it offers all its agents, or has not yet said what it offers. */
 export function mayShareUsers(links: Links, site: string): boolean {
   const offer = links.grantAt(site);
   return offer === undefined || allows(offer, { verb: 'read', resource: 'agents', name: '' });

@@ -61,7 +61,7 @@ export class PeerSearch {
     const { links } = this.#peers;
     const firsts = new Map<string, AgentId>();
     for (const site of search.homes ?? links.names()) {
-      // A site that has only been invited has no kinds, so it is not missed.
+      // A site that has only been invited has no kinds, so it is neither asked nor reported as absent.
       const [first] = (links.peer(site)?.kinds ?? [])
         .filter((kind) => search.kinds?.includes(kind) ?? true)
         .map((kind) => `${kind}/${site}`)
@@ -101,7 +101,7 @@ export class PeerSearch {
     try {
       const { agents, next, isPartial } = await search.ask(peer);
       const own = agents.filter(({ id }) => isOwn(id));
-      // Otherwise a peer could keep a loop over the pages from ever reaching the next one.
+      // `next` must end a full page. Otherwise a peer could keep a listing from ever reaching the next site.
       if (next !== undefined && !(own.length >= search.limit && next === own.at(-1)?.id)) return absent;
       return { agents: own, next, indexing: [], absent: isPartial ? [peer] : undefined };
     } catch (error) {

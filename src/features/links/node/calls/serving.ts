@@ -61,7 +61,7 @@ export function serveOperations(parts: ServingParts): void {
   );
 }
 
-/** A sealed bid is the result of an answer, so a peer reaches answers and other messages only through its channel. */
+/** Whether an operation names a message or an answer. Peers are refused those, as they could read sealed bids. */
 function isOfChannel({ verb, resource, name = '', part = '' }: Need): boolean {
   if (verb === 'call') return part.startsWith('$') || part.startsWith(answersPrefix);
   return resource === 'runs' && name.split('/').some(isMessageId);
@@ -86,8 +86,8 @@ function clientOf({ homes, definitions }: ServingParts, peer: LinkPeer, { user, 
 }
 
 /**
- * A link may be up before the application hosts its kinds. Until then a site cannot tell its own agents, and neither side
- * knows which methods they open. The peer asks again.
+ * Throws `NOT_DELIVERED` while the target's kind has no host, so that the peer asks again. A link may be up before the
+ * application hosts its kinds, and the grant cannot be checked without them.
  */
 function demandHost(
   { links, homes, isHosted }: ServingParts,
@@ -125,7 +125,7 @@ async function* repliesTo(
   }
 }
 
-/** Reads each granted range by itself, so the cost follows the grant. `next` is only ever a hit, so it reveals nothing. */
+/** Reads only the ranges that the peer may see. `next` is always a returned id, so it reveals no other agent. */
 async function pageFor<Item extends Listed>(
   homes: Homes,
   peer: LinkPeer,

@@ -43,7 +43,7 @@ export function usersOver(peers: Peers, parts: UsersParts): UserAccess {
   const notices = new Notices({
     ...parts,
     peers,
-    // What waited in the peer's channel may have arrived since this side has erased.
+    // Erase again: the user's messages that waited at the peer may have arrived since the first erasure.
     onDone: async (peer, { act, user, kinds }) =>
       act === 'erase' && eraseBrought(parts, subjectFrom(peer, user), { user, kinds }),
   });
@@ -111,7 +111,7 @@ async function* exportAt(
   }
 }
 
-/** An answer may be a sealed bid. The id of its run names its method, or has the digest of a long one. */
+/** Whether an item may be an answer in a round, and so a sealed bid. `~` marks a hashed name, which may be one. */
 function mayBeAnswer({ name }: SubjectItem): boolean {
   return name.split('/').some((part) => isMessageId(part) && (part.startsWith(answersPrefix) || part.startsWith('~')));
 }

@@ -45,7 +45,7 @@ interface Connection {
 const checkMs = 10_000;
 /** A node that cannot learn of bans serves its sites for this long, as it does its clients. */
 const maxStaleMs = 30_000;
-/** Most sites of a dead process connect again within this time, which saves storing that they left. */
+/** When the sites of a dead process are stored as offline. Most reconnect sooner, which saves that command. */
 const orphanMs = 120_000;
 
 export class Connections {
@@ -175,13 +175,13 @@ export class Connections {
     return { revision, origin: hub.origin, version, grant, addresses, ...lineageSince(hub, knownGeneration) };
   }
 
-  /** Tells a site what has changed. It keeps former addresses, so the restart of another node is no news. */
+  /** Sends a site a new grant, key or address. A removed address is not announced, as its node may only restart. */
   #update(connection: Connection): void {
     const { peer, told, session } = connection;
     if (peer === undefined || told === undefined) return;
     const hasMoved = this.#listeners.addressesFor(peer.name).some((address) => !told.addresses.includes(address));
     if (!hasMoved && told.peer === peer && told.generation === this.#directory.hub?.generation) return;
-    // The site gets the terms with its next hello.
+    // On failure the connection is closed, so that the site gets the terms when it reconnects.
     session
       .ask(newTerms.name, this.#nextTerms(connection, peer, told.generation))
       .catch((error: unknown) => this.#close(connection, `the site did not take new terms (${codeOf(error)})`));
@@ -198,7 +198,7 @@ export class Connections {
   #releaseOrphans(): void {
     const { sites, confirmedAt } = this.#directory;
     if (this.#orphans.size === 0) return;
-    // A node that is cut off takes all others for dead.
+    // A node that is cut off takes all others for dead, so it must not mark their sites as offline.
     if (this.#parts.clock.now() - confirmedAt >= maxStaleMs) return;
     for (const name of this.#orphans) {
       const { holder, backlog = 0 } = sites.get(name)?.device ?? {};

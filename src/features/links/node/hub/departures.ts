@@ -5,7 +5,7 @@ import { isExpected, type Store, unwrap } from '../../../../protocols/store/stor
 import { type Departure, maxDepartures } from '../../validator/commands.ts';
 
 const retryMs = 2_000;
-/** If a stopping node cannot store them in this time, another node does it later. */
+/** How long a stopping node tries to store its departures. Otherwise another node does it later. */
 const lastTryMs = 1_000;
 
 export class Departures {

@@ -25,7 +25,7 @@ interface DirectoryEvents {
 const rereadMs = 60_000;
 
 export class Directory {
-  /** It includes forgotten sites. */
+  /** All sites by name, including forgotten ones. */
   readonly sites = new Map<string, Entry>();
   hub: Hub | undefined;
   /** The copy has all changes from before this time, on the monotonic clock. */
@@ -105,7 +105,7 @@ export class Directory {
     return hasMore;
   }
 
-  /** A restored hub may lack any site, and has no row to say so. */
+  /** Empties the copy after a restore of the hub, because no change reports the sites that it has lost. */
   #clear(): void {
     this.hub = undefined;
     this.#cursor = 0;

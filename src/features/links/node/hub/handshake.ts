@@ -14,9 +14,9 @@ import { type Hello, probe } from '../requests.ts';
 import type { SideParts } from '../side.ts';
 import type { Directory } from './directory.ts';
 
-/** A connection that is silent for this long gives way to a new one. */
+/** The time for a site's present connection to answer a probe. After that, a new connection replaces it. */
 const probeMs = 2_000;
-/** A copy that keeps dialling is noted this often. */
+/** How often the refusal of a clone that keeps dialling is stored. */
 const noteCopyMs = 3_600_000;
 /**
  * Connections of one site to one node in a minute, with changes of its kinds. Each costs a command, so more get `RATE_LIMITED`.
@@ -34,7 +34,7 @@ export class HubHandshake {
     this.#directory = directory;
   }
 
-  /** A node without its validators rejects, so that the site tries another. */
+  /** Proves the hub's key to a site. A node without its validators rejects, so that the site tries another. */
   async prove(binding: Uint8Array, generation: number): Promise<Lineage & { readonly proof: Uint8Array }> {
     await this.#directory.refresh();
     if (this.#directory.hub === undefined) throw new QuorateError('NOT_FOUND', 'This hub has invited no site.');
@@ -61,13 +61,13 @@ export class HubHandshake {
 
     this.#pace(name);
     if (key === site?.device?.key && (await this.#isDisowned(hello))) {
-      // The site also lacks the mark if another of its devices has connected meanwhile.
+      // This may be no clone, but a hello that a later one from another device of the site has overtaken.
       await this.#directory.refresh();
       if (this.#refusalOf(name, claim) !== undefined) return 'overtaken';
       await this.#noteCopy(hello, lastMark(ratchet));
       return 'copy';
     }
-    // With the name in it, a site cannot state the origin of another.
+    // The origin is hashed with the site's name, so that no site can claim that of another.
     const origin = digestOf('origin', name, hello.origin);
     const device = { ...claim, origin, offer: encodeGrant(hello.offer), version, backlog, kinds, holder };
     const answer = await homes.root.store.client.repeat({ kind: 'links.admit', name, ...device }, { signal });
@@ -97,7 +97,7 @@ export class HubHandshake {
     if (!bucket.take(1, now)) throw new QuorateError('RATE_LIMITED', 'This site connects too often.');
   }
 
-  /** A copy that was made during the present connection has a valid ratchet. Only the connected site can tell. */
+  /** Asks the connected site whether a hello is a clone's. The ratchet misses one made during this connection. */
   async #isDisowned({ name, ratchet }: Hello): Promise<boolean> {
     const { clock, links } = this.#parts;
     if (!links.isUp(name)) return false;

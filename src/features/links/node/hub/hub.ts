@@ -112,7 +112,7 @@ export class HubSide implements Side {
     return offer && { ...decodeGrant(offer), subject: subjectOfLink(hubName) };
   }
 
-  /** It is normal for a site to be off. */
+  /** Warns of clones, and if no node accepts links. An offline site is normal, and is not reported. */
   findings(): readonly Finding[] {
     const findings: Finding[] = [];
     const now = this.#parts.clock.wallNow();

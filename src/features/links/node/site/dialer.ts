@@ -128,7 +128,7 @@ export class Dialer {
   async #connect(transport: LinkTransport): Promise<void> {
     const { invitation, stored, entries, clock } = this.#parts;
     const { signal } = this.#step;
-    // The devices of a site that starts all wait for its validators, so their turns count from here.
+    // Devices dial in turns, counted from this read, because after a start they all wait for the same validators.
     await stored.read({ signal });
     await pause(clock, turnMs * entries.nodes().filter((node) => node < entries.self).length, signal);
     if (this.holder !== undefined) return;
@@ -183,7 +183,7 @@ export class Dialer {
     return peer && serve(this.#parts, peer, name, input, signal);
   }
 
-  /** The hub may ask as soon as it has admitted the site, which must first store that. */
+  /** Holds a request until the site has stored its admission. The hub may send one before that. */
   #serveLater(ready: Promise<void>, name: string, input: unknown, signal: AbortSignal): Replies | undefined {
     const start = (): Replies | undefined => this.#serve(name, input, signal);
     async function* later(): AsyncIterable<unknown> {

@@ -37,7 +37,7 @@ export class SiteSide implements Side {
   readonly #dialer: Dialer;
   #peer: Peer | undefined;
   #grant: AccessGrant | undefined;
-  /** That of the last terms on this connection. */
+  /** The highest revision of the hub's terms on this connection. Older terms that arrive late are ignored. */
   #revision = 0;
   #wasUp = false;
   #lastSeenAt: number | undefined;
@@ -175,7 +175,7 @@ export class SiteSide implements Side {
     },
   };
 
-  /** The offer stays the same while this process runs, so the hub's open requests end only with their connection. */
+  /** Applies the stored link. The hub's open requests go on, because the offer cannot change in one process. */
   #onStored(): void {
     const { name, offer } = this.#link;
     const enrolment = this.#stored.row?.enrolment;
