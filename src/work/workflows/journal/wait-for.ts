@@ -168,8 +168,11 @@ function awaitedAt(
   const wait = rows.get(calls, [run.number, part.call, call]);
   if (typeof wait !== 'object') return { canEnd: true };
   const [index, label, until] = wait;
-  const { kind } = parseLabel(kinds, label);
   const holding = rows.get(holdings, [run.number, call]);
+  // The validators do not check a label against its command, so the command decides.
+  const kind = holding
+    ? kinds.find((one) => one.holdings.some(({ take }) => take === holding[0]))
+    : parseLabel(kinds, label).kind;
   const delegation = holding?.[0] === 'standIns.hold' ? delegationOf(rows, holding[1]) : undefined;
   const on: Target | undefined = delegation
     ? { of: 'standIn', id: delegation.standIn, home: rootName }
