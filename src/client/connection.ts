@@ -133,7 +133,7 @@ export class Connection {
     if (given === undefined && isJwt(this.#token) && !isJwt(token)) throw noToken('what it returned is not a token');
     if (this.phase === 'connected') {
       this.line?.sendNow(JSON.stringify({ type: 'renew', token }));
-      this.#offer(token);
+      this.#present(token);
       this.#planRenewal();
     } else {
       this.#hangUp();
@@ -142,7 +142,7 @@ export class Connection {
     await this.#answered;
   }
 
-  #offer(token: string, sentAt = Date.now()): void {
+  #present(token: string, sentAt = Date.now()): void {
     this.#token = token;
     this.#answered = new Promise((resolve) => this.#unanswered.push({ sentAt, resolve }));
   }
@@ -183,7 +183,7 @@ export class Connection {
       this.#shutOut(new QuorateError('INVALID_ARGUMENT', text, {}, { cause }));
       return;
     }
-    this.#offer(token);
+    this.#present(token);
     this.#watch(firstPulseMs);
   }
 
@@ -222,7 +222,7 @@ export class Connection {
         this.#open(newest);
         return;
       }
-      this.#offer(token, openedAt);
+      this.#present(token, openedAt);
       this.#begin(ready as Ready);
     });
   }
@@ -255,13 +255,13 @@ export class Connection {
       this.#shutOut(otherSubject());
       return;
     }
-    const offer = this.#unanswered.shift();
-    offer?.resolve();
+    const presented = this.#unanswered.shift();
+    presented?.resolve();
     this.terms = terms;
     this.#refusals = 0;
     this.#isOpaque = !isJwt(this.#token);
     // The answer may have waited behind replies.
-    this.#expiresAt = (offer?.sentAt ?? Date.now()) + (terms.expiresInMs ?? 0);
+    this.#expiresAt = (presented?.sentAt ?? Date.now()) + (terms.expiresInMs ?? 0);
     this.#planRenewal();
     if (terms.expiresInMs !== undefined)
       for (const line of this.#formerLines) line.sendNow(JSON.stringify({ type: 'renew', token: this.#token }));
@@ -336,7 +336,7 @@ export class Connection {
     this.#attempt += 1;
     this.#restsSince = undefined;
     this.#lookout?.stop();
-    for (const offer of this.#unanswered.splice(0)) offer.resolve();
+    for (const presented of this.#unanswered.splice(0)) presented.resolve();
     clearTimeout(this.#timer);
     clearTimeout(this.#renewal);
     this.line?.close();

@@ -118,15 +118,15 @@ class Link {
       if (origin === this) return;
       this.#edits += 1;
       if (this.#unsent?.push(update) === maxMerged) this.#unsent = [Y.mergeUpdates(this.#unsent)];
-      this.#offer('edits');
+      this.#markDue('edits');
     });
     awareness.on('update', (changed: Record<string, number[]>) => {
-      if (Object.values(changed).flat().includes(awareness.clientID)) this.#offer('state');
+      if (Object.values(changed).flat().includes(awareness.clientID)) this.#markDue('state');
     });
     const subscriptions = [
       client.onStatus((status, error) => (status === 'closed' || hasUserLeft(error)) && this.#end(error)),
       // The new grant may allow what the last one did not.
-      client.onRenew(() => isOneOf(this.#refusals.edits, 'NOT_PERMITTED') && this.#offer('edits')),
+      client.onRenew(() => isOneOf(this.#refusals.edits, 'NOT_PERMITTED') && this.#markDue('edits')),
     ];
     doc.on('destroy', () => {
       this.#ended ??= new QuorateError(
@@ -149,7 +149,7 @@ class Link {
     await undefined; // In an observer, Yjs has not reported the edit yet.
     if (this.#ended) throw this.#ended;
     const edits = this.#edits;
-    if (this.#savedEdits < edits && this.#refusals.edits) this.#offer('edits');
+    if (this.#savedEdits < edits && this.#refusals.edits) this.#markDue('edits');
     let refusal: unknown;
     const isDecided = (): boolean => {
       refusal ??= this.#refusals.edits;
@@ -207,7 +207,7 @@ class Link {
     const { name, awareness } = doc;
     const { visit, generation, vector, canWrite } = start;
     // A writer also hands in the edits of others that were lost with a node.
-    if (this.#start && (canWrite || !doc.isSaved)) this.#offer('edits');
+    if (this.#start && (canWrite || !doc.isSaved)) this.#markDue('edits');
     this.#start = start;
     callUncaught(() => awareness.setLocalState(awareness.getLocalState()));
     void this.#send('state', signal, () => {
@@ -225,7 +225,7 @@ class Link {
     this.#wake();
   }
 
-  /** Sends what is due until the watch ends. What was refused is offered again with the next change. */
+  /** Sends what is due until the watch ends. What was refused is sent again with the next change. */
   async #send(kind: Kind, signal: AbortSignal, request: () => Promise<unknown>): Promise<void> {
     const pauses = backoff(5_000);
     for (;;) {
@@ -249,7 +249,7 @@ class Link {
     }
   }
 
-  #offer(kind: Kind): void {
+  #markDue(kind: Kind): void {
     this.#isDue[kind] = true;
     this.#refusals[kind] = undefined;
     this.#wake();

@@ -33,7 +33,7 @@ export async function loadMigrations(): Promise<void> {
   format5 ??= await import('./format-5/reducers.ts');
 }
 
-/** Stands in for a reducer of format 5 in the founding state, of which every node takes a snapshot. */
+/** Replaces a reducer of format 5 in the founding state, of which every node takes a snapshot. */
 function notLoaded(name: string, empty?: Value): AnyReducer {
   const fail = (): never => {
     throw new RulesNotLoadedError(5);

@@ -54,7 +54,7 @@ function startWorker(workerData: Settings): Worker {
   });
 }
 
-/** Stands in for the thread where Node's permission model allows none. The process then waits for each sync. */
+/** Replaces the thread where Node's permission model allows none. The process then waits for each sync. */
 class OnThisThread extends EventEmitter {
   readonly #handle: (request: Request | 'close') => void;
 

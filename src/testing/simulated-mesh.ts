@@ -248,10 +248,10 @@ class Simulation implements SimulatedMesh {
     const [first] = this.#hub.core;
     await first?.disks.root.memory.save(encodeDefinition(defineGroup(first.options.mesh, [first.identity.id], 0)));
     await Promise.all(this.#hub.machines.map((machine) => this.#boot(machine)));
-    const offering = this.#hub.core.filter(
+    const candidates = this.#hub.core.filter(
       ({ options }) => (options.coordination.promoteUpTo ?? listedMachines) >= listedMachines,
     );
-    if (offering.length < listedMachines || offering[0] !== first) return;
+    if (candidates.length < listedMachines || candidates[0] !== first) return;
     await this.#until(
       () => this.nodes.every((mesh) => mesh.coordination.status().present.length >= listedMachines),
       'The nodes have not chosen their validators',

@@ -11,7 +11,7 @@ import { pause, seededRng } from '../../src/base/runtime/clock.ts';
 import type { Value } from '../../src/base/value.ts';
 import type { SimulatedNetwork } from '../../src/p2p/simulated/network.ts';
 import { MapReducer } from '../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
-import { Offers } from '../../src/protocols/store/group/offers.ts';
+import { Candidacies } from '../../src/protocols/store/group/candidacies.ts';
 import { Reconfiguration } from '../../src/protocols/store/group/reconfiguration.ts';
 import { type GroupNode, GroupWorld } from '../protocols/store/group/group-world.ts';
 import { cutNow } from '../protocols/store/values/samples.ts';
@@ -73,20 +73,20 @@ async function meshUnderLoad(seed: number, { validators, valueBytes, latencyMs, 
   const said = new Map<string, Map<NodeId, Value>>();
   const of = (key: string) => said.set(key, said.get(key) ?? new Map()).get(key) as Map<NodeId, Value>;
   const isUp = (id: NodeId) => group.nodes.find((one) => one.id === id)?.network.process.state === 'running';
-  const offer = async ({ id, ordering, network: { clock } }: GroupNode) => {
+  const volunteer = async ({ id, ordering, network: { clock } }: GroupNode) => {
     await world.settled(ordering.known());
     const entries = {
       of,
       set: (key: string, value: Value) => of(key).set(id, value),
       delete: (key: string) => of(key).delete(id),
     };
-    const offers = new Offers(entries as never, id, true);
+    const candidacies = new Candidacies(entries as never, id, true);
     const membership = { get: (other: NodeId) => isUp(other) && { state: 'alive', name: other, startedAt: 0 } };
     const onError = (error: unknown) => load.errors.push(error);
     const seats = new Reconfiguration({
       ordering,
       membership: membership as never,
-      offers,
+      candidacies,
       clock,
       upTo: 4,
       asked: { validators: [], f: 0 },
@@ -100,10 +100,10 @@ async function meshUnderLoad(seed: number, { validators, valueBytes, latencyMs, 
     seats.start(false);
     return () => seats.status().awaited?.map(({ reason }) => reason) ?? [];
   };
-  for (const node of group.nodes) await offer(node);
+  for (const node of group.nodes) await volunteer(node);
   const join = async (number: number) => {
     const node = await group.join(number);
-    return { ...node, awaited: await offer(node), disk: disks.get(node.id) as FaultyDisk };
+    return { ...node, awaited: await volunteer(node), disk: disks.get(node.id) as FaultyDisk };
   };
   const untilPromoted = async (candidates: Awaited<ReturnType<typeof join>>[], withinMs: number) => {
     await world.until(() => candidates.every(({ id }) => first.ordering.group?.validators.includes(id)), withinMs);

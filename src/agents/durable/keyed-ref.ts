@@ -8,7 +8,7 @@ import * as v from 'valibot';
 import {
   calledMethod,
   generatedKey,
-  generatedOffer,
+  generatedTentativeKey,
   isGeneratedKey,
   runIdOf,
   startSuffix,
@@ -233,9 +233,9 @@ async function callInStep(callee: Callee, message: unknown, options: CallOptions
 
 /** Calls a method that may be durable. Only a durable one can be started, so a start shows that it may be sent again. */
 function callMaybeDurable(callee: Callee, message: unknown, options: CallOptions): Promise<unknown> {
-  const offer = options.idempotencyKey === undefined && { idempotencyKey: generatedOffer(newKey(callee)) };
+  const tentative = options.idempotencyKey === undefined && { idempotencyKey: generatedTentativeKey(newKey(callee)) };
   const { method = '' } = options;
-  const sent = { ...options, ...offer };
+  const sent = { ...options, ...tentative };
   if (!method.endsWith(startSuffix)) return resent(callee, message, sent, [method + startSuffix]);
   return resent(callee, message, sent, []).catch((error: unknown) => {
     // No code of the method has run, so the cause is a refusal by the validators.

@@ -25,7 +25,7 @@ export const calledMethod = ({ agent, method }: { readonly agent: AgentId; reado
   method.endsWith(startSuffix) && agent.includes('/') ? method.slice(0, -startSuffix.length) : method;
 
 /** Returns a key that counts only if the method is durable. The caller may not know that. `key` is hexadecimal. */
-const offeredKey = (key: string): string => `\t${key}`;
+const tentativeKey = (key: string): string => `\t${key}`;
 
 /**
  * A call without a key gets a generated one, so that it can be resent. Nobody repeats that key later, so its run may be
@@ -33,24 +33,24 @@ const offeredKey = (key: string): string => `\t${key}`;
  */
 export const generatedKey = (random: string): string => `auto.${random}`;
 
-/** Like `generatedKey`, for an offered key. The mark is not part of the run's id. */
-export const generatedOffer = (random: string): string => offeredKey(`00${random}`);
+/** Like `generatedKey`, for a tentative key. The mark is not part of the run's id. */
+export const generatedTentativeKey = (random: string): string => tentativeKey(`00${random}`);
 
 export const isGeneratedKey = (key: string): boolean => /^(auto\.|\t00)[\da-f]{32}$/.test(key);
 
 const withoutMark = (key: string): string =>
-  key.startsWith('\t') && isGeneratedKey(key) ? offeredKey(key.slice(3)) : key;
+  key.startsWith('\t') && isGeneratedKey(key) ? tentativeKey(key.slice(3)) : key;
 
 /** Returns a call's idempotency key. Hashing keeps it apart from the keys of other subjects, members and outboxes. */
 export function callKeyOf(subject: string | undefined, key: string): string {
   const digest = digestOf(JSON.stringify([subject, key])).slice(1);
-  return isGeneratedKey(key) ? generatedOffer(digest) : offeredKey(digest);
+  return isGeneratedKey(key) ? generatedTentativeKey(digest) : tentativeKey(digest);
 }
 
 /** Like `callKeyOf`, for a key from the peer of a link. As among members, its users share it, and it binds any method. */
 export function peerKeyOf(peer: string, key: string): string {
-  const offered = callKeyOf(`link:${peer}`, key);
-  return key.startsWith('\t') || isGeneratedKey(key) ? offered : `link.${offered.slice(1)}`;
+  const tentative = callKeyOf(`link:${peer}`, key);
+  return key.startsWith('\t') || isGeneratedKey(key) ? tentative : `link.${tentative.slice(1)}`;
 }
 
 /** No two durable calls share an id: the last part has one colon and no slash. */

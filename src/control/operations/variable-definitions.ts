@@ -32,7 +32,7 @@ function declaredOn({ variables }: Mesh): Declared {
       // The runs of other processes go on reading it while its client restarts.
       outlivesClients: true,
       define({ name, type, options: given }) {
-        // An adoption only stands in for a definition.
+        // An adoption is only a placeholder for a definition.
         const former = variables.get(name);
         if (former && variables.announced().some((one) => one.name === name && one.here === 'adopted'))
           former[Symbol.dispose]();

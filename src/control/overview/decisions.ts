@@ -74,7 +74,7 @@ function voteRow({ proposal: { id, proposal, rule, participants, votes, ...times
 function auctionRow(auction: Auction): DecisionRow {
   const { id, terms, bids, leader, result, openedAt, endsAt } = auction;
   const best = result === undefined ? leader : result.winner;
-  const offers = bids
+  const bidding = bids
     .toSorted((a, b) => (b.amount ?? -1) - (a.amount ?? -1))
     .map(({ agent, node, amount }): PartyRow => {
       if (amount === undefined)
@@ -98,7 +98,7 @@ function auctionRow(auction: Auction): DecisionRow {
     standing: `${standingOf(auction)}: ${counts}`,
     openedAt,
     endsAt,
-    parties: [...offers, ...silent],
+    parties: [...bidding, ...silent],
   };
 }
 

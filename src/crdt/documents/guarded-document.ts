@@ -67,7 +67,7 @@ export class GuardedDocument {
 
   /** Applies an update (V1) from outside, and then those that waited for it. Never throws. */
   apply(update: Uint8Array, origin: unknown): Outcome {
-    return this.#offer(update, origin, false);
+    return this.#tryApply(update, origin, false);
   }
 
   /** Applies stored updates: `whole` as this document emitted them, and `stranded` that follow a lost one. */
@@ -76,7 +76,7 @@ export class GuardedDocument {
       for (const update of whole) Y.applyUpdate(this.doc, update);
     };
     Y.transact(this.doc, applyAll, origin, false);
-    for (const update of stranded) this.#offer(update, origin, true);
+    for (const update of stranded) this.#tryApply(update, origin, true);
   }
 
   /** Returns what a document with this state vector lacks, or undefined if the vector is malformed. */
@@ -99,7 +99,7 @@ export class GuardedDocument {
     return Y.encodeStateAsUpdate(collected, stateVector);
   }
 
-  #offer(update: Uint8Array, origin: unknown, isStored: boolean): Outcome {
+  #tryApply(update: Uint8Array, origin: unknown, isStored: boolean): Outcome {
     const result = this.#attempt(update, origin, isStored);
     if ('status' in result) {
       if (result === applied) this.#release();

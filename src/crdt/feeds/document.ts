@@ -14,7 +14,7 @@
  * - deletions name live items only, so the work for deletions is bounded by what was written before;
  * - a snapshot starts at clock 0 and deletes nothing.
  *
- * Invariants: `values` mirrors the live entries. A refused update has changed nothing.
+ * Invariants: `values` equals the live entries. A refused update has changed nothing.
  */
 import * as Y from 'yjs';
 import { sameBytes } from '../../base/encoding/byte-fields.ts';

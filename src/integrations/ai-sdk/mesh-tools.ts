@@ -36,14 +36,14 @@ export function meshTools(
   criteria?: Criteria,
   options?: MeshToolsOptions,
 ): Record<string, Tool<unknown, string>> {
-  const offer = new MeshToolSet((described) => asTool(callable(mesh, described, options)));
+  const toolSet = new MeshToolSet((described) => asTool(callable(mesh, described, options)));
   const named = agentTools(mesh, criteria, options).map((found) => {
     const { call: _call, ...described } = found;
     const made = asTool(found);
-    offer.described.set(made, described);
+    toolSet.described.set(made, described);
     return [found.name, made] as const;
   });
-  return { ...Object.fromEntries(named), [Symbol('meshTools')]: offer };
+  return { ...Object.fromEntries(named), [Symbol('meshTools')]: toolSet };
 }
 
 const asTool = ({ description, inputSchema, call }: CallableTool): Tool<unknown, string> =>

@@ -32,13 +32,13 @@ export function turnAway(socket: Duplex, status: string): void {
   socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`);
 }
 
-/** A page cannot set headers, so it offers its token as a subprotocol. */
+/** A page cannot set headers, so it sends its token as a subprotocol. */
 function authorizationOf({ headers }: IncomingMessage, { token }: Protocol): string | undefined {
   if (token !== undefined) return `Bearer ${token}`;
-  const offered = /(?:^|[ ,])bearer\.([^ ,]+)/.exec(headers['sec-websocket-protocol'] ?? '')?.[1];
-  return offered === undefined
+  const proposed = /(?:^|[ ,])bearer\.([^ ,]+)/.exec(headers['sec-websocket-protocol'] ?? '')?.[1];
+  return proposed === undefined
     ? headers.authorization
-    : attempt(() => `Bearer ${decodeURIComponent(offered)}`, URIError);
+    : attempt(() => `Bearer ${decodeURIComponent(proposed)}`, URIError);
 }
 
 async function sendAway(line: Line, afterMs: number): Promise<void> {
@@ -104,7 +104,7 @@ export class Entrance {
         clientTracking: false,
         maxPayload,
         allowSynchronousEvents: false, // Connections take turns, message by message.
-        handleProtocols: (offered) => (offered.has(protocol.name) ? protocol.name : false),
+        handleProtocols: (proposed) => (proposed.has(protocol.name) ? protocol.name : false),
       }).handleUpgrade(request, socket, head, (made) => {
         opened = made;
       });

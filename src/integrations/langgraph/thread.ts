@@ -78,7 +78,7 @@ export const idsIn = (values: readonly Stored[]): string[] =>
 /** After this many checkpoints of a namespace, a new read is cheaper than passing over the rest. */
 const maxSkipped = 16;
 
-/** Mirrors the characters, so that greater ids sort first. The end mark is greater than all of them. */
+/** Inverts the characters, so that greater ids sort first. The end mark is greater than all of them. */
 function descending(id: string): string {
   if (typeof id !== 'string' || !/^[!-}]{1,128}$/.test(id)) {
     throw invalid('Invalid checkpoint', { checkpoint_id: "must have 1 to 128 ASCII characters from '!' to '}'" });

@@ -16,7 +16,7 @@ import {
 } from '@openai/agents';
 import { type Flow, QuorateError } from '../../index.ts';
 import { withMembers } from '../wrappers.ts';
-import { withFirstOffer } from './mesh-tools.ts';
+import { withFirstTools } from './mesh-tools.ts';
 import { modelSteps } from './model-steps.ts';
 import { sessionSteps } from './session-steps.ts';
 import { guardrailSteps, Steps } from './steps.ts';
@@ -170,7 +170,7 @@ export class DurableRunner extends Runner {
       return inSteps(extracts ? found.map((one) => withStoredCustomData(steps, one)) : found);
     };
     copy.getAllTools = async (...given) => {
-      pinned ??= withFirstOffer(steps, agent.tools).then((tools) => {
+      pinned ??= withFirstTools(steps, agent.tools).then((tools) => {
         copy.tools = inSteps(tools);
       });
       await pinned;

@@ -51,20 +51,20 @@ export function meshTools(mesh: Mesh, criteria?: Criteria, options?: MeshToolsOp
   return [Object.assign(none, { isEnabled: async () => false, [origin]: { described: undefined, toolOf } })];
 }
 
-/** Returns `tools` with the agents that were offered when the run first got here. A later process may know others. */
-export async function withFirstOffer(steps: Steps, tools: readonly Tool[]): Promise<readonly Tool[]> {
-  const offered = tools.filter((one) => originOf(one) !== undefined) as FunctionTool[];
-  const toolOf = offered[0] && originOf(offered[0])?.toolOf;
+/** Returns `tools` with the agents that were listed when the run first got here. A later process may know others. */
+export async function withFirstTools(steps: Steps, tools: readonly Tool[]): Promise<readonly Tool[]> {
+  const listed = tools.filter((one) => originOf(one) !== undefined) as FunctionTool[];
+  const toolOf = listed[0] && originOf(listed[0])?.toolOf;
   if (toolOf === undefined) return tools;
   const first = await steps.run('mesh tools', () =>
-    offered.flatMap((one) => {
+    listed.flatMap((one) => {
       const { described } = originOf(one) as Origin;
       return described === undefined
         ? []
         : [{ name: one.name, described, isGuarded: one.needsApproval !== noApproval }];
     }),
   );
-  const known = new Map(offered.map((one) => [one.name, one]));
+  const known = new Map(listed.map((one) => [one.name, one]));
   const pinned = first.map(
     ({ name, described, isGuarded }) =>
       known.get(name) ?? { ...toolOf(described), name, ...(isGuarded && { needsApproval: async () => true }) },

@@ -66,7 +66,7 @@ class SessionCalls {
   readonly #known: Known;
   /**
    * A session compacts only for the holder of a receipt from its last read. Receipts cannot be stored, so the SDK gets
-   * stand-ins. One from a replay stands for none, and the compaction is left to the next turn.
+   * placeholders. One from a replay stands for none, and the compaction is left to the next turn.
    */
   readonly #receipts = new WeakMap<object, object>();
 

@@ -32,7 +32,7 @@ import {
   tokenPrefix,
   withBan,
 } from './ledger.ts';
-import { Mirror, updateMirrors } from './mirror.ts';
+import { LedgerReplica, updateReplicas } from './ledger-replica.ts';
 import { beyondHome, opensAnything } from './own-names.ts';
 import { type ProviderParts, Providers } from './providers.ts';
 import { makerOf, Signer, type SignerParts } from './signer.ts';
@@ -107,7 +107,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
   readonly #homeKeys: PerHome<HomeKeys>;
   /** This node's home signs tokens once any kind has a home. */
   #own: HomeKeys | undefined;
-  #mirror: Mirror | undefined;
+  #replica: LedgerReplica | undefined;
   /** The mesh's own tokens whose signatures are checked. An HTTP client sends its token with each request. */
   readonly #verified = new LRUCache<string, Known>({ max: 1_000 });
   readonly #open = new Set<readonly [Known, (error: Error) => void]>();
@@ -131,27 +131,27 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
       if (!homes.hasRoot) return;
       this.#own = homes.own && this.#homeKeys.at(homes.own);
       if (homes.own === undefined || !parts.mirrorAccess) return;
-      this.#mirror = new Mirror(homes.own, this.#root, parts);
-      this.#mirror.ledger.onChange(() => this.#checkIn(gatherMs));
+      this.#replica = new LedgerReplica(homes.own, this.#root, parts);
+      this.#replica.ledger.onChange(() => this.#checkIn(gatherMs));
     });
     parts.stopping.addEventListener('abort', () => this.#checkOpen());
   }
 
   /** Returns the ledger that decides on the tokens of a home now, or on those of the root. */
   #ledgerOf(homeKeys: HomeKeys | undefined): Ledger {
-    return homeKeys?.ledger ?? (this.#mirror?.isInUse ? this.#mirror.ledger : this.#root);
+    return homeKeys?.ledger ?? (this.#replica?.isInUse ? this.#replica.ledger : this.#root);
   }
 
   get #leadsInUse(): Leads {
-    return this.#mirror?.isInUse ? this.#mirror.leads : this.#leads;
+    return this.#replica?.isInUse ? this.#replica.leads : this.#leads;
   }
 
   /** Confirms the ledger that decides. If that shows that the root is gone or back, confirms the next one too. */
   async #confirm(homeKeys: HomeKeys | undefined): Promise<void> {
-    if (homeKeys === undefined && this.#mirror !== undefined) await this.#mirror.ready;
+    if (homeKeys === undefined && this.#replica !== undefined) await this.#replica.ready;
     const first = this.#ledgerOf(homeKeys);
     await first.confirm();
-    const next = first === this.#root && first.isAway ? this.#mirror?.ledger : this.#ledgerOf(homeKeys);
+    const next = first === this.#root && first.isAway ? this.#replica?.ledger : this.#ledgerOf(homeKeys);
     if (next !== first) await next?.confirm();
   }
 
@@ -175,7 +175,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
   };
 
   async #sign(homeKeys: HomeKeys | undefined, sub: string, expiresInMs: number, grant: Permissions): Promise<string> {
-    if (homeKeys === undefined && this.#mirror !== undefined) await this.#confirm(homeKeys);
+    if (homeKeys === undefined && this.#replica !== undefined) await this.#confirm(homeKeys);
     const ledger = this.#ledgerOf(homeKeys);
     await homeKeys?.catchUp(keyOfBan(sub), keyOfSubject(sub));
     // Not a time of this machine: a token that follows a revocation is valid, whatever the clocks say.
@@ -202,9 +202,9 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
       await new Ledger({ ...this.#parts, coordination }).update(key, (here) => adoptedBan(entry, here));
   }
 
-  /** Completes a revocation or ban of a subject. Call it last, because it rejects while a mirror is absent. */
-  async passToMirrors(subject: string, onAbsent?: AcrossHomes['onAbsent']): Promise<void> {
-    await updateMirrors(this.#root, [keyOfBan(subject), keyOfSubject(subject)], this.#parts, onAbsent);
+  /** Completes a revocation or ban of a subject. Call it last, because it rejects while a replica is absent. */
+  async passToReplicas(subject: string, onAbsent?: AcrossHomes['onAbsent']): Promise<void> {
+    await updateReplicas(this.#root, [keyOfBan(subject), keyOfSubject(subject)], this.#parts, onAbsent);
   }
 
   async verify(token: string): Promise<Principal> {
@@ -258,7 +258,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
       const change = (ledger: Ledger): Promise<boolean> => ledger.update(keyOfToken(token), () => entry);
       if (homeKeys !== undefined) return void (await change(homeKeys.ledger));
       await this.#inRoot(change);
-      await updateMirrors(this.#root, [keyOfToken(token)], this.#parts);
+      await updateReplicas(this.#root, [keyOfToken(token)], this.#parts);
     } else
       throw invalid('Nothing was revoked', { token: 'must be a whole token, unless subject is given in its place' });
   };
@@ -303,16 +303,16 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     const rotation = { until: now + tokens.maxLifeMs, keysUntil: graceMs === 0 ? 0 : now + graceMs };
     const key = rotationPrefix + randomUUID();
     await this.#inBoth([key], (ledger) => ledger.rotate(key, node === undefined ? rotation : { ...rotation, node }));
-    await updateMirrors(this.#root, [keyPrefix], this.#parts);
+    await updateReplicas(this.#root, [keyPrefix], this.#parts);
   };
 
-  /** Changes the root's ledger. Without the root, it changes the mirror of this node's home, and still rejects. */
+  /** Changes the root's ledger. Without the root, it changes the replica of this node's home, and still rejects. */
   async #inRoot(change: (ledger: Ledger) => Promise<unknown>): Promise<void> {
     try {
       await change(this.#root);
     } catch (error) {
-      if (this.#mirror === undefined || !isRetryable(error)) throw error;
-      await change(this.#mirror.ledger);
+      if (this.#replica === undefined || !isRetryable(error)) throw error;
+      await change(this.#replica.ledger);
       const text = `The home '${this.#own?.name}' applies this to the tokens of the whole mesh only until it reaches the root. Repeat it then.`;
       throw withoutRoot(error, text);
     }
@@ -326,7 +326,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     if (atHome.status === 'rejected' && !isRetryable(atHome.reason)) throw atHome.reason;
     if (inRoot.status === 'fulfilled') return atHome.status === 'fulfilled' ? own.catchUp(...keys) : undefined;
     const text = `This is in force for the tokens of the home '${own.name}' only. Repeat it when the validators of the whole mesh are in reach.`;
-    throw atHome.status === 'fulfilled' && this.#mirror === undefined
+    throw atHome.status === 'fulfilled' && this.#replica === undefined
       ? withoutRoot(inRoot.reason, text)
       : inRoot.reason;
   }
@@ -345,8 +345,8 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
         const askedAt = clock.now();
         await Promise.all([this.#confirm(homeKeys), homeKeys?.follow()]);
         const ledger = this.#ledgerOf(homeKeys);
-        // A mirror lacks the keys that were made beyond a cut.
-        const mayExist = ledger === this.#mirror?.ledger && find() === undefined;
+        // A replica lacks the keys that were made beyond a cut.
+        const mayExist = ledger === this.#replica?.ledger && find() === undefined;
         if (ledger.confirmedAt < askedAt || mayExist) throw cutOff(homeKeys);
       }
       key = find();

@@ -26,9 +26,9 @@ const entrySchema = v.object({
   workEndedAt: v.optional(v.number()),
   /** Of a lead: how far the clock of an identity provider was ahead. */
   leadMs: v.optional(v.number()),
-  /** Of a token: the home that has signed it. Of a mirror's registration: the home that keeps it. */
+  /** Of a token: the home that has signed it. Of a replica's registration: the home that keeps it. */
   home: v.optional(v.string()),
-  /** Of a mirror's registration: the nodes that are among the `hosts` of any kind. */
+  /** Of a replica's registration: the nodes that are among the `hosts` of any kind. */
   hosts: v.optional(v.array(v.string())),
   /** Of a rotation: when the keys end that it has retired. With `node`, it concerns only the keys of that node. */
   keysUntil: v.optional(v.number()),

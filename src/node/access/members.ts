@@ -52,7 +52,7 @@ export class Members {
     if (!gatekeeper.motions.isValidator(network.self)) return;
     reportLostProcess(store, node, Number.MAX_SAFE_INTEGER, stopping);
     // First, because its read also brings this node's list of validators up to date.
-    // An absent mirror must not keep the node among the validators. `exclude` reports it.
+    // An absent ledger replica must not keep the node among the validators. `exclude` reports it.
     await endTokens(node).catch(ignoring((error) => isQuorateError(error, 'NO_QUORUM') && 'absent' in error.data));
     if ([network.self, node].every((id) => gatekeeper.motions.isValidator(id))) await validators.remove(node);
   }

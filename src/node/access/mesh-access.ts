@@ -79,7 +79,7 @@ export function accessOver(parts: AccessParts): Access {
   return {
     ...subjectsOver(ofSubjects, {
       revoke: async (subject) => (await authority()).revoke({ subject }),
-      passToMirrors: async (subject, onAbsent) => (await authority()).passToMirrors(subject, onAbsent),
+      passToReplicas: async (subject, onAbsent) => (await authority()).passToReplicas(subject, onAbsent),
     }),
     gate: new SubjectGate(ofSubjects),
     exclude: members?.exclude ?? noMembers,
@@ -104,7 +104,7 @@ export function accessOver(parts: AccessParts): Access {
       const scope = options.work === 'cancel' ? 'open' : 'unstored';
       if (whose.subject === undefined) return;
       await endWork(ofSubjects, whose.subject, { ...options, scope });
-      await (await authority()).passToMirrors(whose.subject);
+      await (await authority()).passToReplicas(whose.subject);
     },
     async ban(subject, given) {
       const { work, alarms } = checkCall('ban', banArguments, given);
@@ -115,7 +115,7 @@ export function accessOver(parts: AccessParts): Access {
       const tokens = await authority();
       await tokens.ban(subject, endsAllWork);
       await endWork(ofSubjects, subject, { work, scope, prepare: (home) => tokens.passBan(subject, home) });
-      await tokens.passToMirrors(subject);
+      await tokens.passToReplicas(subject);
     },
     async unban(subject) {
       const tokens = await authority();

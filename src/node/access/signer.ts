@@ -41,7 +41,7 @@ export class Signer {
     this.#parts = parts;
   }
 
-  /** Publishes the key in `ledger`, which is the home's or a mirror of that. */
+  /** Publishes the key in `ledger`, which is the home's or a replica of that. */
   async sign(ledger: Ledger, claims: JWTPayload & { readonly exp: number }): Promise<string> {
     const { kid, privateKey } = await this.#keyUntil(ledger, claims.exp * 1_000);
     return new SignJWT(claims).setProtectedHeader({ alg: algorithm, kid }).sign(privateKey);

@@ -2,7 +2,7 @@
 
 import type { Logger } from '../../base/reporting/log.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
-import type { JournalMirror } from '../../protocols/replication/feed-journal.ts';
+import type { JournalSource } from '../../protocols/replication/feed-journal.ts';
 import type { ArchiveOwner, ArchiveSource, ValidatorArchive } from '../../protocols/store/archive/archive.ts';
 import { readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import type { ResolvedOptions } from '../options.ts';
@@ -25,7 +25,7 @@ export interface OpenArchive {
 
 export async function openArchive(
   { archive, encryptionKey, dataDir, logger, keepsFeeds = true }: ArchiveOptions,
-  journal: JournalMirror | undefined,
+  journal: JournalSource | undefined,
 ): Promise<OpenArchive | undefined> {
   if (archive === undefined) return undefined;
   const { LeasedArchive } = await import('../../protocols/store/archive/leased-archive.ts');

@@ -203,7 +203,7 @@ function followHome<Custom>(
   );
 }
 
-/** Returns the assembly as one group sees it. A candidate offers to validate that group. */
+/** Returns the assembly as one group sees it. A candidate volunteers to validate that group. */
 function inGroup<Custom>(
   assembly: Assembly<Custom>,
   isCandidate: boolean,

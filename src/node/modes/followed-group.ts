@@ -22,6 +22,7 @@ import { maxFaulty } from '../../protocols/pbft/group.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { verifyCertificate } from '../../protocols/store/certificates/verify.ts';
 import type { GroupEntries } from '../../protocols/store/group/announcements.ts';
+import { Candidacies } from '../../protocols/store/group/candidacies.ts';
 import { Departure } from '../../protocols/store/group/departure.ts';
 import { Equivocators } from '../../protocols/store/group/equivocators.ts';
 import type { FoundingRole } from '../../protocols/store/group/founding-driver.ts';
@@ -29,7 +30,6 @@ import type { GroupNetwork, GroupNetworks } from '../../protocols/store/group/gr
 import { GroupOrdering } from '../../protocols/store/group/group-ordering.ts';
 import { GroupValidators } from '../../protocols/store/group/group-validators.ts';
 import { reportLostNodes, reportLostProcess } from '../../protocols/store/group/lost-nodes.ts';
-import { Offers } from '../../protocols/store/group/offers.ts';
 import type { GroupEvent } from '../../protocols/store/group/ordering-parts.ts';
 import {
   Reconfiguration,
@@ -232,7 +232,7 @@ export class FollowedGroup<Custom> {
     return {
       ordering: this.ordering,
       membership,
-      offers: new Offers(entries, identity.id, listedHosts === undefined ? undefined : listedHosts > 1),
+      candidacies: new Candidacies(entries, identity.id, listedHosts === undefined ? undefined : listedHosts > 1),
       clock,
       upTo: options.coordination.promoteUpTo ?? 0,
       asked: founders(options, identity.id) ?? { validators: [], f: options.coordination.f ?? 0 },
@@ -328,7 +328,7 @@ export class FollowedGroup<Custom> {
   #onEvent(event: GroupEvent): void {
     if (event.kind === 'switched' && event.reason === 'blank') this.tenure.onLeftBlank(event.former);
     if (event.kind === 'learned' || event.kind === 'group') {
-      this.#reconfiguration.offer();
+      this.#reconfiguration.announceCandidacy();
       this.#parts.onKnown();
     }
     // Declare on both events, because this node may not be a validator yet when its replica starts.

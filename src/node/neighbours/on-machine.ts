@@ -310,7 +310,7 @@ async function prepareFounding<Custom>(
 
 type DecidingOptions = Pick<ResolvedOptions, 'roles' | 'coordination'>;
 
-/** Returns the options that make a node this machine's validator: it offers to validate the group that it follows. */
+/** Returns the options that make a node this machine's validator: it volunteers to validate the group that it follows. */
 export function deciding({ roles, coordination }: DecidingOptions): DecidingOptions {
   const { changes = 'trust', promoteUpTo = defaultValidators } = coordination;
   return {

@@ -36,7 +36,7 @@ const dataArguments = v.object({
 
 interface Tokens {
   revoke(subject: string): Promise<void>;
-  passToMirrors(subject: string, onAbsent: AcrossHomes['onAbsent']): Promise<void>;
+  passToReplicas(subject: string, onAbsent: AcrossHomes['onAbsent']): Promise<void>;
 }
 
 export function subjectsOver(parts: SubjectParts, tokens: Tokens): Subjects {
@@ -63,7 +63,7 @@ export function subjectsOver(parts: SubjectParts, tokens: Tokens): Subjects {
       const absent = new Set<string>();
       const onAbsent = options.onAbsent && ((home: string): void => void absent.add(home));
       const all = await askEach(groupsOf(homes), eraseIn, onAbsent);
-      await tokens.passToMirrors(subject, onAbsent);
+      await tokens.passToReplicas(subject, onAbsent);
       for (const home of absent) options.onAbsent?.(home);
       return sumOfErasures(all);
     },

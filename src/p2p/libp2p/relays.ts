@@ -185,11 +185,11 @@ export class Relays implements RelayedConnections {
       },
     });
     const [, place = ''] = address.split('/p2p-circuit');
-    const offered = this.#relayed.has(node) ? [] : this.#addressesToDial();
-    channel.send(encodeHead([node, offered, place.startsWith('/p2p/') ? [] : [place]]));
+    const advertised = this.#relayed.has(node) ? [] : this.#addressesToDial();
+    channel.send(encodeHead([node, advertised, place.startsWith('/p2p/') ? [] : [place]]));
     try {
       await untilAborted(answer.promise, signal);
-      if (offered.length > 0 && !this.#port.sessions.isConnected(node)) this.#onNeeded(relay);
+      if (advertised.length > 0 && !this.#port.sessions.isConnected(node)) this.#onNeeded(relay);
       return connection;
     } catch (cause) {
       connection.abort(asError(cause));

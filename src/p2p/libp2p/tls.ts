@@ -21,8 +21,8 @@ export function guardedTls(clock: Clock): (components: TLSComponents) => Connect
       context ??= createCertificate(privateKey).then((pem) => createSecureContext({ ...pem, minVersion: 'TLSv1.3' }));
       const muxers = options.skipStreamMuxerNegotiation === true ? undefined : upgrader.getStreamMuxers();
       // ALPN chooses the muxer without an extra round trip. `libp2p` stands for none of them.
-      const offered = [...(muxers?.keys() ?? []), 'libp2p'];
-      const socket = openSocket(connection, way === 'secureInbound', await context, offered);
+      const proposed = [...(muxers?.keys() ?? []), 'libp2p'];
+      const socket = openSocket(connection, way === 'secureInbound', await context, proposed);
       try {
         await once(socket, 'secure', signal && { signal });
         const certificate = socket.getPeerX509Certificate();
@@ -47,12 +47,12 @@ function openSocket(
   below: MessageStream,
   isServer: boolean,
   secureContext: SecureContext,
-  offered: string[],
+  proposed: string[],
 ): TLSSocket {
   if (below.status !== 'open') throw closedEarly();
   const duplex = duplexOf(below);
   // No authority signs these certificates: the peer's own key does.
-  const shared = { secureContext, rejectUnauthorized: false, ALPNProtocols: offered };
+  const shared = { secureContext, rejectUnauthorized: false, ALPNProtocols: proposed };
   const socket = isServer
     ? new TLSSocket(duplex, { ...shared, isServer, requestCert: true })
     : connect({ ...shared, socket: duplex });

@@ -18,8 +18,8 @@ import { maxStateBytes, maxStateDepth } from './limits.ts';
 
 /** More edits than this in one tick are read from the document. Merging takes quadratic time. */
 const maxMerged = 128;
-/** How often refused edits are offered again while the document changes. Each try reads all of them. */
-const offerAgainMs = 1_000;
+/** How often refused edits are submitted again while the document changes. Each try reads all of them. */
+const resubmitMs = 1_000;
 
 export interface HandleParts {
   readonly name: string;
@@ -44,7 +44,7 @@ export class Handle {
   /** Why its awareness state is not shared. */
   stateProblem: string | undefined;
   readonly #parts: HandleParts;
-  readonly #offerAgain: Alarm;
+  readonly #resubmit: Alarm;
   #edits: Uint8Array[] = [];
   #arrived: Uint8Array[] = [];
   #hasNewState = false;
@@ -55,7 +55,7 @@ export class Handle {
   constructor(parts: HandleParts) {
     const { doc } = this;
     this.#parts = parts;
-    this.#offerAgain = new Alarm(parts.clock, () => this.flush(true));
+    this.#resubmit = new Alarm(parts.clock, () => this.flush(true));
     doc.clientID = parts.client;
     this.#yjs.applyUpdate(doc, parts.copy.diff() as Uint8Array, this);
     // A listener that throws would leave the transaction unfinished, and the document would report no more edits.
@@ -87,7 +87,7 @@ export class Handle {
   }
 
   /** Exchanges the waiting changes with the copy. */
-  flush(offersAgain = false): void {
+  flush(resubmits = false): void {
     this.#isFlushDue = false;
     const arrived = this.#arrived;
     this.#arrived = [];
@@ -95,9 +95,9 @@ export class Handle {
     const edits = this.#edits;
     this.#edits = [];
     if (this.refusal === undefined) {
-      if (edits.length > 0) this.#offer(edits.length > maxMerged ? undefined : Y.mergeUpdates(edits));
-    } else if (offersAgain) this.#offer(undefined);
-    else this.#offerAgain.setBy(this.#parts.clock.now() + offerAgainMs);
+      if (edits.length > 0) this.#submit(edits.length > maxMerged ? undefined : Y.mergeUpdates(edits));
+    } else if (resubmits) this.#submit(undefined);
+    else this.#resubmit.setBy(this.#parts.clock.now() + resubmitMs);
     if (this.#hasNewState) this.#shareState();
   }
 
@@ -130,7 +130,7 @@ export class Handle {
   /** Hands over the last changes. Call it when the `Y.Doc` is destroyed. */
   end(): void {
     this.flush(true);
-    this.#offerAgain.cancel();
+    this.#resubmit.cancel();
     // Yjs drops all listeners when this one returns, and still allows edits.
     const { name, logger } = this.#parts;
     const text = `Document '${name}' was edited after it was closed. That edit is neither saved nor shared. Open it again.`;
@@ -146,7 +146,7 @@ export class Handle {
   }
 
   /** Gives the copy an update, or else all that it lacks. That may be less: it leaves out what was deleted again. */
-  #offer(update: Uint8Array | undefined): void {
+  #submit(update: Uint8Array | undefined): void {
     const { copy, name, logger } = this.#parts;
     if (update !== undefined && copy.apply(update, this).status === 'applied') return;
     const outcome = copy.apply(this.#yjs.encodeStateAsUpdate(this.doc, Y.encodeStateVector(copy.doc)), this);

@@ -151,7 +151,7 @@ export class Dispatcher implements RunHost {
       return;
     }
     if (durable !== undefined && queue.isOfKind) this.#admit(invocation, durable);
-    else this.#offer(queue, invocation, direct);
+    else this.#tryAdd(queue, invocation, direct);
   }
 
   #admit(invocation: Invocation, method: string): void {
@@ -178,9 +178,9 @@ export class Dispatcher implements RunHost {
     }
   }
 
-  #offer(queue: AgentQueue, invocation: Invocation, direct: boolean): void {
+  #tryAdd(queue: AgentQueue, invocation: Invocation, direct: boolean): void {
     invocation.queue = queue;
-    switch (queue.mailbox.offer(invocation)) {
+    switch (queue.mailbox.tryAdd(invocation)) {
       case 'full':
         this.#refuse(invocation, rejected(invocation.agent, 'mailbox-full', { queued: queue.mailbox.queued }));
         return;

@@ -14,7 +14,7 @@ import { durableCodeOf, findMethod } from './methods.ts';
 import { readTicket } from './receipts.ts';
 import { laneOf, type WaitingCalls } from './waiting-calls.ts';
 
-/** Reports whether a key deduplicates calls of any method. An `offeredKey` counts only for durable methods. */
+/** Reports whether a key deduplicates calls of any method. A `tentativeKey` counts only for durable methods. */
 export const isBindingKey = (key: string | undefined): boolean => key !== undefined && !/^\t[\da-f]{16,}$/.test(key);
 
 /**

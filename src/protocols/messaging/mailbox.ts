@@ -55,7 +55,7 @@ export class Mailbox<Item extends MailboxItem> {
   }
 
   /** Accepts an item, and returns whether it runs now, is queued, or is rejected. */
-  offer(item: Item): 'run' | 'wait' | 'full' {
+  tryAdd(item: Item): 'run' | 'wait' | 'full' {
     if (!this.isHeld && this.#running < this.#concurrency) {
       this.#running += 1;
       return 'run';

@@ -15,16 +15,16 @@ const longestSleepMs = 60_000;
 
 export class PrematureClaims {
   readonly #clock: Clock;
-  readonly #offer: (author: NodeId, ids: readonly AgentId[]) => void;
+  readonly #onDue: (author: NodeId, ids: readonly AgentId[]) => void;
   /** When each claim is due, by author and id, in milliseconds since 1970 on the local wall clock. */
   readonly #claims = new Map<NodeId, Map<AgentId, number>>();
   /** Rings when a claim may be due. */
   readonly #alarm: Alarm;
 
-  /** `offer` receives the due claims of an author, after they have been removed from this table. */
-  constructor(clock: Clock, offer: (author: NodeId, ids: readonly AgentId[]) => void) {
+  /** `onDue` receives the due claims of an author, after they have been removed from this table. */
+  constructor(clock: Clock, onDue: (author: NodeId, ids: readonly AgentId[]) => void) {
     this.#clock = clock;
-    this.#offer = offer;
+    this.#onDue = onDue;
     this.#alarm = new Alarm(clock, () => this.#wake());
   }
 
@@ -72,7 +72,7 @@ export class PrematureClaims {
     for (const [author, claims] of [...this.#claims]) {
       const due = [...claims].filter(([, dueAt]) => dueAt <= now).map(([id]) => id);
       for (const id of due) this.delete(author, id);
-      if (due.length > 0) this.#offer(author, due);
+      if (due.length > 0) this.#onDue(author, due);
     }
     if (this.#alarm.at === Number.POSITIVE_INFINITY) this.#sleep();
   }

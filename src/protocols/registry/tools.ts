@@ -31,17 +31,17 @@ export interface Replicas {
 export function toolsOf(records: readonly AgentRecord<unknown>[], replicas?: Replicas): AgentTool[] {
   const tools = new Map<string, AgentTool>();
   /** The replicas of each kind, and the methods that have a tool already. */
-  const kinds = new Map<string, { readonly ids: ReadonlySet<AgentId>; readonly offered: Set<string> }>();
+  const kinds = new Map<string, { readonly ids: ReadonlySet<AgentId>; readonly listed: Set<string> }>();
   for (const { id, kind = '', description: ofAgent, inputSchema: ofFunction, methods } of records) {
-    const group = kinds.get(kind) ?? { ids: new Set(replicas?.of(kind)), offered: new Set() };
+    const group = kinds.get(kind) ?? { ids: new Set(replicas?.of(kind)), listed: new Set() };
     kinds.set(kind, group);
     const isReplica = group.ids.has(id);
     const agent = isReplica && replicas?.areAlike === true ? anyReplicaOf(kind) : id;
     const described = ofFunction === undefined ? methods : { '': { inputSchema: ofFunction }, ...methods };
     for (const [method, { description: ofMethod, inputSchema }] of Object.entries(described)) {
       const schema = { type: 'object', ...inputSchema } as AgentTool['inputSchema'];
-      if (schema.type !== 'object' || (isReplica && group.offered.has(method))) continue;
-      if (isReplica) group.offered.add(method);
+      if (schema.type !== 'object' || (isReplica && group.listed.has(method))) continue;
+      if (isReplica) group.listed.add(method);
       const name = nameOf(isReplica ? kind : id, method, tools);
       const description = [ofAgent, ofMethod].filter((text) => text !== undefined).join('\n');
       tools.set(name, { name, description, inputSchema: schema, agent, method });

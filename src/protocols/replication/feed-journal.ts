@@ -68,7 +68,7 @@ export interface NamedValue {
 }
 
 /** The feeds of `entries` that the file holds, for a copy elsewhere. */
-export interface JournalMirror {
+export interface JournalSource {
   /** Rises whenever the file is replaced. Only that drops feeds. */
   readonly rewrites: number;
   /** Call it just before the others. It signs pending writes, so that the feeds name these values. */
@@ -80,10 +80,10 @@ export interface JournalMirror {
   watch(onHead: (author: NodeId, head: Position) => void): () => void;
 }
 
-export class FeedJournal implements JournalMirror {
+export class FeedJournal implements JournalSource {
   rewrites = 0;
-  namedValues: JournalMirror['namedValues'] = () => [];
-  readonly #watchers = new Set<Parameters<JournalMirror['watch']>[0]>();
+  namedValues: JournalSource['namedValues'] = () => [];
+  readonly #watchers = new Set<Parameters<JournalSource['watch']>[0]>();
   readonly #parts: FeedJournalParts;
   #store: FeedStore | undefined;
   #flushNamed: (() => Promise<void>) | undefined;
@@ -203,7 +203,7 @@ export class FeedJournal implements JournalMirror {
     return this.#former.flatMap(({ store, envelopes }) => (store === 'entries' ? envelopes : []));
   }
 
-  watch(onHead: Parameters<JournalMirror['watch']>[0]): () => void {
+  watch(onHead: Parameters<JournalSource['watch']>[0]): () => void {
     this.#watchers.add(onHead);
     return () => void this.#watchers.delete(onHead);
   }

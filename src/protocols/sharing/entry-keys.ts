@@ -26,7 +26,7 @@ export function keyPart(id: string): string {
 export const entryKeys = {
   // The group of a zone has these keys within the family `zone`.
   validators: single('validators'),
-  offer: single('offer'),
+  candidacy: single('offer'),
   awaited: single('awaited'),
   follow: single('follow'),
   archive: single('archive'),

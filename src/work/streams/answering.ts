@@ -14,10 +14,10 @@ import {
   keyOf,
   lacking,
   noteRemoval,
-  offer,
   paidBy,
   putSubscriber,
   type Subscriber,
+  scheduleAnswers,
   subscribers,
 } from './subscribers.ts';
 
@@ -55,7 +55,7 @@ function enrol(context: RowContext, asker: Asker): void {
   putSubscriber(rows, { ...asker, stream: head?.key ?? 0, done, sent: done, missed, state: 'asking' });
   if (head === undefined) return;
   if (done < head.removed) noteRemoval(context, ask.topic, [head.key, head.removed]);
-  offer(context, ask.topic, [head.key, head.last]);
+  scheduleAnswers(context, ask.topic, [head.key, head.last]);
 }
 
 /** Returns the last entry that a request does not want. */
@@ -103,7 +103,7 @@ export function answerOne(context: RowContext, topic: string): void {
   const { items, end } = portionAfter(context, head, from);
   const missed = subscriber.missed + from - subscriber.sent;
   putSubscriber(rows, { ...subscriber, sent: end, missed, state: 'answered' });
-  offer(context, topic, [head.key, head.last]);
+  scheduleAnswers(context, topic, [head.key, head.last]);
   // The last message has no item and no subject. It moves the cursor past marks, and items that are erased on the way.
   const parts = [...items, { cursor: cursorAt(rows, head, end) }];
   const common = { kind: 'item', topic, agent, token, home: subscriber.here, after } as const;

@@ -20,7 +20,7 @@ import {
   type Update,
   type Work,
 } from './commands.ts';
-import { offer } from './subscribers.ts';
+import { scheduleAnswers } from './subscribers.ts';
 
 export interface Head {
   /** A token. The batches are stored under it, so those of a deleted stream can be removed later. */
@@ -144,7 +144,7 @@ export class Changes {
     head.bytes += bytesIn(batch);
     head.changedAt = time;
     rows.put(batches, [head.key, head.last], batch, payerOf(node, name, shareOf(subject, 'stream', name)));
-    offer(this.context, name, [head.key, head.last]);
+    scheduleAnswers(this.context, name, [head.key, head.last]);
   }
 
   mark(name: string, head: Head, mark: Mark): void {

@@ -87,7 +87,7 @@ export function lacking(
 }
 
 /** Sets the deadline that answers those who ask for an entry. So the cost and the quota of a writer never depend on them. */
-export function offer({ rows, schedule, time }: RowContext, topic: string, entry: Entry): void {
+export function scheduleAnswers({ rows, schedule, time }: RowContext, topic: string, entry: Entry): void {
   const asking = lacking(rows, topic, entry, ['asking']);
   if (asking !== undefined) schedule({ at: time, key: answerPrefix + topic, kind: 'timer' }, paidBy(asking.node));
 }

@@ -6,7 +6,7 @@ const item = (name: string) => ({ name, withdrawn: false });
 it('fills new slots in order, and gives up old ones as their items end', () => {
   const mailbox = new Mailbox<ReturnType<typeof item>>(1, 10);
   const gone = item('gone');
-  for (const one of [item('a'), gone, item('b'), item('c'), item('d')]) mailbox.offer(one);
+  for (const one of [item('a'), gone, item('b'), item('c'), item('d')]) mailbox.tryAdd(one);
   mailbox.withdraw(gone);
   expect(mailbox.resize(3)).toEqual([item('b'), item('c')]);
   expect(mailbox.resize(2)).toEqual([]);
@@ -16,6 +16,6 @@ it('fills new slots in order, and gives up old ones as their items end', () => {
 it('starts nothing while it is held', () => {
   const mailbox = new Mailbox(1, 10);
   mailbox.isHeld = true;
-  mailbox.offer(item('a'));
+  mailbox.tryAdd(item('a'));
   expect(mailbox.resize(2)).toEqual([]);
 });

@@ -17,7 +17,7 @@ describe('the mailbox', () => {
         for (const action of list) {
           if (action === 'offer') {
             const item = { withdrawn: false, number: number++ };
-            const answer = mailbox.offer(item);
+            const answer = mailbox.tryAdd(item);
             const expected = running < most ? 'run' : waiting.length < capacity ? 'wait' : 'full';
             expect(answer).toBe(expected);
             if (answer === 'run') running += 1;

@@ -6,7 +6,7 @@
  * its call.
  */
 
-import { generatedOffer, runIdOf, startSuffix } from '../../../base/access/owned-ids.ts';
+import { generatedTentativeKey, runIdOf, startSuffix } from '../../../base/access/owned-ids.ts';
 import { ignoring, reportUnless } from '../../../base/catching.ts';
 import type { QuorateError } from '../../../base/errors.ts';
 import { backoffDelay } from '../../../base/runtime/backoff.ts';
@@ -49,7 +49,7 @@ interface WatchedCaller extends Caller {
   /** The handler keeps nobody waiting but its own caller, so a cycle is searched from elsewhere. */
   readonly isLink?: boolean;
   /** A durable call may wait for this caller, so its calls get keys by which a search can follow them. */
-  readonly offersKeys?: boolean;
+  readonly addsTentativeKeys?: boolean;
 }
 
 function currentCaller(): WatchedCaller | undefined {
@@ -63,7 +63,7 @@ function currentCaller(): WatchedCaller | undefined {
       lane: durableLane(draft.memory.record.id),
       isDurable: true,
       holds: draft.isRunning,
-      offersKeys: true,
+      addsTentativeKeys: true,
       step,
     };
   if (call === undefined)
@@ -73,8 +73,8 @@ function currentCaller(): WatchedCaller | undefined {
   const isLink = call.queue?.mailbox.concurrency !== 1;
   if (isLink && call.idempotencyKey === undefined) return undefined;
   const lane = isLink ? handlerLane(call.agent, call.idempotencyKey) : mailboxLane(call.agent);
-  const offersKeys = call.idempotencyKey !== undefined && !isBindingKey(call.idempotencyKey);
-  return { lane, isDurable: false, holds: () => call.phase === 'running', isLink, offersKeys };
+  const addsTentativeKeys = call.idempotencyKey !== undefined && !isBindingKey(call.idempotencyKey);
+  return { lane, isDurable: false, holds: () => call.phase === 'running', isLink, addsTentativeKeys };
 }
 
 const byBlame = (a: PlainCall, b: PlainCall): number =>
@@ -96,8 +96,10 @@ export class CallCycles {
     const { store } = homes.root;
     const { clock, self, onError } = store;
     const id = `${self} ${`${++this.#count}`.padStart(16)}`;
-    const { method = '', idempotencyKey: key = caller.offersKeys ? generatedOffer(newId(store)) : undefined } =
-      options ?? {};
+    const {
+      method = '',
+      idempotencyKey: key = caller.addsTentativeKeys ? generatedTentativeKey(newId(store)) : undefined,
+    } = options ?? {};
     const edge = { id, agent, method, key, at: clock.wallNow(), isDurable };
     const broken = isDurable ? new AbortController() : undefined;
     const keyed = key === undefined ? options : { ...options, idempotencyKey: key };

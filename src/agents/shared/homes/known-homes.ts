@@ -137,8 +137,8 @@ export class KnownHomes implements Homes {
 
   /** Returns the homes of the hosts that stay. A host without a home stands for the root. */
   #homesOfHosts(kind: string): Set<string> {
-    const offers = [...this.#parts.entries.of(kindKey(kind)).values()].filter((offer) => !fieldOf(offer, 'isLeaving'));
-    return new Set(offers.map((offer) => String(fieldOf(offer, 'servesHome') ?? rootName)));
+    const hosts = [...this.#parts.entries.of(kindKey(kind)).values()].filter((host) => !fieldOf(host, 'isLeaving'));
+    return new Set(hosts.map((host) => String(fieldOf(host, 'servesHome') ?? rootName)));
   }
 
   at(name: string): Home {

@@ -7,8 +7,8 @@ import { readKind } from './kind-hosts.ts';
 /** Calls the listener when the hosts of a kind change, unless none stays. Returns a function that unsubscribes. */
 export function onDeploy(entries: SharedEntries, listener: (kind: string) => void): () => void {
   return entries.onAnyKey((key) => {
-    const offers = isKindKey(key) ? [...entries.of(key).values()] : [];
-    if (offers.some((offer) => readKind(offer)?.isLeaving === false)) listener(kindOfKey(key));
+    const hosts = isKindKey(key) ? [...entries.of(key).values()] : [];
+    if (hosts.some((host) => readKind(host)?.isLeaving === false)) listener(kindOfKey(key));
   });
 }
 

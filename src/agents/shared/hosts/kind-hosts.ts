@@ -77,7 +77,7 @@ export class KindHosts {
   readonly #definitions = new Map<string, Definition>();
 
   readonly #clock: Pick<Clock, 'wallNow'>;
-  #offeredAt = 0;
+  #announcedAt = 0;
 
   constructor(entries: SharedEntries, clock: Pick<Clock, 'wallNow'>) {
     this.#entries = entries;
@@ -162,13 +162,13 @@ export class KindHosts {
   }
 
   /** Publishes that this node hosts the kind. */
-  offer(kind: string, { rules, ...facts }: Omit<KindHost, 'node'>): void {
+  announce(kind: string, { rules, ...facts }: Omit<KindHost, 'node'>): void {
     // A function cannot be replicated, so nodes that do not host the kind place agents without it.
     const { strategy, ...others } = rules;
     const published = typeof strategy === 'string' ? { ...others, strategy } : others;
     // New code may come with the same options, and the other nodes must still see a change.
-    this.#offeredAt = Math.max(Math.floor(this.#clock.wallNow()), this.#offeredAt + 1);
-    this.#entries.set(kindKey(kind), { ...facts, rules: published as Value, offeredAt: this.#offeredAt });
+    this.#announcedAt = Math.max(Math.floor(this.#clock.wallNow()), this.#announcedAt + 1);
+    this.#entries.set(kindKey(kind), { ...facts, rules: published as Value, offeredAt: this.#announcedAt });
   }
 
   withdraw(kind: string): void {

@@ -1,4 +1,4 @@
-/** The kinds that this node hosts. It offers each to the other nodes, which read that through `KindHosts`. */
+/** The kinds that this node hosts. It announces each to the other nodes, which read that through `KindHosts`. */
 import { QuorateError } from '../../../base/errors.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
 import { rootName } from '../../../work/homes/names.ts';
@@ -29,15 +29,15 @@ export class HostedKinds {
       const text = `This node hosts the kind '${name}' already. Pass 'replace: true' to replace its code, or choose another name.`;
       throw new QuorateError('ALREADY_EXISTS', text, { kind: name });
     }
-    this.#offer(kind, this.#phase !== 'staying');
+    this.#announce(kind, this.#phase !== 'staying');
     this.#kinds.set(name, kind);
   }
 
-  /** Offers the kind as leaving while `clear` moves its agents, and then withdraws it, unless it has been replaced. */
+  /** Announces the kind as leaving while `clear` moves its agents, and then withdraws it, unless it has been replaced. */
   async remove(kind: HostedKind, clear: () => Promise<void>): Promise<void> {
     const { name } = kind.config;
     if (this.#kinds.get(name) !== kind) return;
-    this.#offer(kind, true);
+    this.#announce(kind, true);
     await clear();
     if (this.#kinds.get(name) !== kind) return;
     this.#kinds.delete(name);
@@ -47,17 +47,17 @@ export class HostedKinds {
   /** Tells the other nodes to place no more agents here. */
   leave(): void {
     if (this.#phase === 'staying') this.#phase = 'leaving';
-    for (const kind of this.#kinds.values()) this.#offer(kind, true);
+    for (const kind of this.#kinds.values()) this.#announce(kind, true);
   }
 
   stop(): void {
     this.#phase = 'stopped';
   }
 
-  #offer({ config: { name, rules, metadata, sleep, publishes } }: HostedKind, isLeaving: boolean): void {
+  #announce({ config: { name, rules, metadata, sleep, publishes } }: HostedKind, isLeaving: boolean): void {
     const { capabilities } = metadata;
     const { own } = this.#parts.homes;
-    this.#parts.hosts.offer(name, {
+    this.#parts.hosts.announce(name, {
       ...sleep,
       ...(publishes !== undefined && { publishes }),
       // The kind keeps its rule when a rollback brings a definition without one.

@@ -55,7 +55,7 @@ export class Policies {
     const isNews = (key: string): boolean => {
       if (isHostsHint(key) && entries.of(key).size > 0) this.directory.follow('hosts');
       if (!isKindKey(key)) return this.facts.hear(key);
-      const claimed = new Set(Array.from(entries.of(key).values(), (offer) => fieldOf(offer, 'home')));
+      const claimed = new Set(Array.from(entries.of(key).values(), (host) => fieldOf(host, 'home')));
       return bothRules.filter((rule) => claimed.has(rule) && this.#claim(kindOfKey(key), rule)).length > 0;
     };
     const hasNewHomes = (): boolean => {

@@ -69,7 +69,7 @@ export interface ResumptionParts extends Pick<Report, 'isKept' | 'isHybrid'> {
   readonly entries: SharedEntries;
   readonly membership: Pick<Membership, 'get' | 'members'>;
   readonly former: readonly FormerFeed[];
-  /** Stands in for `lastRunOf` if a disk has no report. */
+  /** Replaces `lastRunOf` if a disk has no report. */
   readonly inferLastRun: (node: NodeId, feeds: readonly FormerFeed[]) => LastRun;
   /** The length of the bootstrap list. */
   readonly listed: number;
@@ -146,7 +146,7 @@ export class MeshResumption implements Resumption {
     if (this.isCurrent) return undefined;
     const { entries } = this.#parts;
     const isOfRoot = (kind: string): boolean =>
-      [...entries.of(kindKey(kind)).values()].some((offer) => readKind(offer)?.home === undefined);
+      [...entries.of(kindKey(kind)).values()].some((host) => readKind(host)?.home === undefined);
     const isHeld = (kind: string): boolean =>
       (isOfRoot(kind) && this.obstacleOf(kind) !== undefined) || this.#hasSpecs?.(kind) === true;
     return this.#hostedKinds().some(isHeld) ? this.obstacle : undefined;
@@ -161,15 +161,15 @@ export class MeshResumption implements Resumption {
     const { entries, former } = this.#parts;
     const key = kindKey(kind);
     const onDisk = [...former, ...this.feedsBeside].filter(({ store }) => store === 'entries');
-    const offers = [...entries.of(key).values(), ...onDisk.map((feed) => feed.entries.get(key))];
-    return offers.some((offer) => offer !== undefined && readKind(offer)?.sleeps !== true);
+    const hosts = [...entries.of(key).values(), ...onDisk.map((feed) => feed.entries.get(key))];
+    return hosts.some((host) => host !== undefined && readKind(host)?.sleeps !== true);
   }
 
   get feedsBeside(): readonly FormerFeed[] {
     return this.#beside.flatMap(({ feeds }) => feeds.filter(({ author }) => author !== this.#parts.entries.self));
   }
 
-  /** Lets the disks of these nodes stand in for them. Call it before `begin`. */
+  /** Lets the disks of these nodes speak for them. Call it before `begin`. */
   readBeside(stopped: readonly StoppedNode[]): void {
     this.#beside = stopped.map((node) => ({ ...node, ...this.#lastRunOf(node.id, node.feeds) }));
   }

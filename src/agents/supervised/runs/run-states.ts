@@ -198,9 +198,9 @@ export class RunStates {
   #combine(id: AgentId, spec: Spec, own: Saved, other: Saved): Saved {
     const merge = this.#parts.kinds.get(spec.kind)?.config.merge;
     if (includes(other, own)) return supersede(other, own);
-    // The run that this one stands in for resolves the conflict. Otherwise both might merge the same states.
-    const isStandIn = spec.aside !== undefined && this.#parts.runOf(id)?.record === undefined;
-    if (isStandIn && isSavedAbove(other, saveClaim(spec))) return own;
+    // The run that this one substitutes for resolves the conflict. Otherwise both might merge the same states.
+    const isSubstitute = spec.aside !== undefined && this.#parts.runOf(id)?.record === undefined;
+    if (isSubstitute && isSavedAbove(other, saveClaim(spec))) return own;
     const [winner, loser] = ranked(own, other);
     const kept = supersede(winner, loser);
     if (merge === undefined || (loser.state === undefined && loser.stored === undefined)) return kept;

@@ -310,7 +310,7 @@ export class Runs {
     await this.#end(run, reason);
     await this.#noteEnd(id);
     // Normally the run stays registered, so that messages wait for the new run to take the id.
-    // A stand-in or a run that waits for a lease cannot take it.
+    // A substitute or a run that waits for a lease cannot take it.
     const isInTheWay = spec.aside !== undefined || this.#parts.kinds.get(run.kind)?.config.consistency === 'strong';
     // Nor can a run whose claim is already the lowest possible, as after a forged spec.
     if (spec.ending !== undefined || isInTheWay || claimStamp(spec) === 0) await run.instance.leave();

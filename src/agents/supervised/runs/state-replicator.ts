@@ -122,7 +122,7 @@ export class StateReplicator {
     const { states, check } = this.#parts;
     const ofKind = saves?.flatMap((save) => (save.kind === kind ? [states.savedOf(save)] : [])) ?? [];
     if (ofKind.length > 0) {
-      this.#specs.offer(id, ofKind);
+      this.#specs.addSiblings(id, ofKind);
       check(id);
     }
     return saves !== undefined;

@@ -69,7 +69,7 @@ export interface KnownAgent {
   problem?: string | undefined;
   /** Since when the agent has been without a host, or its host has been unable to start it. */
   waitingSince?: number | undefined;
-  /** Since when the agent's stand-in on this node has been on the larger side. */
+  /** Since when the agent's substitute on this node has been on the larger side. */
   largerSince?: number | undefined;
   /** When this node first saw the ending with this `at`, and its present `archivedAt`. */
   ending?: Pick<Spec, 'at' | 'archivedAt'> & { readonly seenAt: number; readonly changedAt: number };

@@ -127,7 +127,7 @@ export class SpecStore {
   }
 
   /** Adds saves of the replicated store to the siblings of an agent. */
-  offer(id: AgentId, saves: readonly Saved[]): void {
+  addSiblings(id: AgentId, saves: readonly Saved[]): void {
     const { author, spec } = this.newest(id) ?? {};
     if (author === undefined || spec === undefined) return;
     // A save of this process reaches the replicated store before its spec.
@@ -187,7 +187,7 @@ export class SpecStore {
     return this.#specs(id, this.#entriesOf(id));
   }
 
-  /** Returns the first term that outranks all runs in this life, also the run that a stand-in replaces. */
+  /** Returns the first term that outranks all runs in this life, also the run that a substitute replaces. */
   termAbove(id: AgentId, spec: Spec): number {
     const terms = this.#published(id).map((other) => (lifeOf(other.spec) === lifeOf(spec) ? other.spec.term : 0));
     return nextHostTerm(Math.max(spec.term, spec.aside === undefined ? 0 : Math.max(0, ...terms)));

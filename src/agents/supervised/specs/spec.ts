@@ -33,8 +33,8 @@ export interface Spec extends Saved {
   readonly born: number;
   readonly term: number;
   /**
-   * Set on a stand-in, a run placed by the smaller side of a partition: the term of the run that it stands in for.
-   * When the partition heals, the stand-in ends.
+   * Set on a substitute, a run placed by the smaller side of a partition: the term of the run that it substitutes for.
+   * When the partition heals, the substitute ends.
    */
   readonly aside: number | undefined;
   /** Timestamp of this write. */
@@ -161,7 +161,7 @@ function isNewer(a: WrittenSpec, b: WrittenSpec): boolean {
   if (isOver(a.spec) && deletedAt(a.spec) !== deletedAt(b.spec)) return deletedAt(a.spec) > deletedAt(b.spec);
   const byClaim = claimStamp(a.spec) - claimStamp(b.spec);
   if (byClaim !== 0) return byClaim < 0;
-  // All stand-ins for one run have the same claim.
+  // All substitutes for one run have the same claim.
   if (a.spec.term !== b.spec.term) return a.spec.term > b.spec.term;
   if (hasEnded(a.spec) !== hasEnded(b.spec)) return hasEnded(a.spec);
   const host = a.spec.host ?? '~';
@@ -172,7 +172,7 @@ function isNewer(a: WrittenSpec, b: WrittenSpec): boolean {
   return a.author === a.spec.host || (b.author !== b.spec.host && a.author > b.author);
 }
 
-/** Returns the current spec. While the host of the highest-ranking spec is not live, a stand-in takes its place. */
+/** Returns the current spec. While the host of the highest-ranking spec is not live, a substitute takes its place. */
 export function newestOf(
   written: Iterable<WrittenSpec>,
   isLive: (host: NodeId) => boolean = () => true,
@@ -180,9 +180,9 @@ export function newestOf(
   const all = [...written];
   const newest = first(all);
   if (newest?.spec.host === undefined || newest.spec.ending !== undefined || isLive(newest.spec.host)) return newest;
-  const standIns = all.filter(({ spec }) => spec.aside !== undefined && lifeOf(spec) === lifeOf(newest.spec));
-  // A lost node cannot delete its stand-in spec. One from before the host took over is stale.
-  return first(standIns.filter(({ author, spec }) => isLive(author) || spec.at > newest.spec.from)) ?? newest;
+  const substitutes = all.filter(({ spec }) => spec.aside !== undefined && lifeOf(spec) === lifeOf(newest.spec));
+  // A lost node cannot delete its substitute spec. One from before the host took over is stale.
+  return first(substitutes.filter(({ author, spec }) => isLive(author) || spec.at > newest.spec.from)) ?? newest;
 }
 
 /** Returns the specs without those of an earlier agent that had the same id. */

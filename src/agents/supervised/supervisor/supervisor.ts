@@ -56,7 +56,7 @@ export class Supervisor {
   readonly #declarations: Declarations;
   readonly #unsubscribe: readonly (() => void)[];
   readonly #dirty = new Set<AgentId>();
-  /** The number of live nodes when a stand-in here was last on the smaller side. */
+  /** The number of live nodes when a substitute here was last on the smaller side. */
   #smallerSize = 0;
   /** The next round checks all agents. */
   #isAllDue = true;
@@ -318,7 +318,7 @@ export class Supervisor {
     return true;
   }
 
-  /** Returns whether a stand-in takes over for good: the partition has healed, but the host has not returned. */
+  /** Returns whether a substitute takes over for good: the partition has healed, but the host has not returned. */
   #isSuccessor(agent: KnownAgent, { aside }: Spec): boolean {
     if (aside === undefined) return false;
     const { length } = this.#parts.entries.nodes();

@@ -1,4 +1,4 @@
-/** Stands in for the cable of a process that listens for no peers. Cutting a real one would need root rights. */
+/** Simulates the cable of a process that listens for no peers. Cutting a real one would need root rights. */
 import { subscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
 

@@ -1,5 +1,5 @@
 /**
- * Stands in for the APIs that the agents call: a model, a publisher and a book of sales. They run outside the mesh, and record every
+ * Simulates the APIs that the agents call: a model, a publisher and a book of sales. They run outside the mesh, and record every
  * request, so the demo need not trust the mesh's own account of which steps ran.
  */
 import { once } from 'node:events';

@@ -25,7 +25,7 @@ export function continuing<Given extends Settings & { tools: ToolSet }>(steps: T
     const ended = round?.calls.filter(({ outcome }) => outcome !== undefined) ?? [];
     for (const [name, calls] of Map.groupBy(ended, ({ toolName }) => toolName)) {
       replaced.set(name, tools[name]);
-      tools[name] = accepting(calls, tools[name]?.execute ? tools[name] : standIn(steps, name));
+      tools[name] = accepting(calls, tools[name]?.execute ? tools[name] : placeholder(steps, name));
     }
   }
   function restore(): void {
@@ -78,8 +78,8 @@ function accepting(calls: readonly ToolCall[], tool: Tool): Tool {
   return boundCopy(tool, { inputSchema, execute: tool.execute });
 }
 
-/** Stands in for a tool that is gone. Its steps return what was recorded, and fail otherwise. */
-const standIn = (steps: TurnSteps, toolName: string): Tool =>
+/** Replaces a tool that is gone. Its steps return what was recorded, and fail otherwise. */
+const placeholder = (steps: TurnSteps, toolName: string): Tool =>
   toolSteps(steps, new Turns(), toolName, {
     inputSchema: jsonSchema({}),
     execute: () => Promise.reject(new NoSuchToolError({ toolName })),

@@ -98,7 +98,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
   readonly #runs = new Map<string, Run>();
   readonly #workers = new Map<NodeId, Worker>();
   /** An index of `#workers` by workflow: the versions that each node serves. */
-  readonly #offers = new Map<string, Map<NodeId, readonly Versions[]>>();
+  readonly #servers = new Map<string, Map<NodeId, readonly Versions[]>>();
   /** Runs without an owner, by workflow and version. */
   readonly #free = new Map<string, Map<number, Set<Run>>>();
   readonly #room = new Room<Run>((a, b) => lastWriteAt(a) - lastWriteAt(b) || a.number - b.number);
@@ -125,7 +125,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
   query(query: JournalQuery): Answer {
     if (query.kind === 'journal.list') return done(this.#pageOfRuns(query));
     if (query.kind === 'journal.owned') return done(this.#owned(query));
-    if (query.kind === 'journal.defined') return done([...this.#offers.keys()].sort().slice(0, maxPageNames));
+    if (query.kind === 'journal.defined') return done([...this.#servers.keys()].sort().slice(0, maxPageNames));
     const run = this.#runs.get(query.id);
     if (run === undefined) return refused('NOT_FOUND', { id: query.id });
     if (query.kind === 'journal.read') return done(pageOf(run, query.after ?? 0));
@@ -184,7 +184,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     const before = this.#workers.get(client);
     const order = before && (session[0] - before.session[0] || session[1] - before.session[1]);
     if (order !== undefined && order < 0) return refused('IDENTITY_IN_USE', { reason: 'later-session' });
-    const more = offerBytes(serves) - (before === undefined ? 0 : offerBytes(before.serves));
+    const more = servesBytes(serves) - (before === undefined ? 0 : servesBytes(before.serves));
     if (more > 0 && !this.#makeRoom(client, more, 1, context)) {
       return tooMany('run-bytes', context.maxBytes);
     }
@@ -359,7 +359,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
   #choose(run: Run, last: NodeId | undefined): readonly [NodeId, version: number] | undefined {
     const version = run.version || this.#firstVersion(run);
     let best: { readonly node: NodeId; readonly load: number } | undefined;
-    for (const [node, versions] of this.#offers.get(run.workflow) ?? []) {
+    for (const [node, versions] of this.#servers.get(run.workflow) ?? []) {
       if (!versions.some(([since, latest]) => version >= since && version <= latest)) continue;
       const load = node === last ? Number.POSITIVE_INFINITY : (this.#workers.get(node)?.runs.size ?? 0);
       const order = best && (best.load - load || (node < best.node ? 1 : -1));
@@ -373,11 +373,11 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
    * Using the highest version would let one node take all runs by announcing a high number.
    */
   #firstVersion({ workflow, starter }: Run): number {
-    const offers = this.#offers.get(workflow);
-    const own = offers?.get(starter);
+    const servers = this.#servers.get(workflow);
+    const own = servers?.get(starter);
     if (own !== undefined) return latestOf(own);
     const counts = new Map<number, number>();
-    for (const versions of offers?.values() ?? []) {
+    for (const versions of servers?.values() ?? []) {
       const latest = latestOf(versions);
       counts.set(latest, (counts.get(latest) ?? 0) + 1);
     }
@@ -388,10 +388,10 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
   #addWorker(node: NodeId, worker: Worker): void {
     this.#removeWorker(node);
     this.#workers.set(node, worker);
-    this.#room.charge(node, offerBytes(worker.serves));
+    this.#room.charge(node, servesBytes(worker.serves));
     for (const [workflow, ...versions] of worker.serves) {
-      const offers = this.#offers.get(workflow) ?? new Map<NodeId, Versions[]>();
-      this.#offers.set(workflow, offers.set(node, [...(offers.get(node) ?? []), versions]));
+      const servers = this.#servers.get(workflow) ?? new Map<NodeId, Versions[]>();
+      this.#servers.set(workflow, servers.set(node, [...(servers.get(node) ?? []), versions]));
     }
   }
 
@@ -399,11 +399,11 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     const worker = this.#workers.get(node);
     if (worker === undefined) return undefined;
     this.#workers.delete(node);
-    this.#room.charge(node, -offerBytes(worker.serves));
+    this.#room.charge(node, -servesBytes(worker.serves));
     for (const [workflow] of worker.serves) {
-      const offers = this.#offers.get(workflow);
-      offers?.delete(node);
-      if (offers?.size === 0) this.#offers.delete(workflow);
+      const servers = this.#servers.get(workflow);
+      servers?.delete(node);
+      if (servers?.size === 0) this.#servers.delete(workflow);
     }
     return worker;
   }
@@ -523,7 +523,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
 
   restore(snapshot: Value): void {
     const { workers, runs } = v.parse(snapshotSchema, snapshot ?? { workers: [], runs: [] });
-    for (const part of [this.#runs, this.#workers, this.#offers, this.#free, this.#room]) part.clear();
+    for (const part of [this.#runs, this.#workers, this.#servers, this.#free, this.#room]) part.clear();
     for (const [node, session, serves, name] of workers)
       this.#addWorker(node, { session, serves, name, runs: new Set() });
     const byNumber = new Map<number, Run>();
@@ -549,7 +549,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
 
 const latestOf = (versions: readonly Versions[]): number => Math.max(...versions.map(([, latest]) => latest));
 /** Returns an upper bound of the size of a worker with these workflows, including its deadline. */
-const offerBytes = (serves: Serves): number => serves.reduce((sum, [name]) => sum + 24 + Buffer.byteLength(name), 512);
+const servesBytes = (serves: Serves): number => serves.reduce((sum, [name]) => sum + 24 + Buffer.byteLength(name), 512);
 
 const full = (id: string, { maxBytes }: Context): Answer => tooMany('run-bytes', maxBytes, { id });
 

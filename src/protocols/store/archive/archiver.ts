@@ -9,7 +9,7 @@ import { Alarm } from '../../../base/runtime/alarm.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import type { ReplicaEvent } from '../../pbft/effects.ts';
 import { nullBatch } from '../../pbft/messages.ts';
-import type { JournalMirror } from '../../replication/feed-journal.ts';
+import type { JournalSource } from '../../replication/feed-journal.ts';
 import type { ArchiveSettings, ArchiveSource, ArchiveStatus } from './archive.ts';
 import { ArchivedValues } from './archived-values.ts';
 import { Audit, lostObjects } from './audit.ts';
@@ -43,7 +43,7 @@ export interface ArchiverParts extends ArchiveSettings {
   readonly failures: Failures;
   /** Returns the head, while this group holds its lease. */
   readonly heldHead: () => Head | undefined;
-  readonly journal: JournalMirror | undefined;
+  readonly journal: JournalSource | undefined;
   /** False for the home of cluster nodes, whose feeds belong to the root's part. Default true. */
   readonly keepsFeeds?: boolean;
   readonly report: (level: 'warn' | 'error', message: string) => void;

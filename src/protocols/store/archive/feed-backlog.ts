@@ -1,7 +1,7 @@
-/** Supervised agents live in feeds, outside the agreed state. So the archive mirrors that part of a node's journal. */
+/** Supervised agents live in feeds, outside the agreed state. So the archive copies that part of a node's journal. */
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { isBefore, type Position } from '../../../crdt/feeds/replicas.ts';
-import type { JournalMirror, NamedValue } from '../../replication/feed-journal.ts';
+import type { JournalSource, NamedValue } from '../../replication/feed-journal.ts';
 import type { ArchivedFeeds } from './format.ts';
 
 type Heads = ReadonlyMap<NodeId, Position>;
@@ -23,7 +23,7 @@ export interface TakenFeeds {
 }
 
 export class FeedBacklog {
-  readonly #journal: JournalMirror | undefined;
+  readonly #journal: JournalSource | undefined;
   readonly #keepsFeeds: boolean;
   /** Oldest first, on the monotonic clock. */
   readonly #changes = new Map<NodeId, { readonly at: number; head: Position }[]>();
@@ -31,7 +31,7 @@ export class FeedBacklog {
   #rewrites = -1;
 
   /** A snapshot of a part without feeds does not claim to have them whole, which tells a restore what the part is. */
-  constructor(journal: JournalMirror | undefined, keepsFeeds = true) {
+  constructor(journal: JournalSource | undefined, keepsFeeds = true) {
     this.#journal = journal;
     this.#keepsFeeds = keepsFeeds;
   }

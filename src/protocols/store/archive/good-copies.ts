@@ -2,7 +2,7 @@
 import { ignoring } from '../../../base/catching.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import { readPageBytes } from '../../../storage/tree/stored-pages.ts';
-import type { JournalMirror, NamedValue } from '../../replication/feed-journal.ts';
+import type { JournalSource, NamedValue } from '../../replication/feed-journal.ts';
 import { localFirst } from '../values/tree-walk.ts';
 import type { ArchiveSource } from './archive.ts';
 import { blocksFrom, ofChunk, ofPage } from './blocks.ts';
@@ -12,7 +12,7 @@ import { packFrom, packName } from './packs.ts';
 
 export interface CopyParts {
   readonly source: ArchiveSource;
-  readonly journal: JournalMirror | undefined;
+  readonly journal: JournalSource | undefined;
   readonly signal: AbortSignal;
 }
 

@@ -17,7 +17,7 @@ import type { Ordering, Sent } from './ordering.ts';
 export interface StateReader {
   /** The clock of the mesh that is read, if it is in this process. That of a simulated mesh runs ahead of any other. */
   readonly clock?: Clock | undefined;
-  /** The home whose state it reads. Default: that of the store which it stands in for. */
+  /** The home whose state it reads. Default: that of the store which it replaces. */
   readonly home?: string | undefined;
   query(query: Sent): Promise<Answer>;
   load(stored: Uint8Array): Promise<Uint8Array>;

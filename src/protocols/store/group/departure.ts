@@ -43,14 +43,14 @@ export class Departure {
 
   /** Hands the seat over if the policy asks for that. Once the quorum has exited, commands fail with `STOPPED`. */
   async begin(): Promise<void> {
-    const { ordering, membership, offers, clock, upTo, isCandidate, onError } = this.#parts;
+    const { ordering, membership, candidacies, clock, upTo, isCandidate, onError } = this.#parts;
     const { definition } = ordering;
     if (definition === undefined || this.#beganAt !== undefined) return;
     this.#beganAt = clock.now();
     ordering.isStopping = true;
     const over = new AbortController();
     try {
-      offers.offer(definition, { leaves: true, isDraining: true });
+      candidacies.announce(definition, { leaves: true, isDraining: true });
       if (upTo < 2 || (!isCandidate && ordering.validator === undefined)) return;
       await this.#handOver(over.signal);
     } catch (error) {
@@ -65,11 +65,11 @@ export class Departure {
 
   /** Call it after this node's last command. It waits while other stopping nodes need this validator for theirs. */
   async end(): Promise<void> {
-    const { ordering, offers, clock, onError } = this.#parts;
+    const { ordering, candidacies, clock, onError } = this.#parts;
     const { definition } = ordering;
     if (definition === undefined || this.#beganAt === undefined) return;
     try {
-      offers.offer(definition, { isDraining: false });
+      candidacies.announce(definition, { isDraining: false });
     } catch (error) {
       onError(error, 'stepping down as a validator');
     }
@@ -77,11 +77,12 @@ export class Departure {
   }
 
   #isNeeded(groupId: string): boolean {
-    const { ordering, offers } = this.#parts;
+    const { ordering, candidacies } = this.#parts;
     const { group, self } = ordering;
     if (group === undefined || !isValidator(group, self) || this.#running(group).length < quorumOf(group)) return false;
     return (
-      !this.#keepsQuorum(group) && [...offers.of(groupId)].some(([id, { isDraining }]) => id !== self && isDraining)
+      !this.#keepsQuorum(group) &&
+      [...candidacies.of(groupId)].some(([id, { isDraining }]) => id !== self && isDraining)
     );
   }
 

@@ -1,5 +1,5 @@
 /**
- * Drives the policy of `seats.ts`: it watches the members and their offers, and votes for what the policy asks. The
+ * Drives the policy of `seats.ts`: it watches the members and their candidacies, and votes for what the policy asks. The
  * primary votes first, and the others second it. One change runs at a time.
  *
  * This is off if the options name validators. An attacker who can add members could otherwise gain the quorum.
@@ -13,9 +13,9 @@ import type { Membership } from '../../membership/membership.ts';
 import { type Group, isValidator, quorumOf } from '../../pbft/group.ts';
 import type { OrderingOptions } from '../options.ts';
 import type { AwaitedCandidate, OrderingStatus } from '../status.ts';
+import type { Candidacies, Candidacy } from './candidacies.ts';
 import { idOf } from './definition.ts';
 import type { GroupOrdering } from './group-ordering.ts';
-import type { Offer, Offers } from './offers.ts';
 import {
   fewest,
   forgoesFourthSeat,
@@ -28,13 +28,13 @@ import {
   type Spare,
 } from './seats.ts';
 
-/** The role by which a member offers to become a validator. */
+/** The role by which a member volunteers to become a validator. */
 export const validatorRole = 'validator';
 
 export interface ReconfigurationParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly ordering: GroupOrdering;
   readonly membership: Membership;
-  readonly offers: Offers;
+  readonly candidacies: Candidacies;
   /** As `coordination.promoteUpTo`. */
   readonly upTo: number;
   /** The validators and the f that the options ask for. */
@@ -57,9 +57,9 @@ const doubtMs = 10_000;
 export class Reconfiguration {
   readonly #parts: ReconfigurationParts;
   readonly #stopLooking: (() => void) | undefined;
-  /** When each validator was first missed, and each offer first seen, on the monotonic clock. */
+  /** When each validator was first missed, and each candidacy first seen, on the monotonic clock. */
   #missedAt = new Map<NodeId, number>();
-  #offeredAt = new Map<NodeId, number>();
+  #candidateSince = new Map<NodeId, number>();
   #whole: { readonly epoch: number; readonly since: number } | undefined;
   #restsUntil = 0;
   #fourthSeat: { readonly isForgone: boolean; readonly until: number } | undefined;
@@ -76,16 +76,16 @@ export class Reconfiguration {
 
   start(hasReturned: boolean): void {
     this.#hasReturned = hasReturned;
-    this.offer();
+    this.announceCandidacy();
   }
 
   stop(): void {
     this.#stopLooking?.();
   }
 
-  /** Brings this node's offer up to date, if it is a candidate. */
-  offer(): void {
-    const { ordering, offers, clock, isCandidate, ensureConnected } = this.#parts;
+  /** Brings this node's candidacy up to date, if it is a candidate. */
+  announceCandidacy(): void {
+    const { ordering, candidacies, clock, isCandidate, ensureConnected } = this.#parts;
     const { definition } = ordering;
     const hasReturned = this.#hasReturned;
     if (definition === undefined || !isCandidate || hasReturned === undefined) return;
@@ -93,13 +93,13 @@ export class Reconfiguration {
     const vacancies = this.#vacancies();
     // A failed dial leaves the validator among the vacancies.
     for (const id of vacancies) if (ordering.present.includes(id)) void whenSettled(ensureConnected(id));
-    offers.offer(definition, { hasReturned, isReplacement: vacancies.length > 0 });
+    candidacies.announce(definition, { hasReturned, isReplacement: vacancies.length > 0 });
   }
 
   status(): Pick<OrderingStatus, 'awaitsSeat' | 'awaited' | 'forgoesFourthSeat'> {
-    const { ordering, offers } = this.#parts;
+    const { ordering, candidacies } = this.#parts;
     const [only, second] = ordering.group?.validators ?? [];
-    const awaited = only === undefined || second !== undefined ? [] : offers.awaitedBy(only);
+    const awaited = only === undefined || second !== undefined ? [] : candidacies.awaitedBy(only);
     return {
       awaitsSeat: this.#awaitsSeat(),
       ...(awaited.length > 0 && { awaited }),
@@ -120,24 +120,24 @@ export class Reconfiguration {
   seating({ validators, epoch, f }: Group): Seating {
     const { ordering, membership, clock, upTo, asked } = this.#parts;
     const now = clock.now();
-    const offered = this.#offered();
+    const candidates = this.#candidates();
     const seats = validators.map(
       (id): Seat => ({
-        ...this.#machine(id, offered.get(id)),
-        state: this.#stateOf(id, offered.get(id)),
+        ...this.#machine(id, candidates.get(id)),
+        state: this.#stateOf(id, candidates.get(id)),
         absentMs: now - (this.#missedAt.get(id) ?? now),
-        hasReturned: offered.get(id)?.hasReturned ?? true,
+        hasReturned: candidates.get(id)?.hasReturned ?? true,
         isNamed: asked.validators.includes(id),
       }),
     );
-    const spares = [...offered].flatMap(([id, offer]): Spare[] => {
+    const spares = [...candidates].flatMap(([id, candidacy]): Spare[] => {
       const member = membership.get(id);
-      if (member?.state !== 'alive' || offer.leaves || validators.includes(id)) return [];
+      if (member?.state !== 'alive' || candidacy.leaves || validators.includes(id)) return [];
       if (ordering.preparation.isUnfit(id)) return [];
       const namesake = seats.find((seat) => isAbsent(seat) && membership.get(seat.id)?.name === member.name)?.id;
-      const aliveMs = now - (this.#offeredAt.get(id) ?? now);
-      const { isReplacement } = offer;
-      return [{ ...this.#machine(id, offer), startedAt: member.startedAt, aliveMs, isReplacement, namesake }];
+      const aliveMs = now - (this.#candidateSince.get(id) ?? now);
+      const { isReplacement } = candidacy;
+      return [{ ...this.#machine(id, candidacy), startedAt: member.startedAt, aliveMs, isReplacement, namesake }];
     });
     const wholeMs = this.#whole?.epoch === epoch ? now - this.#whole.since : 0;
     return { epoch, f, seats, spares, upTo, askedF: asked.f, wholeMs };
@@ -158,14 +158,14 @@ export class Reconfiguration {
   }
 
   async #look(): Promise<void> {
-    const { ordering, offers, clock, onError } = this.#parts;
-    this.offer();
+    const { ordering, candidacies, clock, onError } = this.#parts;
+    this.announceCandidacy();
     const group = ordering.validator?.group;
-    if (group === undefined) return offers.announceAwaited([]);
+    if (group === undefined) return candidacies.announceAwaited([]);
     // Backups keep watch too, because the validator that goes missing may be the primary.
     const seating = this.seating(group);
     this.#noteTimes(seating);
-    offers.announceAwaited(this.#awaitedHere(seating));
+    candidacies.announceAwaited(this.#awaitedHere(seating));
     // A validator that stops votes for its own hand-over (`departure.ts`).
     const isHandOver = seating.seats.some(({ state }) => state === 'leaving');
     if (isHandOver || !this.#leads() || clock.now() < this.#restsUntil) return;
@@ -184,7 +184,7 @@ export class Reconfiguration {
   #noteTimes({ seats, spares, epoch, wholeMs }: Seating): void {
     const now = this.#parts.clock.now();
     this.#missedAt = new Map(seats.filter(isAbsent).map(({ id }) => [id, this.#missedAt.get(id) ?? now]));
-    this.#offeredAt = new Map(spares.map(({ id }) => [id, this.#offeredAt.get(id) ?? now]));
+    this.#candidateSince = new Map(spares.map(({ id }) => [id, this.#candidateSince.get(id) ?? now]));
     this.#whole = seats.every(({ state }) => state === 'present') ? { epoch, since: now - wholeMs } : undefined;
   }
 
@@ -195,28 +195,28 @@ export class Reconfiguration {
     return primary === self && active;
   }
 
-  #offered(): ReadonlyMap<NodeId, Offer> {
-    const { ordering, offers } = this.#parts;
-    return ordering.definition === undefined ? new Map() : offers.of(idOf(ordering.definition));
+  #candidates(): ReadonlyMap<NodeId, Candidacy> {
+    const { ordering, candidacies } = this.#parts;
+    return ordering.definition === undefined ? new Map() : candidacies.of(idOf(ordering.definition));
   }
 
-  #machine(id: NodeId, offer: Offer | undefined): Machine {
+  #machine(id: NodeId, candidacy: Candidacy | undefined): Machine {
     const { membership, home, listedHosts } = this.#parts;
     const member = membership.get(id);
     return {
       id,
       zone: member?.zone === 'default' ? undefined : member?.zone,
       home: home === undefined ? member?.home : undefined,
-      isFounder: offer?.isFounder === true,
-      isListed: offer?.isListed ?? listedHosts > 1,
+      isFounder: candidacy?.isFounder === true,
+      isListed: candidacy?.isListed ?? listedHosts > 1,
     };
   }
 
-  #stateOf(id: NodeId, offer: Offer | undefined): Seat['state'] {
+  #stateOf(id: NodeId, candidacy: Candidacy | undefined): Seat['state'] {
     const { membership, ordering } = this.#parts;
     const state = membership.get(id)?.state;
     if (state !== 'alive') return state === 'left' ? 'left' : 'missing';
-    if (offer?.leaves === true) return 'leaving';
+    if (candidacy?.leaves === true) return 'leaving';
     return ordering.present.includes(id) ? 'present' : 'joining';
   }
 
@@ -242,8 +242,8 @@ export class Reconfiguration {
     const { self, group, announced, present } = ordering;
     if (!isCandidate || group === undefined || present.length < quorumOf(group)) return false;
     if (isValidator(group, self) || announced?.validators.includes(self)) return !present.includes(self);
-    // Validators that make no offers were named, and promote nobody.
-    return upTo > 0 && this.#vacancies().length > 0 && present.some((id) => this.#offered().has(id));
+    // Validators without a candidacy were named, and promote nobody.
+    return upTo > 0 && this.#vacancies().length > 0 && present.some((id) => this.#candidates().has(id));
   }
 
   /** Returns why the candidates are not promoted, if this node is the only validator. */
@@ -252,7 +252,7 @@ export class Reconfiguration {
     const { self, preparation } = ordering;
     const [only, second] = seats;
     if (upTo < fewest || only?.id !== self || second !== undefined) return [];
-    const others = [...this.#offered()].flatMap(([id, { leaves }]) =>
+    const others = [...this.#candidates()].flatMap(([id, { leaves }]) =>
       id !== self && !leaves && membership.get(id)?.state === 'alive' ? [id] : [],
     );
     // The machines of one home get one seat between them.

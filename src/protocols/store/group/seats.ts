@@ -38,11 +38,11 @@ export interface Seat extends Machine {
   readonly isNamed: boolean;
 }
 
-/** A live member that offers to take a seat. */
+/** A live member that volunteers to take a seat. */
 export interface Spare extends Machine {
   /** When the member started, on its wall clock, in milliseconds since 1970. */
   readonly startedAt: number;
-  /** How long its offer has been seen without interruption. */
+  /** How long its candidacy has been seen without interruption. */
   readonly aliveMs: number;
   /** True for a new machine that found a validator absent, and is not ready until that is mended. */
   readonly isReplacement: boolean;

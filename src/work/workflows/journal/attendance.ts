@@ -15,7 +15,7 @@ import { type First, firstsOf, hasLine, linePrefix } from './rows/lines.ts';
 import { payerWith, type Run } from './rows/run.ts';
 import { free, owned, type Served } from './rows/tables.ts';
 import { asWorker, type Worker } from './rows/workers.ts';
-import { offerSlots } from './sharing.ts';
+import { noteSpareSlots } from './sharing.ts';
 import { endLease, lease } from './worker-leases.ts';
 
 /** What a node's deadline is for: the end of its lease, or the next portion of runs to take or to lose. */
@@ -48,7 +48,7 @@ export function attend(change: Change, node: NodeId, command: JournalCommand & {
   worker.kinds = command.kinds;
   for (const [workflow] of [...workers.servedBy(node), ...command.serves]) change.lines.add(workflow);
   workers.serve(node, servedIn(command));
-  if (command.spare !== undefined) offerSlots(rows, node, command.serves, command.spare);
+  if (command.spare !== undefined) noteSpareSlots(rows, node, command.serves, command.spare);
   lease(change, worker, time + command.leaseMs);
   takeFree(change, node);
   return done(change.date);

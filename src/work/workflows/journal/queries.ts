@@ -24,13 +24,13 @@ import {
   byWorkflow,
   entries,
   halted,
-  offers,
   open,
   owned,
   part,
   queued,
   results,
   runRows,
+  versionRanges,
   waits,
 } from './rows/tables.ts';
 import { readWorker } from './rows/workers.ts';
@@ -294,20 +294,20 @@ function owedMessages(rows: RowReader, state: 'failed' | 'cancelled'): Value {
 function definedNames(rows: RowReader): readonly string[] {
   const names: string[] = [];
   let room = maxPageBytes;
-  for (let found = rows.first(offers, []); found !== undefined && room > 0 && names.length < maxPageNames; ) {
+  for (let found = rows.first(versionRanges, []); found !== undefined && room > 0 && names.length < maxPageNames; ) {
     const [[workflow]] = found;
     names.push(workflow);
     room -= Buffer.byteLength(workflow);
-    found = rows.first(offers, [], { after: [workflow] });
+    found = rows.first(versionRanges, [], { after: [workflow] });
   }
   return names;
 }
 
 function definedVersions(rows: RowReader, workflow: string): Value {
-  const offered = rows
-    .range(offers, [workflow])
+  const supported = rows
+    .range(versionRanges, [workflow])
     .take(maxPageRows)
     .flatMap(([, all]) => all);
-  const ranges = new Map(offered.map(([since, latest]) => [`${since} ${latest}`, [since, latest]]));
+  const ranges = new Map(supported.map(([since, latest]) => [`${since} ${latest}`, [since, latest]]));
   return ranges.values().take(maxPageNames).toArray();
 }

@@ -7,10 +7,10 @@ import type { Rows } from '../../../protocols/store/declare.ts';
 import type { JournalCommand, Serves } from './commands.ts';
 import { spare } from './rows/tables.ts';
 
-/** The most offers that one command looks at. */
-const maxOffers = 256;
+/** The most nodes with spare slots that one command looks at. */
+const maxVacancies = 256;
 
-export function offerSlots(rows: Rows, node: NodeId, serves: Serves, counts: readonly number[]): void {
+export function noteSpareSlots(rows: Rows, node: NodeId, serves: Serves, counts: readonly number[]): void {
   for (const [at, [workflow, since, latest]] of serves.entries()) {
     const slots = counts[at] ?? 0;
     if (slots === (rows.get(spare, [workflow, node, since])?.[1] ?? 0)) continue;
@@ -20,23 +20,23 @@ export function offerSlots(rows: Rows, node: NodeId, serves: Serves, counts: rea
 }
 
 /**
- * Divides the queued runs of a node in proportion to slots, and fills every spare slot if there are runs enough. An offer
- * is used once, so that several nodes do not all turn to the same one.
+ * Divides the queued runs of a node in proportion to slots, and fills every spare slot if there are runs enough. A node's
+ * spare slots are used once, so that several nodes do not all turn to the same one.
  */
 export function share(
   rows: Rows,
   node: NodeId,
   { workflow, version, queued, slots }: JournalCommand & { kind: 'journal.share' },
 ): readonly (readonly [NodeId, number])[] {
-  const offers = rows
+  const vacancies = rows
     .range(spare, [workflow])
-    .take(maxOffers)
+    .take(maxVacancies)
     .filter(([[, from, since], [latest]]) => from !== node && since <= version && version <= latest)
     .toArray();
-  const all = offers.reduce((sum, [, [, free]]) => sum + free, slots);
+  const all = vacancies.reduce((sum, [, [, free]]) => sum + free, slots);
   const shares: [NodeId, number][] = [];
   let left = queued;
-  for (const [key, [latest, free]] of offers) {
+  for (const [key, [latest, free]] of vacancies) {
     const count = Math.min(left, Math.max(free, Math.floor(((queued + slots) * free) / all)));
     if (count === 0) break;
     left -= count;

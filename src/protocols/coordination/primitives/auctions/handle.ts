@@ -47,14 +47,14 @@ export class AuctionHandle implements Auction {
   }
 
   async bid(amount: number, given: BidOptions): Promise<BidReceipt> {
-    const { as, amount: offered, ...options } = checkCall('bid', bidArguments, given, { amount });
+    const { as, amount: checkedAmount, ...options } = checkCall('bid', bidArguments, given, { amount });
     options.signal?.throwIfAborted();
     if (!roams(this.#store, as)) this.#requireHere(as);
     else if (isAway(this.#store, as) && this.#namedNodeOf(as) !== this.#store.self)
       await requireHost(this.#store, this.id, as, options);
     const { mechanism } = this.terms;
     const isOpen = mechanism === 'english' || mechanism === 'dutch';
-    const taken = await (isOpen ? this.#bidOpenly(as, amount, options) : this.#commit(as, offered, options));
+    const taken = await (isOpen ? this.#bidOpenly(as, amount, options) : this.#commit(as, checkedAmount, options));
     return { agent: as, node: this.#store.self, amount: taken };
   }
 

@@ -1,7 +1,7 @@
 /**
- * A group of tasks: what it uses of its limits, and which task it offers to workers.
+ * A group of tasks: what it uses of its limits, and its *nominee*, the task that workers may take next.
  *
- * Its ready tasks wait in `backlog`. While its limits allow another start, it offers the first of them in `ready`, at the
+ * Its ready tasks wait in `backlog`. While its limits allow another start, it lists the first of them in `ready`, at the
  * group's turn, and each start moves that turn to the back. So a take reads one row, however many groups are held back.
  * A group has a row only while it has open tasks or limits of its own, or its rate has not recovered.
  */
@@ -14,7 +14,7 @@ import { isOpen, rankOf, type Task } from './task.ts';
 import type { GroupLimits, TaskGroupStatus } from './tasks.ts';
 
 /** A row of `ready`. */
-export type Offer = readonly [number: number, rank: number, turn: number, criteria: Uint8Array | undefined];
+export type Nominee = readonly [number: number, rank: number, turn: number, criteria: Uint8Array | undefined];
 type Counts = [waiting: number, ready: number, running: number];
 type HeldBack = Exclude<TaskGroupStatus['heldBack'], 'paused'>;
 
@@ -29,7 +29,7 @@ type GroupRow = readonly [
   /** A token bucket: how many tokens were missing at `usedAt`. */
   used: number,
   usedAt: number,
-  offer: Offer | undefined,
+  nominee: Nominee | undefined,
   dueAt: number | undefined,
 ];
 
@@ -49,7 +49,7 @@ export class Group {
   readonly queue: Queue;
   readonly name: string;
   readonly payer: Payer;
-  offer: Offer | undefined;
+  nominee: Nominee | undefined;
   readonly #context: RowContext;
   readonly #counts: Counts;
   #own: GroupLimits | undefined;
@@ -72,7 +72,7 @@ export class Group {
     this.#current = row?.[5];
     this.#used = row?.[6] ?? 0;
     this.#usedAt = row?.[7] ?? 0;
-    this.offer = row?.[8];
+    this.nominee = row?.[8];
     this.#dueAt = row?.[9];
   }
 
@@ -124,13 +124,13 @@ export class Group {
     return this.#counts[phases.running] < concurrency && (concurrency > 1 || this.#current === task.number);
   }
 
-  /** Decides on its offer, and stores the row. The caller keeps `ready` in step. */
+  /** Decides on its nominee, and stores the row. The caller keeps `ready` in step. */
   settle(taskOf: (number: number) => Task): void {
     const { rows, time } = this.#context;
     const { queue, name, payer } = this;
     const next = this.#next(taskOf);
     const heldBack = typeof next === 'string' ? next : undefined;
-    this.offer = typeof next === 'object' ? [next.number, rankOf(next.priority), this.#turn, next.for] : undefined;
+    this.nominee = typeof next === 'object' ? [next.number, rankOf(next.priority), this.#turn, next.for] : undefined;
     const isIdle = this.#own === undefined && this.#counts.every((count) => count === 0);
     const fullAt = this.#timeWith(0);
     if (isIdle && fullAt <= time) {
@@ -140,7 +140,7 @@ export class Group {
     }
     this.#wakeAt(isIdle ? fullAt : heldBack === 'rate' ? this.#startsAt : undefined);
     const bucket = [this.#used, this.#usedAt] as const;
-    const state = [this.#turn, this.#current, ...bucket, this.offer, this.#dueAt] as const;
+    const state = [this.#turn, this.#current, ...bucket, this.nominee, this.#dueAt] as const;
     rows.put(groups, [queue.name, name], [this.#counts, this.#own, heldBack, payer.node, ...state], payer);
   }
 

@@ -27,10 +27,10 @@ export function nextTask(store: TaskStore, queue: Queue, criteria: readonly stri
   for (;;) {
     const task = firstReady(store, queue, criteria);
     if (task?.group === undefined || review === undefined) return task;
-    // The offer may date from before the new limits.
+    // The nominee may date from before the new limits.
     const group = store.group(queue, task.group);
     store.settleGroups();
-    if (group.offer?.[0] === task.number) return task;
+    if (group.nominee?.[0] === task.number) return task;
     store.steps -= 1 + (criteria.length >> 2);
     if (store.steps <= 0) return undefined;
   }

@@ -5,7 +5,7 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Payer, type RowContext, type Rows, shareOf } from '../../../store/declare.ts';
 import { changesOf, type Holder, maxEventValueBytes, readyOf } from './commands.ts';
-import { Group, type Offer } from './group.ts';
+import { Group, type Nominee } from './group.ts';
 import { Holdings } from './holdings.ts';
 import { Queue } from './queue.ts';
 import {
@@ -91,16 +91,16 @@ export class TaskStore {
     return group;
   }
 
-  /** Stores the groups that were used, and brings their offers up to date. */
+  /** Stores the groups that were used, and brings their nominees up to date. */
   settleGroups(): void {
     for (const group of this.#groups.values()) {
-      const was = group.offer;
+      const was = group.nominee;
       group.settle((number) => this.task(number) as Task);
-      const { offer, payer } = group;
-      if (isSame(was, offer)) continue;
+      const { nominee, payer } = group;
+      if (isSame(was, nominee)) continue;
       if (was !== undefined) this.#setReady(was, true, payer, false);
-      if (offer !== undefined) this.#setReady(offer, true, payer, true);
-      if (offer?.[3] !== undefined) this.context.emit(readyOf(payer.name), { for: offer[3] });
+      if (nominee !== undefined) this.#setReady(nominee, true, payer, true);
+      if (nominee?.[3] !== undefined) this.context.emit(readyOf(payer.name), { for: nominee[3] });
     }
     if (this.#groups.size > 0) this.#groups.clear();
   }
@@ -233,17 +233,17 @@ export class TaskStore {
     const payer = payerOf(task, task.addedBy, isOpen(task) ? 'openTask' : 'task');
     this.rows.put(listed, [task.queue, list, task.version], task.number, payer);
     this.queue(task.queue, task.addedBy).enter(list, task.changedAt);
-    if (list === lists.ready) this.#setReady(offerOf(task), false, payerOf(task), true);
+    if (list === lists.ready) this.#setReady(nomineeOf(task), false, payerOf(task), true);
   }
 
   #unlist(task: Task): void {
     const list = listOf(task);
     this.rows.delete(listed, [task.queue, list, task.version]);
     this.queue(task.queue).leave(list);
-    if (list === lists.ready) this.#setReady(offerOf(task), false, payerOf(task), false);
+    if (list === lists.ready) this.#setReady(nomineeOf(task), false, payerOf(task), false);
   }
 
-  #setReady([number, rank, turn, criteria]: Offer, isGrouped: boolean, payer: Payer, isReady: boolean): void {
+  #setReady([number, rank, turn, criteria]: Nominee, isGrouped: boolean, payer: Payer, isReady: boolean): void {
     const { rows } = this;
     const queue = payer.name;
     const readyKey = shelfOf(criteriaKey(criteria), isGrouped);
@@ -255,15 +255,15 @@ export class TaskStore {
     if (criteria === undefined || was?.[1] === is?.[1]) return;
     if (was !== undefined) rows.delete(heads, [queue, was[0][2], was[0][3]]);
     if (is === undefined) return;
-    // The offer of a group that is not settled yet may name a task that is gone.
+    // The nominee of a group that is not settled yet may name a task that is gone.
     const head = this.task(is[1]);
     rows.put(heads, [queue, is[0][2], is[0][3]], criteria, head === undefined ? payer : payerOf(head));
   }
 }
 
-const offerOf = (task: Task): Offer => [task.number, rankOf(task.priority), task.turn, task.for];
+const nomineeOf = (task: Task): Nominee => [task.number, rankOf(task.priority), task.turn, task.for];
 
-const isSame = (a: Offer | undefined, b: Offer | undefined): boolean =>
+const isSame = (a: Nominee | undefined, b: Nominee | undefined): boolean =>
   a?.[0] === b?.[0] && a?.[1] === b?.[1] && a?.[2] === b?.[2] && criteriaKey(a?.[3]) === criteriaKey(b?.[3]);
 
 export const payerOf = (task: Task, node = task.addedBy, sort: 'task' | 'openTask' = 'task'): Payer => ({

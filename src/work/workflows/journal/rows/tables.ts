@@ -142,7 +142,7 @@ export const callees = table<[run: number, call: number], Callee>('journal.calle
 // Nodes that execute runs.
 
 export const workers = table<[node: string], readonly Value[]>('journal.worker');
-export type Offer = readonly [
+export type VersionRange = readonly [
   since: number,
   latest: number,
   keepMs: number | undefined,
@@ -159,7 +159,7 @@ export type Served = readonly [
 ];
 export const served = table<[node: string], readonly Served[]>('journal.serves');
 /** An index of `served`. */
-export const offers = table<[workflow: string, node: NodeId], readonly Offer[]>('journal.offer');
+export const versionRanges = table<[workflow: string, node: NodeId], readonly VersionRange[]>('journal.offer');
 /** How many runs count against a node's limit. Those with a token below `since` were assigned before it had one. */
 export const loads = table<[workflow: string, node: NodeId, version: number], readonly [runs: number, since: number]>(
   'journal.load',

@@ -5,7 +5,7 @@ import type { Payer, RowReader, Rows } from '../../../../protocols/store/declare
 import { hostsOf, kindAbove } from '../../../host-rules.ts';
 import { levelOfRun, levelOfWorker } from './large-runs.ts';
 import { isSame, type Run } from './run.ts';
-import { loads, type Offer, offers, type Served, served, spare, workers } from './tables.ts';
+import { loads, type Served, served, spare, type VersionRange, versionRanges, workers } from './tables.ts';
 
 export interface Worker {
   readonly node: NodeId;
@@ -43,7 +43,7 @@ export const asWorker = (node: NodeId): Payer => ({ node, name: '' });
 
 interface Candidate {
   readonly worker: Worker;
-  readonly offers: readonly Offer[];
+  readonly versionRanges: readonly VersionRange[];
 }
 
 export interface Choice {
@@ -103,12 +103,14 @@ export class Workers {
     this.#candidates.clear();
     if (before.length === serves.length && before.every((one, at) => isSame(one, serves[at]))) return;
     for (const [workflow, since] of before) {
-      rows.delete(offers, [workflow, node]);
+      rows.delete(versionRanges, [workflow, node]);
       rows.delete(spare, [workflow, node, since]);
     }
     for (const [workflow, same] of Map.groupBy(serves, ([name]) => name)) {
-      const offered = same.map(([, since, latest, keepMs, ...more]): Offer => [since, latest, keepMs, ...more]);
-      rows.put(offers, [workflow, node], offered, { node, name: workflow });
+      const supported = same.map(
+        ([, since, latest, keepMs, ...more]): VersionRange => [since, latest, keepMs, ...more],
+      );
+      rows.put(versionRanges, [workflow, node], supported, { node, name: workflow });
     }
     if (serves.length === 0) rows.delete(served, [node]);
     else rows.put(served, [node], serves, asWorker(node));
@@ -128,13 +130,13 @@ export class Workers {
     let best: Choice | undefined;
     let least = 0;
     let isServed = false;
-    for (const { worker, offers: offered } of able) {
-      const offer = offered.find(([since, latest]) => version >= since && version <= latest);
-      if (offer === undefined) continue;
+    for (const { worker, versionRanges: supported } of able) {
+      const range = supported.find(([since, latest]) => version >= since && version <= latest);
+      if (range === undefined) continue;
       const load = worker.node === claimant ? worker.load - 0.5 : worker.load;
       const rank = worker.node === to ? -1 : worker.node === last ? Number.POSITIVE_INFINITY : load;
       if (best !== undefined && rank >= least) continue;
-      const [, , keepMs, hasNamedKeys = false, limit] = offer;
+      const [, , keepMs, hasNamedKeys = false, limit] = range;
       const hasLimit = limit !== undefined;
       isServed = true;
       const isFull = hasLimit && (this.#rows.get(loads, [run.workflow, worker.node, version])?.[0] ?? 0) >= limit;
@@ -171,9 +173,9 @@ export class Workers {
     const known = this.#candidates.get(workflow);
     if (known !== undefined) return known;
     const found: Candidate[] = [];
-    for (const [[, node], all] of this.#rows.range(offers, [workflow])) {
+    for (const [[, node], all] of this.#rows.range(versionRanges, [workflow])) {
       const valid = all.filter(([since, latest]) => since <= latest);
-      if (valid.length > 0) found.push({ worker: this.get(node) as Worker, offers: valid });
+      if (valid.length > 0) found.push({ worker: this.get(node) as Worker, versionRanges: valid });
     }
     this.#candidates.set(workflow, found);
     return found;
@@ -188,8 +190,8 @@ export class Workers {
 function firstVersion(candidates: readonly Candidate[], { starter, continued, source }: Run): number {
   let own = 0;
   const counts = new Map<number, number>();
-  for (const { worker, offers: offered } of candidates) {
-    const version = Math.max(...offered.map(([, latest]) => latest));
+  for (const { worker, versionRanges: supported } of candidates) {
+    const version = Math.max(...supported.map(([, latest]) => latest));
     if (worker.node === starter) own = version;
     if (own > 0 && continued === 0 && source === undefined) return own;
     counts.set(version, (counts.get(version) ?? 0) + 1);

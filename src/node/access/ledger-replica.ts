@@ -1,11 +1,11 @@
 /**
- * A *mirror* is a copy of the root's ledger that a home's validators store. The home's nodes check and grant tokens with
- * it while the root is out of reach (`docs/decisions/0068-a-revocation-waits-for-mirrors.md`).
+ * A *ledger replica* is a copy of the root's ledger that a home's validators store (`mirrorAccess`). The home's
+ * nodes check and grant tokens with it while the root is out of reach (decision 68).
  *
  * A home first *registers* in the root's ledger, then copies all entries, and copies its registration last. A revocation
  * first changes the root's ledger, then reads the registrations, and copies its entries to those homes.
  *
- * Invariant: a mirror that has its own registration has every revocation that has resolved.
+ * Invariant: a replica that has its own registration has every revocation that has resolved.
  */
 
 import type { Policies } from '../../agents/shared/policy/policies.ts';
@@ -19,7 +19,7 @@ import type { AcrossHomes } from '../../work/homes/listing-options.ts';
 import { Leads } from './leads.ts';
 import { type Entry, isSameEntry, Ledger, type LedgerParts, maxClockErrorMs } from './ledger.ts';
 
-interface MirrorParts extends Omit<LedgerParts, 'coordination'> {
+interface ReplicaParts extends Omit<LedgerParts, 'coordination'> {
   readonly homes: Pick<Homes, 'at' | 'isLinked' | 'isAlone' | 'isForgotten'>;
   readonly policies: Pick<Policies, 'self' | 'directory'>;
   readonly stopping: AbortSignal;
@@ -39,19 +39,19 @@ const lookMs = 5_000;
 const againMs = 100;
 const copiedAtOnce = 32;
 
-const mirrorIn = ({ coordination }: Home, parts: MirrorParts): Ledger =>
+const replicaIn = ({ coordination }: Home, parts: ReplicaParts): Ledger =>
   new Ledger({ ...parts, coordination, prefix: 'root/' });
 
-async function copyAll(keys: readonly string[], root: Ledger, mirror: Ledger): Promise<void> {
+async function copyAll(keys: readonly string[], root: Ledger, replica: Ledger): Promise<void> {
   for (let at = 0; at < keys.length; at += copiedAtOnce)
-    await Promise.all(keys.slice(at, at + copiedAtOnce).map((key) => mirror.copyFrom(root, key)));
+    await Promise.all(keys.slice(at, at + copiedAtOnce).map((key) => replica.copyFrom(root, key)));
 }
 
-/** Copies the root's entries with these prefixes to all mirrors. Rejects with `NO_QUORUM` if one does not answer. */
-export async function updateMirrors(
+/** Copies the root's entries with these prefixes to all replicas. Rejects with `NO_QUORUM` if one does not answer. */
+export async function updateReplicas(
   root: Ledger,
   prefixes: readonly string[],
-  parts: MirrorParts,
+  parts: ReplicaParts,
   onAbsent?: AcrossHomes['onAbsent'],
 ): Promise<void> {
   const { homes, clock } = parts;
@@ -62,9 +62,9 @@ export async function updateMirrors(
       : homes.at(home),
   );
   const update = async (home: Home): Promise<void> => {
-    const mirror = mirrorIn(home, parts);
-    const keys = await Promise.all(prefixes.flatMap((prefix) => [root.keys(prefix), mirror.keys(prefix)]));
-    await copyAll([...new Set(keys.flat())], root, mirror);
+    const replica = replicaIn(home, parts);
+    const keys = await Promise.all(prefixes.flatMap((prefix) => [root.keys(prefix), replica.keys(prefix)]));
+    await copyAll([...new Set(keys.flat())], root, replica);
   };
   const absent: string[] = [];
   await askEach(registered, update, onAbsent ?? ((name) => absent.push(name)));
@@ -74,8 +74,8 @@ export async function updateMirrors(
   throw homesAbsent(absent, advice);
 }
 
-/** Keeps the mirror of this node's home up to date. */
-export class Mirror {
+/** Keeps the replica of this node's home up to date. */
+export class LedgerReplica {
   readonly ledger: Ledger;
   readonly leads: Leads;
   /** Resolves when this node first knows whether the root answers. */
@@ -83,14 +83,14 @@ export class Mirror {
   readonly #home: string;
   readonly #key: string;
   readonly #root: Ledger;
-  readonly #parts: MirrorParts;
+  readonly #parts: ReplicaParts;
   readonly #alarm: Alarm;
   /** The keys whose entries differ between this node's copies of the two ledgers. */
   readonly #differing = new Set<string>();
   #isCopying = false;
 
-  constructor(home: Home, root: Ledger, parts: MirrorParts) {
-    this.ledger = mirrorIn(home, parts);
+  constructor(home: Home, root: Ledger, parts: ReplicaParts) {
+    this.ledger = replicaIn(home, parts);
     this.leads = new Leads(this.ledger, parts.clock);
     this.#home = home.name;
     this.#key = registrationPrefix + home.name;
@@ -104,7 +104,7 @@ export class Mirror {
     this.#lookIn(0);
   }
 
-  /** Whether this node goes by the mirror now. */
+  /** Whether this node goes by the replica now. */
   get isInUse(): boolean {
     const { clock, policies } = this.#parts;
     const registration = this.ledger.copy.get(this.#key);

@@ -1,6 +1,6 @@
 /**
- * Offers to become a validator. Each member writes to its signed feed which group, and whether it is leaving.
- * A validator that is the only one writes why it has not taken them up.
+ * The members that want to become validators. Each writes to its signed feed which group, and whether it is leaving.
+ * A validator that is the only one writes why it has not promoted them.
  */
 import * as v from 'valibot';
 import type { NodeId } from '../../../base/identity/node-id.ts';
@@ -11,9 +11,9 @@ import { bytesOf } from '../machine/shapes.ts';
 import type { AwaitedCandidate } from '../status.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 
-const entriesKey = entryKeys.offer;
+const entriesKey = entryKeys.candidacy;
 
-const offerSchema = v.object({
+const candidacySchema = v.object({
   /** The group that the member follows. */
   g: bytesOf(32),
   /** True if the member founded that group. */
@@ -52,18 +52,18 @@ interface Terms {
   readonly isDraining: boolean;
 }
 
-export interface Offer extends Terms {
+export interface Candidacy extends Terms {
   readonly isFounder: boolean;
   /** Undefined if the member does not say. */
   readonly isListed: boolean | undefined;
 }
 
-export class Offers {
+export class Candidacies {
   readonly #entries: Pick<SharedEntries, 'set' | 'delete' | 'of'>;
   readonly #self: NodeId;
   readonly #isListed: boolean | undefined;
   #terms: Terms = { leaves: false, hasReturned: true, isReplacement: false, isDraining: false };
-  /** This node's offer, as text. */
+  /** This node's candidacy, as text. */
   #written: string | undefined;
 
   constructor(entries: Pick<SharedEntries, 'set' | 'delete' | 'of'>, self: NodeId, isListed?: boolean) {
@@ -73,7 +73,7 @@ export class Offers {
   }
 
   /** Writes only if something has changed. */
-  offer(group: GroupDefinition, changes: Partial<Terms>): void {
+  announce(group: GroupDefinition, changes: Partial<Terms>): void {
     this.#terms = { ...this.#terms, ...changes };
     const text = JSON.stringify([idOf(group), this.#terms]);
     if (text === this.#written) return;
@@ -83,16 +83,23 @@ export class Offers {
     this.#entries.set(entriesKey, { g: group.id, h: isValidator(group.founders, this.#self), l, r, a, d, ...listed });
   }
 
-  /** Returns the offers of live members for the group with this hexadecimal id. */
-  of(group: string): ReadonlyMap<NodeId, Offer> {
-    const offers = new Map<NodeId, Offer>();
+  /** Returns the candidacies of live members for the group with this hexadecimal id. */
+  of(group: string): ReadonlyMap<NodeId, Candidacy> {
+    const candidacies = new Map<NodeId, Candidacy>();
     for (const [member, entry] of this.#entries.of(entriesKey)) {
-      const parsed = v.safeParse(offerSchema, entry);
+      const parsed = v.safeParse(candidacySchema, entry);
       if (!parsed.success || Buffer.from(parsed.output.g).toString('hex') !== group) continue;
       const { h, l, k, r, a, d } = parsed.output;
-      offers.set(member, { isFounder: h, leaves: l, isListed: k, hasReturned: r, isReplacement: a, isDraining: d });
+      candidacies.set(member, {
+        isFounder: h,
+        leaves: l,
+        isListed: k,
+        hasReturned: r,
+        isReplacement: a,
+        isDraining: d,
+      });
     }
-    return offers;
+    return candidacies;
   }
 
   /** Writes only if something has changed. */
