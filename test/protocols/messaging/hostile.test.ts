@@ -275,7 +275,7 @@ describe('a hostile peer', () => {
   test('a message that is given up while it waits is not kept', async () => {
     const { victim, attacker } = victimAndAttacker({ concurrency: 1 });
     victim.register('agent', () => new Promise(() => undefined));
-    const offered = vi.spyOn(Mailbox.prototype, 'offer');
+    const offered = vi.spyOn(Mailbox.prototype, 'tryAdd');
     const { channel } = await open(attacker, '/quorate/bulk/2');
     for (const id of [1, 2]) channel.send(encodeRequest(1, id, 'agent', plain, 60_000, 'message', limit));
     channel.send(encodeCancel(2));
