@@ -10,7 +10,7 @@ import { Seals, sealKeysMap } from '../../protocols/variables/learning/seals.ts'
 import { sumsMap, TrialLogs } from '../../protocols/variables/learning/trial-logs.ts';
 import { MeshVariables } from '../../protocols/variables/mesh-variables.ts';
 import type { VariableMirror } from '../../protocols/variables/mirror.ts';
-import { callerInRun } from '../../work/workflows/flow/flow-variable.ts';
+import { callerInRun } from '../../work/workflows/flow/verbs/variable.ts';
 import type { Assembly } from '../parts.ts';
 import { defineService } from '../service.ts';
 import type { Needs, Parts } from '../service-parts.ts';

@@ -31,8 +31,8 @@ import type { MeshFlow } from '../mesh-flow.ts';
 import type { Execution } from '../run/execution.ts';
 import { type Call, hasHome, type Undo } from '../run/tenure.ts';
 import { Coordinator } from './coordinating.ts';
-import { flowFind } from './flow-find.ts';
-import { flowVariable } from './flow-variable.ts';
+import { flowFind } from './verbs/find.ts';
+import { flowVariable } from './verbs/variable.ts';
 import { failOnAbort, longestMs, racePromise, timeFrom, Waits, waitBehind } from './waits.ts';
 
 const isFunction = (given: unknown): given is () => unknown => typeof given === 'function';

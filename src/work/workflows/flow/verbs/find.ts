@@ -1,19 +1,19 @@
 /** `flow.find`: a search of agents as one step, so that a replay gets the agents that the first execution got. */
 
 import * as v from 'valibot';
-import { homesInWords } from '../../../base/absent-homes.ts';
-import { checkCall, oneOf, wholeFrom } from '../../../base/checks/arguments.ts';
-import { defensiveCopy } from '../../../base/encoding/payload-copy.ts';
-import { isQuorateError, QuorateError } from '../../../base/errors.ts';
-import { pause } from '../../../base/runtime/clock.ts';
-import { NonRetryableError } from '../../../base/thrown.ts';
-import { type Criteria, compileCriteria } from '../../../crdt/registry/criteria.ts';
-import { type FindOptions, type FoundAgent, type FoundAgents, maxFound } from '../../../crdt/registry/search.ts';
-import type { Flow } from '../calls.ts';
-import type { FlowServices } from '../flow-services.ts';
-import { heldUp } from '../handles/delays.ts';
-import type { MeshFlow } from '../mesh-flow.ts';
-import { inRun, type RunStore, zoneOfRun } from '../run/tenure.ts';
+import { homesInWords } from '../../../../base/absent-homes.ts';
+import { checkCall, oneOf, wholeFrom } from '../../../../base/checks/arguments.ts';
+import { defensiveCopy } from '../../../../base/encoding/payload-copy.ts';
+import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
+import { pause } from '../../../../base/runtime/clock.ts';
+import { NonRetryableError } from '../../../../base/thrown.ts';
+import { type Criteria, compileCriteria } from '../../../../crdt/registry/criteria.ts';
+import { type FindOptions, type FoundAgent, type FoundAgents, maxFound } from '../../../../crdt/registry/search.ts';
+import type { Flow } from '../../calls.ts';
+import type { FlowServices } from '../../flow-services.ts';
+import { heldUp } from '../../handles/delays.ts';
+import type { MeshFlow } from '../../mesh-flow.ts';
+import { inRun, type RunStore, zoneOfRun } from '../../run/tenure.ts';
 
 const findArguments = v.object({
   first: v.optional(wholeFrom(1, maxFound)),

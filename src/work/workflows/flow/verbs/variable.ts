@@ -2,18 +2,18 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
-import { agentOfRun } from '../../../base/access/owned-ids.ts';
-import { ignorePromise } from '../../../base/catching.ts';
-import { checked } from '../../../base/checks/arguments.ts';
-import { isQuorateError } from '../../../base/errors.ts';
-import type { Value } from '../../../base/value.ts';
-import { variableName } from '../../../protocols/variables/definition.ts';
-import type { Caller } from '../../../protocols/variables/learning/caller.ts';
-import type { ObservedVariable } from '../../../protocols/variables/variables.ts';
-import type { Flow } from '../calls.ts';
-import type { FlowServices } from '../flow-services.ts';
-import type { FlowVariable } from '../mesh-flow.ts';
-import { inRun } from '../run/tenure.ts';
+import { agentOfRun } from '../../../../base/access/owned-ids.ts';
+import { ignorePromise } from '../../../../base/catching.ts';
+import { checked } from '../../../../base/checks/arguments.ts';
+import { isQuorateError } from '../../../../base/errors.ts';
+import type { Value } from '../../../../base/value.ts';
+import { variableName } from '../../../../protocols/variables/definition.ts';
+import type { Caller } from '../../../../protocols/variables/learning/caller.ts';
+import type { ObservedVariable } from '../../../../protocols/variables/variables.ts';
+import type { Flow } from '../../calls.ts';
+import type { FlowServices } from '../../flow-services.ts';
+import type { FlowVariable } from '../../mesh-flow.ts';
+import { inRun } from '../../run/tenure.ts';
 
 const variableArguments = v.object({ name: variableName });
 /** Leaves room for the verb in the name of a step. */
