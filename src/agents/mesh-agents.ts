@@ -179,7 +179,8 @@ export class MeshAgents implements Agents {
   }
 
   host<Api, View>(definition: AgentDefinition<Api, View>, options?: HostOptions): AgentKind<Api, View> {
-    const hosted = this.define(...kindOf(definition, this, options)) as AgentKind<unknown> as AgentKind<Api, View>;
+    const kind = kindOf(definition, this, this.#parts.workflows.root.worker.verbs.ofActions, options);
+    const hosted = this.define(...kind) as AgentKind<unknown> as AgentKind<Api, View>;
     return { ...hosted, get: (key) => this.#get(hosted.name, key, definition) };
   }
 

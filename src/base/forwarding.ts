@@ -87,11 +87,13 @@ export const addressing: unique symbol = Symbol.for('quorate.addressing');
 /** Checks a message as `flow.call` does, and does not send it. `of` is a definition, or the name of a kind. */
 export type Address = (way: 'flow.call', of: unknown, key: unknown) => (method: string, message: unknown) => Addressed;
 
-/** Returns the name of a message in its sender's journal. */
-export function labelOf(way: 'flow.call' | 'flow.send', { kind, key, method, tag }: Addressed): string {
-  const label = `${way === 'flow.call' ? 'call' : 'send'} ${agentInIds(`${kind}/${key}`)}.${method}`;
-  return tag === undefined ? label : `${label} (${tag})`;
-}
+/** Returns the name of a message: its receiver, its action and its tag. */
+export const nameOfMessage = ({ kind, key, method, tag }: Addressed): string =>
+  `${agentInIds(`${kind}/${key}`)}.${method}${tag === undefined ? '' : ` (${tag})`}`;
+
+/** Returns the label of a message in its sender's journal. */
+export const labelOf = (way: 'flow.call' | 'flow.send', addressed: Addressed): string =>
+  `${way === 'flow.call' ? 'call' : 'send'} ${nameOfMessage(addressed)}`;
 
 /** The tag of the calls with which `flow.allocate` offers its lots. */
 export const awardTag = 'lot';
@@ -100,18 +102,6 @@ export const tagIn = (label = ''): string | undefined => /^(?:call|send) .+ \((.
 
 /** Does what the function of this name does. It throws at once for a mistake, and only `send` returns no promise. */
 export type Messaging = (way: 'flow.call' | 'flow.send' | 'send', addressed: Addressed) => Promise<unknown> | undefined;
-
-/** Each `Flow` has a function under this key, which returns its `Subscribing`. That throws unless it is an action's. */
-export const subscribing: unique symbol = Symbol.for('quorate.subscribing');
-
-/** The functions of an action's context. They check their arguments, except whether the agent has that action. */
-export interface Subscribing {
-  subscribe(topic: string, action: string, options?: object): void;
-  unsubscribe(topic: string): void;
-}
-
-/** Under this key, each `Flow` has the function that makes a built-in rule of rounds from its name and options. */
-export const ruleByName: unique symbol = Symbol.for('quorate.ruleByName');
 
 /** Code in a client cannot ask the node in the middle of a turn. So it is told ahead what it needs to decide alone. */
 export interface ClientControl {

@@ -1,33 +1,11 @@
-/** The rules for votes, auctions and barriers. A client takes part as its subject, and sees only what invites it. */
-import * as v from 'valibot';
 import type { Need, Principal, Verbs } from '../../base/access/access.ts';
-import { personPrefix } from '../../base/access/owned-ids.ts';
+import { type Invited, idOfSubject, invitationsOf } from '../../base/access/invited.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { option, text, wholeFrom } from '../field.ts';
+import { option, text } from '../field.ts';
 import { allNames, needs } from '../operation.ts';
 import { notGranted } from './guard.ts';
 
 type Gathering = 'votes' | 'auctions' | 'barriers';
-
-const zone = v.exactOptional(text.schema);
-/** What a search has found may have further fields, which are dropped. */
-export const invited = v.union(
-  [text.schema, v.strictObject({ subject: text.schema }), v.object({ id: text.schema, zone })],
-  'must be the id of an agent, or { subject }',
-);
-/** A client cannot name the node of a voter. */
-export const voter = v.union(
-  [...invited.options, v.strictObject({ agent: text.schema, weight: v.exactOptional(wholeFrom(1).schema), zone })],
-  "must be the id of an agent, { subject }, or { agent, weight }, where a person is 'subject:NAME'",
-);
-type Invited = v.InferOutput<typeof voter>;
-
-const idOfSubject = (subject: string): string => personPrefix + subject;
-
-function idOf(one: Invited): string {
-  if (typeof one === 'string') return one;
-  return 'subject' in one ? idOfSubject(one.subject) : 'id' in one ? one.id : one.agent;
-}
 
 function asItself<Input extends { readonly as?: string }>(input: Input, { subject }: Principal): Input {
   const own = idOfSubject(subject);
@@ -51,13 +29,6 @@ export const listingInvitations = (resource: Gathering) => ({
   needs: (): [Need] => [{ verb: 'read', resource, name: undefined }],
   needsFor: needs('read', resource, 'id').needs,
 });
-
-/** An invitation wakes an agent and runs its code, so each one needs a grant. Any subject may be invited. */
-export const invitationsOf = (all: readonly Invited[]): Need[] =>
-  all
-    .map(idOf)
-    .filter((name) => !name.startsWith(personPrefix))
-    .map((name) => ({ verb: 'invite', resource: 'agents', name }));
 
 export const opening = <Field extends string>(resource: Gathering, field: Field) => ({
   help: `\`manage\` on \`${resource}\` for \`id\`, and \`invite\` on \`agents\` for each of \`${field}\``,

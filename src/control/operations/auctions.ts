@@ -1,9 +1,10 @@
 /** Auctions among the agents of the mesh. */
+
 import * as v from 'valibot';
+import { invited } from '../../base/access/invited.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import {
-  invited,
   inviteeOf,
   listingInvitations,
   notInvited,

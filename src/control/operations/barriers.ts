@@ -1,7 +1,9 @@
 /** Barriers for applications and people. The command for operators is in `barrier.ts`. */
+
 import * as v from 'valibot';
+import { invited } from '../../base/access/invited.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { invited, inviteeOf, notInvited, speakerOf, takingPart } from '../access/participants.ts';
+import { inviteeOf, notInvited, speakerOf, takingPart } from '../access/participants.ts';
 import { argument, option, parseJson, text, timeout, wholeFrom } from '../field.ts';
 import { needs, type Operation, type OperationContext, operation } from '../operation.ts';
 import * as replies from '../participant-replies.ts';

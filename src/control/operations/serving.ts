@@ -1,16 +1,18 @@
 /** Agents, workflows and task workers whose code runs in a client (docs/protocol/serving.md). */
+
 import { randomUUID } from 'node:crypto';
 import * as v from 'valibot';
 import type { Need } from '../../base/access/access.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { needToServe } from '../../base/served-calls.ts';
 import { fairnessOf } from '../access/fairness.ts';
 import { argument, json, type Kind, parseJson, text } from '../field.ts';
 import { refuseInternal } from '../internal-names.ts';
 import { type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
-import { type Manifest, manifestSchema, needOf } from '../serving/manifests.ts';
-import { readMessages } from '../serving/messages.ts';
+import { type Manifest, manifestSchema } from '../serving/manifests.ts';
 import { ServingSession } from '../serving/session.ts';
+import { declaredCallsOf } from '../serving/verb-calls.ts';
 import { Worker } from '../serving/worker.ts';
 
 const manifestList: Kind<readonly Manifest[]> = {
@@ -21,7 +23,8 @@ const manifestList: Kind<readonly Manifest[]> = {
 /** The open sessions of this process. */
 const sessions = new Map<string, ServingSession>();
 const keyOf = (...parts: readonly (string | undefined)[]): string => JSON.stringify(parts);
-const needsOf = (manifests: readonly Manifest[]) => manifests.map(({ type, name }) => needOf(type, name)) as [Need];
+const needsOf = (manifests: readonly Manifest[]) =>
+  manifests.map(({ type, name }) => needToServe(type, name)) as [Need];
 
 const open = operation({
   name: 'serving open',
@@ -39,7 +42,7 @@ const open = operation({
     // It begins with a type, so that `send` has a verb to check.
     const id = `${offers[0]?.type}.${randomUUID()}`;
     const key = keyOf(mesh.id, client?.subject, id);
-    const session = new ServingSession(mesh, new Worker(client));
+    const session = new ServingSession(mesh, new Worker(client, declaredCallsOf(mesh)));
     const unmark = client && fairnessOf(mesh).markAsWorker(client);
     // At once, also while the stream waits for its reader.
     const end = (): void => {
@@ -65,7 +68,7 @@ const open = operation({
 const send = operation({
   name: 'serving send',
   summary: 'answer the invocations of an open session',
-  access: { help: 'the one that opened the session', needs: ({ session }) => [needOf(session.split('.')[0])] },
+  access: { help: 'the one that opened the session', needs: ({ session }) => [needToServe(session.split('.')[0])] },
   input: {
     session: argument('<session>', 'the session id from the first reply of serving/open on this node', text),
     messages: argument('<messages>', 'a list of messages', json),
@@ -78,7 +81,7 @@ const send = operation({
     if (session === undefined)
       throw new QuorateError('NOT_FOUND', 'That session is not open on this node. Offer again.');
     session.worker.client = client;
-    for (const message of readMessages(messages)) session.receive(message);
+    session.receive(messages);
   },
 });
 

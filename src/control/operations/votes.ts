@@ -1,5 +1,7 @@
 /** Votes for applications and people. The commands for operators are in `proposals.ts`. */
+
 import * as v from 'valibot';
+import { voter } from '../../base/access/invited.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import {
@@ -9,7 +11,6 @@ import {
   opening,
   speakerOf,
   takingPart,
-  voter,
   zoneOfList,
 } from '../access/participants.ts';
 import { argument, flag, json, type Kind, names, option, parseJson, text, timeout, wholeFrom } from '../field.ts';

@@ -1,13 +1,15 @@
 /** Forwards calls to serving clients: those of a registered agent, and those of a kind's non-durable methods. */
+
 import { setTimeout } from 'node:timers/promises';
 import { ignoring, warnUnless, whenSettled } from '../../base/catching.ts';
 import { copies } from '../../base/copies.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { HostLost } from '../../base/forwarding.ts';
+import type { Services } from '../../base/served-calls.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import type { Manifest } from './manifests.ts';
 import type { Undefine, Workers } from './pool.ts';
-import type { Services } from './worker.ts';
+import type {} from './worker.ts';
 
 interface CallContext {
   readonly signal: AbortSignal;

@@ -14,9 +14,9 @@ import type { Mesh } from '../../node/mesh.ts';
 import { describedMethods, type Invoke, methodProxy, Running } from './agent-proxy.ts';
 import { migrationOf, stateForClient } from './client-state.ts';
 import type { Manifest } from './manifests.ts';
-import type { Flow } from './mesh-calls.ts';
 import type { Undefine, Workers } from './pool.ts';
 import { forwardRun } from './run-proxy.ts';
+import type { Flow } from './verb-calls.ts';
 import { errorIn, type Scope, type Worker } from './worker.ts';
 
 type Context = Omit<Parameters<Parameters<Mesh['agents']['define']>[1]>[0], 'save'> & {

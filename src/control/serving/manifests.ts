@@ -1,6 +1,5 @@
 /** A *manifest* describes one thing that a client serves. They arrive in the field `offers` (docs/protocol/serving.md). */
 import * as v from 'valibot';
-import type { Need } from '../../base/access/access.ts';
 
 const name = v.pipe(v.string(), v.minLength(1), v.maxLength(256));
 const number = v.exactOptional(v.number());
@@ -77,9 +76,3 @@ export const manifestSchema = v.variant('type', [
   v.strictObject({ type: v.literal('queue'), name, concurrency: number, resumes }),
 ]);
 export type Manifest<Type = string> = Extract<v.InferOutput<typeof manifestSchema>, { type: Type }>;
-
-export function needOf(type: string | undefined, name?: string): Need {
-  if (type === 'queue') return { verb: 'work', resource: 'tasks', name };
-  if (type === 'workflow') return { verb: 'serve', resource: 'workflows', name };
-  return { verb: 'serve', resource: 'agents', name: type === 'kind' ? name && `${name}/` : name };
-}

@@ -1,24 +1,20 @@
 /**
- * Stands in for the code of a workflow or a durable method. The client answers the start and each outcome with a *turn*:
+ * Takes the place of the code of a workflow or a durable method. The client answers the start and each outcome with a *turn*:
  * the calls that its code has made in reaction. The run gets no further outcome before that, so every replay numbers
  * the calls alike, however slow the client is.
  */
+
 import { whenSettled } from '../../base/catching.ts';
 import { forwarded, HostLost, type MarkedCall, type RunControl } from '../../base/forwarding.ts';
+import type { Attempt, Serving } from '../../base/served-calls.ts';
 import { describeThrown } from '../../base/thrown.ts';
-import { RoundCalls } from '../../features/rounds/control/serving.ts';
-import { demand } from '../access/guard.ts';
-import { refuseInternal } from '../internal-names.ts';
+import { isInternal } from '../internal-names.ts';
 import { EagerStep } from './eager-step.ts';
-import { needOf } from './manifests.ts';
-import { type Flow, MeshCalls, type Withdrawable } from './mesh-calls.ts';
 import type { FlowCall } from './messages.ts';
 import { openStep } from './open-steps.ts';
-import { changeSubscription, sendMessage } from './sending.ts';
+import { type Flow, performIfGranted, type VerbCall } from './verb-calls.ts';
 import { errorIn, type Scope, type Worker } from './worker.ts';
 
-type StepContext = Parameters<Parameters<Flow['step']>[1]>[0];
-type Performed = Exclude<FlowCall, { type: 'withdraw' | 'end' | 'patch' | 'differs' }>;
 type End = Omit<Extract<FlowCall, { type: 'end' }>, 'type'>;
 
 interface Target {
@@ -44,8 +40,6 @@ class RunProxy {
   readonly #control: RunControl;
   readonly #worker: Worker;
   readonly #target: Target;
-  readonly #meshCalls: MeshCalls;
-  readonly #roundCalls: RoundCalls;
   readonly #id: number;
   readonly #over = Promise.withResolvers<void>();
   /** The resolvers of the turns that the client has yet to send, oldest first. Turns arrive in that order. */
@@ -64,9 +58,6 @@ class RunProxy {
     this.#control = control;
     this.#worker = worker;
     this.#target = target;
-    const withdrawable: Withdrawable = (call, wait) => this.#withdrawable(call, wait);
-    this.#meshCalls = new MeshCalls(flow, withdrawable);
-    this.#roundCalls = new RoundCalls(flow, withdrawable, (call, answer) => this.#check(call, answer));
     const { id: run, subject, version, now, token } = flow;
     const { patches, callsAhead: ahead } = control.client;
     const start = {
@@ -88,7 +79,7 @@ class RunProxy {
     const scope = target.scope?.();
     this.#id = worker.begin(target.of, start, {
       ...scope,
-      services: { ...scope?.services, ...this.#roundCalls.services },
+      services: Object.assign({}, scope?.services, ...worker.declared.map((call) => call.services?.(flow))),
       onTurn: (calls) => this.#pendingTurns.shift()?.(calls),
       onEnd: (outcome) => this.#end(outcome),
       onLost: () => void control.abandon(),
@@ -114,27 +105,27 @@ class RunProxy {
   async #take(calls: readonly FlowCall[]): Promise<void> {
     const eager = this.#takeEager();
     const [first] = calls;
-    const hasBegun = first?.type === 'step' && first.eager === true;
+    const hasBegun = first !== undefined && 'made' in first && first.made.eager === true;
     if (!hasBegun) eager?.release();
-    const namesakes = Map.groupBy(calls, (made) => ('marks' in made ? made.name : undefined));
+    const namesakes = Map.groupBy(calls, (one) => ('made' in one && 'marks' in one.made ? one.made.name : undefined));
     const replayed: (readonly [call: number, marks: string, MarkedCall])[] = [];
-    for (const made of calls) {
-      if ('state' in made) await this.#target.save?.(made.state as never);
-      if (made.type === 'withdraw') await this.#withdrawals.get(made.call)?.();
-      else if (made.type === 'end') return this.#end(made);
-      else if (made.type === 'patch') this.#control.client.takePatch(made.name, made.retired === true);
-      else if (made.type === 'differs') this.#doubted.get(made.call)?.refuse();
-      else {
+    for (const one of calls) {
+      const fields = 'made' in one ? one.made : one;
+      if ('state' in fields) await this.#target.save?.(fields.state as never);
+      if ('made' in one) {
+        const { call, name, marks } = one.made;
         const make = () =>
-          made === first && hasBegun && eager ? eager.use(() => this.#make(made, eager)) : this.#make(made);
-        if ('marks' in made) {
-          // Only their marks say which namesake has had which key, so a crash must not lose them. A message gets
-          // no later note that could hold its marks.
-          const isNoteDue = made.type === 'message' || namesakes.get(made.name)?.length !== 1;
-          const known = this.#control.client.marked(made.marks, isNoteDue, make);
-          if (known !== undefined) replayed.push([made.call, made.marks, known]);
+          one === first && hasBegun && eager ? eager.use(() => this.#make(one, eager)) : this.#make(one);
+        if (marks !== undefined) {
+          // Only their marks say which namesake has had which key, so a crash must not lose them.
+          const isNoteDue = one.declared.isNotedFirst ?? namesakes.get(name)?.length !== 1;
+          const known = this.#control.client.marked(marks, isNoteDue, make);
+          if (known !== undefined) replayed.push([call, marks, known]);
         } else make();
-      }
+      } else if (one.type === 'withdraw') await this.#withdrawals.get(one.call)?.();
+      else if (one.type === 'patch') this.#control.client.takePatch(one.name, one.retired === true);
+      else if (one.type === 'differs') this.#doubted.get(one.call)?.refuse();
+      else return this.#end(one);
     }
     if (replayed.length > 0) await this.#compare(replayed);
   }
@@ -151,10 +142,10 @@ class RunProxy {
     if (recorded.length > 0) this.#prompt({ recorded });
   }
 
-  #make(made: Performed, eager?: EagerStep): void {
-    this.#perform(made, eager).then(
-      (value) => this.#tell(made, { value }),
-      (error: unknown) => this.#tell(made, { error: describeThrown(error) }),
+  #make(one: VerbCall, eager?: EagerStep): void {
+    performIfGranted(one, this.#serving(one.made.call, eager)).then(
+      (value) => this.#tell(one, { value }),
+      (error: unknown) => this.#tell(one, { error: describeThrown(error) }),
     );
   }
 
@@ -173,7 +164,7 @@ class RunProxy {
     else this.result.reject(errorIn(error));
   }
 
-  #tell(made: Performed, outcome: object): void {
+  #tell({ made }: VerbCall, outcome: object): void {
     const { call } = made;
     const { client } = this.#control;
     this.#withdrawals.delete(call);
@@ -198,50 +189,21 @@ class RunProxy {
     this.#expectTurn();
   }
 
-  async #perform(made: Performed, eager: EagerStep | undefined): Promise<unknown> {
-    const flow = this.#flow;
-    const { call } = made;
-    switch (made.type) {
-      case 'step': {
-        const undo = (input: unknown, context: StepContext) => this.#attempt({ type: 'undo', call, input }, context);
-        const options = { ...made.options, ...(made.undo && { undo }) };
-        const run = (context: StepContext) => {
-          this.#performed = call;
-          return this.#attempt({ type: 'step', call }, context, eager);
-        };
-        return flow.step<unknown>(made.name, run, options);
-      }
-      case 'sleep':
-        return flow.sleep(made.ms);
-      case 'event':
-        return this.#withdrawable(call, flow.event(made.name, made.options));
-      case 'approve':
-        return this.#withdrawable(call, flow.approve(made.name, made.value, made.options));
-      case 'continue':
-        return flow.continueAsNew(made.value);
-      case 'child': {
-        const [{ client }, { name }] = [this.#worker, made];
-        const { id } = made.options;
-        refuseInternal({ name, id });
-        // A run that has this id already gives the parent its result.
-        if (client !== undefined && id !== undefined)
-          for (const verb of ['start', 'read'] as const) demand(client, { verb, resource: 'runs', name: id });
-        if (client?.may(needOf('workflow', name)) === false)
-          demand(client, { verb: 'start', resource: 'workflows', name });
-        return flow.child(name, made.value, made.options);
-      }
-      case 'message':
-        return sendMessage(flow, this.#worker.client, made, (wait) => this.#withdrawable(call, wait));
-      case 'round':
-        return this.#roundCalls.ask(made, this.#worker.client);
-      case 'allocate':
-        return this.#roundCalls.allocate(made, this.#worker.client);
-      case 'subscribe':
-      case 'unsubscribe':
-        return changeSubscription(flow, this.#worker.client, made);
-      default:
-        return this.#meshCalls.perform(made, this.#worker.client);
-    }
+  #serving(call: number, eager: EagerStep | undefined): Serving<Flow> {
+    const { client } = this.#worker;
+    return {
+      flow: this.#flow,
+      client,
+      call,
+      maySee: (name) => !isInternal(name) && (client?.may({ verb: 'read', resource: 'agents', name }) ?? true),
+      withdrawable: (wait) => this.#withdrawable(call, wait),
+      attempt: (context) => {
+        this.#performed = call;
+        return this.#attempt({ type: 'step', call }, context, eager);
+      },
+      undo: (input, context) => this.#attempt({ type: 'undo', call, input }, context),
+      check: (value) => this.#check(call, value),
+    };
   }
 
   /** Lets the client withdraw a wait. The wait then loses a race, and so leaves its signal to the next wait. */
@@ -255,7 +217,7 @@ class RunProxy {
     return race;
   }
 
-  async #attempt(message: object, { key, token, attempt, signal }: StepContext, eager?: EagerStep): Promise<unknown> {
+  async #attempt(message: object, { key, token, attempt, signal }: Attempt, eager?: EagerStep): Promise<unknown> {
     const { of, scope } = this.#target;
     using _open = openStep(this.#worker, this.#flow.id, key);
     return await this.#unlessLost(

@@ -1,4 +1,5 @@
 /** A serving session defines one client's manifests on this node, and removes them when the client drains or is lost. */
+
 import { warnUnless } from '../../base/catching.ts';
 import { getOrInsert } from '../../base/collections/maps.ts';
 import { copies } from '../../base/copies.ts';
@@ -9,11 +10,12 @@ import type { Mesh } from '../../node/mesh.ts';
 import { defineAgent } from './agent-proxy.ts';
 import { defineKind } from './kind-proxy.ts';
 import type { Manifest } from './manifests.ts';
-import type { Flow } from './mesh-calls.ts';
 import type { Message } from './messages.ts';
+import { messageReader } from './messages.ts';
 import { Pool, type Undefine, type Workers } from './pool.ts';
 import { Resuming } from './resuming.ts';
 import { forwardRun } from './run-proxy.ts';
+import type { Flow } from './verb-calls.ts';
 import type { Worker } from './worker.ts';
 
 /** Manifests of a later stage tend to call those of an earlier one, so earlier stages start first and end last. */
@@ -50,6 +52,7 @@ export class ServingSession {
   /** The error with which the node has ended the session, if any. */
   failure: unknown;
   readonly #mesh: Mesh;
+  readonly #read: (messages: unknown) => Message[];
   readonly #resuming: Resuming;
   readonly #served: { readonly type: Manifest['type']; leave(): Promise<void> }[] = [];
   #draining: Promise<void> | undefined;
@@ -57,6 +60,7 @@ export class ServingSession {
   constructor(mesh: Mesh, worker: Worker) {
     this.#mesh = mesh;
     this.worker = worker;
+    this.#read = messageReader(worker.declared);
     this.#resuming = sharedOn(mesh).resuming;
     // Work that only this node's stop cuts short is still wanted. The client keeps it for its next session.
     worker.beforeCancel = () => {
@@ -83,9 +87,12 @@ export class ServingSession {
     worker.send({ type: 'ready' });
   }
 
-  receive(message: Message): void {
-    if (message.type === 'drain') this.#draining ??= this.#drain();
-    else this.worker.receive(message);
+  /** Takes all of the messages, or none if one is not valid. */
+  receive(messages: unknown): void {
+    for (const message of this.#read(messages)) {
+      if (message.type === 'drain') this.#draining ??= this.#drain();
+      else this.worker.receive(message);
+    }
   }
 
   end(failure?: unknown): void {

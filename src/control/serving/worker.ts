@@ -1,16 +1,16 @@
 /** A worker stands for one serving client. It tracks the client's open invocations, and queues messages for it. */
+
 import { AsyncResource } from 'node:async_hooks';
 import { setImmediate } from 'node:timers/promises';
 import type { Principal } from '../../base/access/access.ts';
 import { redacted } from '../../base/access/redact.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { HostLost } from '../../base/forwarding.ts';
+import type { Services } from '../../base/served-calls.ts';
 import { describeThrown, reviveThrown, thrownIn } from '../../base/thrown.ts';
 import type { Manifest } from './manifests.ts';
 import type { FlowCall, Message } from './messages.ts';
-
-/** Services are the functions of the node that an invocation may call. The public API checks their arguments. */
-export type Services = Readonly<Record<string, (...args: never[]) => unknown>>;
+import type { Declared } from './verb-calls.ts';
 
 export interface Scope {
   readonly services?: Services;
@@ -43,6 +43,8 @@ export const errorIn = (described: unknown): Error => reviveThrown(thrownIn(desc
 export class Worker {
   /** The principal of the client's latest request. A renewed token may change its grant. */
   client: Principal | undefined;
+  /** The calls that the runs of this client can make. */
+  readonly declared: readonly Declared[];
   isLost = false;
   /** Runs before a task or step is cancelled. */
   beforeCancel: (() => void) | undefined;
@@ -51,7 +53,8 @@ export class Worker {
   #lastId = 0;
   #wake: (() => void) | undefined;
 
-  constructor(client: Principal | undefined) {
+  constructor(client: Principal | undefined, declared: readonly Declared[]) {
+    this.declared = declared;
     this.client = client;
   }
 

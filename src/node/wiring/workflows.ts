@@ -6,21 +6,21 @@ import { homeRules, listings } from '../../agents/shared/homes/rows.ts';
 import { refused } from '../../agents/shared/policy/host-commands.ts';
 import { warnOnce } from '../../base/reporting/warn-once.ts';
 import { createJournal } from '../../features/journal.ts';
+import { verbs } from '../../features/verbs.ts';
 import { waitKinds } from '../../features/waits.ts';
 import { ofEndedStart, ofEndedWork } from '../../work/endings/refusal.ts';
 import type { Home } from '../../work/homes/homes.ts';
 import { Deadlocks } from '../../work/workflows/deadlocks/deadlocks.ts';
 import type { FlowServices } from '../../work/workflows/flow-services.ts';
-import type { ReaderStore } from '../../work/workflows/handles/delay-reader.ts';
 import { HoldUps } from '../../work/workflows/hold-ups.ts';
 import { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
 import type { JournalCommand } from '../../work/workflows/journal/commands.ts';
 import type { HomesIn } from '../../work/workflows/journal/reclaims.ts';
 import { findRun } from '../../work/workflows/journal/rows/run.ts';
 import { StandInsReducer } from '../../work/workflows/journal/stand-ins.ts';
+import type { WorkflowStore } from '../../work/workflows/mesh-workflows.ts';
 import { defineStandIn } from '../../work/workflows/proxies/stand-in.ts';
 import { StandInReconciler } from '../../work/workflows/proxies/stand-in-reconciler.ts';
-import type { RunStore } from '../../work/workflows/run/tenure.ts';
 import { ShardWork } from '../../work/workflows/shard-work.ts';
 import { defineService } from '../service.ts';
 import type { Needs } from '../service-parts.ts';
@@ -77,10 +77,11 @@ export const workflowsService = defineService({
       observe,
       find: (...search) => later.agents.find(...search),
     };
-    const runStoreOf = ({ store }: Home): RunStore & ReaderStore => ({
+    const runStoreOf = ({ store }: Home): WorkflowStore => ({
       ...store,
       agents: agentFactsIn(entries, store.home),
       services,
+      verbs,
       restsWhenIdle: options.mode === 'hybrid',
       deadlocks,
       waitKinds,

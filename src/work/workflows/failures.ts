@@ -173,20 +173,6 @@ export const calledInStep = (id: string, name: string): QuorateError =>
     reason: 'called-in-step',
   });
 
-export const onlyActionsSubscribe = (): QuorateError =>
-  new QuorateError(
-    'NOT_PERMITTED',
-    'Only an action can subscribe or unsubscribe, because that commits with its state. Move it into an action.',
-    { reason: 'not-an-action' },
-  );
-
-export const onlyActionsSend = (): QuorateError =>
-  new QuorateError(
-    'NOT_PERMITTED',
-    "Only an action has send, because the message commits with its state. Make a query an action. In a workflow, answer, vote or bid, write 'await flow.send(…)'.",
-    { reason: 'not-an-action' },
-  );
-
 export const tooManyCalls = (id: string): QuorateError =>
   new QuorateError(
     'LIMIT_EXCEEDED',

@@ -1,9 +1,11 @@
 /** `mesh.workflows`: the workflows of all homes. A run lives in the home that its id names. */
+
 import { checkCall } from '../../base/checks/arguments.ts';
 import { type CleanupOptions, type CleanupReport, cleanup } from '../../base/cleanup.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { storedRunId } from '../../base/reporting/run-names.ts';
+import { servedCalls } from '../../base/served-calls.ts';
 import type { Value } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { Store } from '../../protocols/store/store.ts';
@@ -11,6 +13,7 @@ import { Homed } from '../homes/homed.ts';
 import { type Home, type Homes, PerHome } from '../homes/homes.ts';
 import { askEach, homesUnder, merged } from '../homes/listing.ts';
 import { isUnstorable } from './failures.ts';
+import type { Verb } from './flow/verb.ts';
 import { standInWorkflow } from './journal/stand-in-commands.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import { listArguments, MeshWorkflows, startArguments } from './mesh-workflows.ts';
@@ -45,6 +48,11 @@ export class HomeWorkflows implements Workflows {
     this.root = this.at(homes.root);
     const { own } = homes;
     if (own !== undefined) homes.whenUsed(() => this.at(own));
+  }
+
+  get [servedCalls](): Verb['served'] {
+    const { ofFlows, ofActions } = this.root.worker.verbs;
+    return [...ofFlows, ...ofActions].flatMap(({ served }) => served);
   }
 
   at(home: Home): MeshWorkflows {

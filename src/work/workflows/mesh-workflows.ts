@@ -18,6 +18,8 @@ import {
   subjectField,
 } from '../../protocols/store/store.ts';
 import { acrossHomes } from '../homes/listing.ts';
+import type { Verbs } from './flow/verb.ts';
+import { coreVerbs } from './flow/verbs/core-verbs.ts';
 import { cleanUp } from './handles/cleanup.ts';
 import type { ReaderStore } from './handles/delay-reader.ts';
 import { type HandleParts, runHandle } from './handles/run-handle.ts';
@@ -61,6 +63,9 @@ export const listArguments = v.object({
   ...orderingOptions,
 });
 
+/** A home's store, with what its node adds for runs. Without `verbs`, flows have only those of the core. */
+export type WorkflowStore = RunStore & ReaderStore & { readonly verbs?: Verbs };
+
 export class MeshWorkflows implements Workflows {
   readonly #store: RunStore;
   readonly worker: WorkflowWorker;
@@ -69,7 +74,7 @@ export class MeshWorkflows implements Workflows {
   #lastId: number | undefined;
 
   constructor(
-    store: RunStore & ReaderStore,
+    store: WorkflowStore,
     warn: (message: string) => void = () => undefined,
     role: Pick<WorkerParts, 'beside' | 'outsider'> = {},
   ) {
@@ -77,6 +82,7 @@ export class MeshWorkflows implements Workflows {
     this.#store = store;
     this.worker = new WorkflowWorker({
       store,
+      verbs: store.verbs ?? coreVerbs,
       stopping,
       ...role,
       startChild: (child, parent, signal) =>

@@ -6,7 +6,7 @@ import { readParticipants } from '../../../src/features/rounds/records/reading.t
 import { type AskRoundOptions, defineAgent, type Mesh } from '../../../src/index.ts';
 import { SimulatedLinkTransport } from '../../../src/p2p/link/simulated-transport.ts';
 import { simulateMesh } from '../../../src/testing.ts';
-import { partsOfFlow } from '../../../src/work/workflows/flow/flow.ts';
+import { runOf } from '../../../src/work/workflows/flow/flow.ts';
 
 const secret = 'the secret bid of';
 const carrier = defineAgent({
@@ -157,7 +157,7 @@ describe('a round with partners', () => {
     await sim.advance(1_000);
     const forge = member.workflows.define('forge', (flow) =>
       flow.step('deliver', async () => {
-        const { client } = partsOfFlow(flow).store;
+        const { client } = runOf(flow).store;
         const [round] = await member.rounds.list();
         const id = (await readParticipants(client, { id: round?.id as string }))[1]?.run;
         const message = {

@@ -47,7 +47,7 @@ const never = (): Promise<never> => new Promise(() => undefined);
 
 /** Resolves with the input of the action. It never settles if the message steps aside, which ends the execution. */
 export async function admit(receiver: Receiver, execution: Execution, flow: Flow, message: unknown): Promise<unknown> {
-  const recorded = execution.nextRecorded?.name;
+  const recorded = execution.state.calls.nextRecorded?.name;
   // An earlier owner has admitted the message as it is.
   if (recorded !== undefined && recorded !== inputStep) return message;
   const verdict = await checkInput(receiver, message);

@@ -13,6 +13,7 @@ import { findMethod } from '../../../protocols/messaging/methods.ts';
 import { type AskingRound, answersPrefix } from '../../../work/workflows/journal/rows/asked.ts';
 import type { MeshFlow } from '../../../work/workflows/mesh-flow.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
+import { premiseOf, setPremise } from '../../../work/workflows/run/premise.ts';
 import { durable } from '../../api/durable.ts';
 import type { Draft } from '../../shared/instance/memory.ts';
 import { isNewerState } from '../../shared/states/stored-form.ts';
@@ -69,11 +70,11 @@ export async function admitQuestion(asked: Asked, flow: MeshFlow): Promise<(ques
 /** An empty state is not recorded, which saves a commit. */
 async function showState({ draft, execution, method }: Asked): Promise<void> {
   const { memory } = draft;
-  const recorded = (await execution.premise()) ?? (execution.nextRecorded && {});
+  const recorded = (await premiseOf(execution)) ?? (execution.state.calls.nextRecorded && {});
   if (recorded === undefined) {
     const { stored } = memory;
     memory.showOnly(draft, 'answer');
-    if (!isDeepStrictEqual(stored, {})) execution.setPremise(stored);
+    if (!isDeepStrictEqual(stored, {})) setPremise(execution, stored);
     return;
   }
   try {

@@ -13,7 +13,7 @@ import type { MethodHandler } from '../../../protocols/messaging/messaging.ts';
 import { givenName, type Sent, type Store } from '../../../protocols/store/store.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
 import { rootName } from '../../../work/homes/names.ts';
-import { partsOfFlow } from '../../../work/workflows/flow/flow.ts';
+import { runOf } from '../../../work/workflows/flow/flow.ts';
 import type { MeshFlow } from '../../../work/workflows/mesh-flow.ts';
 import {
   type Answering,
@@ -51,12 +51,13 @@ function invited<Content>(
   const method = durable((flow, { content, state, elsewhere, isInvitee = false }: InvitedInput) => {
     const draft = drafts.getStore() as Draft;
     draft.memory.showOnly(draft, 'invited', state);
-    const { coordinator, store: own } = partsOfFlow(flow);
+    const run = runOf(flow);
+    const own = run.store;
     const [home, longestMs] = elsewhere ?? [];
     // A dry run has no services, but begins no step either.
-    const other = home === undefined ? undefined : coordinator.tenure.run.store.services?.homes.at(home).store;
+    const other = home === undefined ? undefined : own.services?.homes.at(home).store;
     const store = other ?? { ...own, home: home ?? own.home };
-    const answering = answer({ coordinator, store, agent: draft.memory.id, isInvitee }, content as Content, flow);
+    const answering = answer({ run, store, agent: draft.memory.id, isInvitee }, content as Content, flow);
     // The deadline must also end the run while the other home is cut off.
     return longestMs === undefined ? answering : flow.race([answering, flow.sleep(longestMs)]);
   });

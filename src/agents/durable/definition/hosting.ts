@@ -7,14 +7,13 @@ import * as v from 'valibot';
 import { checkCall, invalid } from '../../../base/checks/arguments.ts';
 import { isChangeOfFrozen } from '../../../base/collections/frozen.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import { ofDefinition, type Subscribing, subscribing } from '../../../base/forwarding.ts';
-import { type Naming, recipientOf } from '../../../features/messages/flow/addressing.ts';
+import { ofDefinition } from '../../../base/forwarding.ts';
 import type { AgentHandler, CallContext, MethodHandler } from '../../../protocols/messaging/messaging.ts';
 import { callNames } from '../../../protocols/messaging/outgoing.ts';
 import { ruleOfOption } from '../../../work/homes/names.ts';
 import { type AgentDefinition, definitionMark, isAgentDefinition } from '../../../work/workflows/agent-definition.ts';
 import type { Flow } from '../../../work/workflows/calls.ts';
-import { onlyActionsSend, onlyActionsSubscribe } from '../../../work/workflows/failures.ts';
+import type { ActionVerb } from '../../../work/workflows/flow/verb.ts';
 import { inRun } from '../../../work/workflows/run/tenure.ts';
 import type { Agents } from '../../api/agents.ts';
 import type { AgentAlarms } from '../../api/alarms.ts';
@@ -118,20 +117,26 @@ export function factsOf(definition: AgentDefinition): DefinedFacts {
   };
 }
 
-/** Returns the arguments of `agents.define`. The methods get `agents` in their context. Throws `INVALID_ARGUMENT`. */
+/** Returns the arguments of `agents.define`. The methods get `agents` and `verbs`. Throws `INVALID_ARGUMENT`. */
 export function kindOf(
   definition: AgentDefinition,
   agents: Agents,
+  verbs: readonly ActionVerb[],
   options?: HostOptions,
 ): [name: string, factory: (context: AgentContext) => Promise<AgentHandler>, options: AgentKindOptions] {
   if (!isAgentDefinition(definition))
     throw invalid('Nothing can be hosted', { definition: 'must be what defineAgent has returned' });
   const defined = definition[definitionMark] as Defined;
   const overrides = checkCall('host', hostArguments, options);
-  return [defined.name, (context) => handlerOf(defined, context, agents), kindOptionsOf(defined, overrides)];
+  return [defined.name, (context) => handlerOf(defined, context, agents, verbs), kindOptionsOf(defined, overrides)];
 }
 
-async function handlerOf(defined: Defined, context: AgentContext, agents: Agents): Promise<AgentHandler> {
+async function handlerOf(
+  defined: Defined,
+  context: AgentContext,
+  agents: Agents,
+  verbs: readonly ActionVerb[],
+): Promise<AgentHandler> {
   const { id, kind, input, state, lists, alarms, keepAwake, signal } = context;
   // A writer that is open takes items between steps, and its readers would see them before the step's result is stored.
   // That includes every chat, which gets its stream of changes when it wakes.
@@ -154,9 +159,7 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
     streams,
     keepAwake,
     agents,
-    send: refuseSend,
-    subscribe: refuseSubscribe,
-    unsubscribe: refuseSubscribe,
+    ...Object.fromEntries(verbs.map(({ name, refuse }) => [name, refuse])),
   };
   const local = (await defined.local?.({ ...common, alarms, signal })) as Partial<AsyncDisposable & Disposable> | null;
   const invited = (code: Code | undefined): Invited | undefined =>
@@ -177,12 +180,10 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
   for (const [name, action] of Object.entries(defined.actions)) {
     const method = durable((flow, message) => {
       if (action.length < 2 && isOnlyOptions(message)) throw optionsAsMessage(name);
-      const send = (...naming: Naming): unknown => recipientOf(flow, 'send', naming);
-      const { subscribe, unsubscribe } = subscribingOf(flow, defined);
-      return action(
-        { ...common, local, flow, send, subscribe, unsubscribe, subject: flow.subject, alarms: asSteps(alarms, flow) },
-        message,
-      );
+      const context = { ...common, local, flow, subject: flow.subject, alarms: asSteps(alarms, flow) };
+      const acting = { flow, kind: defined };
+      for (const verb of verbs) Reflect.set(context, verb.name, verb.perform.bind(verb, acting));
+      return action(context, message);
     });
     handler[name] = Object.assign(method, lookahead);
   }
@@ -205,28 +206,6 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
   const dispose = local?.[Symbol.asyncDispose] ?? local?.[Symbol.dispose];
   if (dispose !== undefined) handler[Symbol.asyncDispose] = () => dispose.call(local);
   return handler;
-}
-
-function subscribingOf(flow: Flow, { name, actions }: Defined): Subscribing {
-  const ofFlow = Reflect.get(flow, subscribing) as () => Subscribing;
-  return {
-    subscribe(topic, action, options) {
-      if (!Object.hasOwn(actions, action))
-        throw invalid('subscribe needs the name of an action', {
-          action: `must be one of those of '${name}': ${Object.keys(actions).join(', ')}`,
-        });
-      ofFlow().subscribe(topic, action, options);
-    },
-    unsubscribe: (topic) => ofFlow().unsubscribe(topic),
-  };
-}
-
-function refuseSubscribe(): never {
-  throw onlyActionsSubscribe();
-}
-
-function refuseSend(): never {
-  throw onlyActionsSend();
 }
 
 /** The `length` of an action does not count a message with a default, which may have a field `idempotencyKey` too. */

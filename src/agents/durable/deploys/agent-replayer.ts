@@ -13,6 +13,7 @@ import { kindOfId } from '../../../crdt/registry/record.ts';
 import type { AgentHandler } from '../../../protocols/messaging/messaging.ts';
 import { durableCodeOf, findMethod, hasDurableMethods } from '../../../protocols/messaging/methods.ts';
 import type { StateReader, Store } from '../../../protocols/store/store.ts';
+import type { Verbs } from '../../../work/workflows/flow/verb.ts';
 import type { PatchList } from '../../../work/workflows/patches.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import {
@@ -47,10 +48,12 @@ export class AgentReplayer implements Replayer {
   /** The kinds whose agents can sleep, by name. */
   readonly kinds = new Map<string, KindCode>();
   readonly #store: Store;
+  readonly #verbs: Verbs;
   readonly #features: AgentFeatures;
 
-  constructor(store: Store, features: AgentFeatures) {
+  constructor(store: Store, verbs: Verbs, features: AgentFeatures) {
     this.#store = store;
+    this.#verbs = verbs;
     this.#features = features;
   }
 
@@ -129,7 +132,8 @@ export class AgentReplayer implements Replayer {
         return run.hasBegun || this.isForwarded(run) ? code?.call(handler, flow, input) : undefined;
       };
       const versioned = { ...run, version: run.version || kind.config.stateVersion };
-      const replayed = await dryRun(store, versioned, { code: call as never, patches, context }, options);
+      const dry = { code: call as never, verbs: this.#verbs, patches, context };
+      const replayed = await dryRun(store, versioned, dry, options);
       if (!run.hasBegun && replayed.differs === undefined) return {};
       return options.isFinished ? { ...replayed, changes: changesIn(draft) } : replayed;
     } finally {

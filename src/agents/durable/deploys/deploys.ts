@@ -61,8 +61,8 @@ export class Deploys implements DeployControl {
   #hasStopped = false;
 
   constructor(parts: DeploysParts) {
-    const [{ store, replayer: workflows }] = parts.workers;
-    const agents = new AgentReplayer(store, parts.features);
+    const [{ store, verbs, replayer: workflows }] = parts.workers;
+    const agents = new AgentReplayer(store, verbs, parts.features);
     this.#parts = parts;
     this.#code = { store, agents, workflows };
     this.#rescues = new PerHome((home) => new Rescue(home.store, agents, ({ agent }) => parts.take(agent as AgentId)));

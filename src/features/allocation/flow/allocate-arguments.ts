@@ -53,8 +53,7 @@ export interface Tender<Lot> extends Omit<v.InferOutput<typeof allocateArguments
   readonly units: number;
 }
 
-/** `caller` is the agent whose flow this is. */
-export function checkAllocate<Lot>(name: string, options: AllocateOptions<Lot>, caller?: AgentId): Tender<Lot> {
+export function checkAllocate<Lot>(name: string, options: AllocateOptions<Lot>): Tender<Lot> {
   const given = checkCall('flow.allocate', allocateArguments, options, { name });
   const { lots = [name], units = 1, reserve } = given;
   const bidders = given.bidders.map(idOf) as AgentId[];
@@ -64,11 +63,6 @@ export function checkAllocate<Lot>(name: string, options: AllocateOptions<Lot>, 
   if (Array.isArray(reserve) && reserve.length !== lots.length)
     throw invalid(text, { reserve: `must have one price for each lot: ${lots.length}, not ${reserve.length}` });
   if (new Set(bidders).size < bidders.length) throw invalid(text, { bidders: 'must name each agent once' });
-  if (caller !== undefined && bidders.includes(caller)) {
-    throw invalid(text, {
-      bidders: `include the calling agent '${caller}', whose award would wait for this action to end. Leave it out, or allocate in a workflow`,
-    });
-  }
   const requireAtMost = (limit: number, count: number, what: string): void => {
     if (count <= limit) return;
     const problem = `${text}: it has ${count} ${what}, and the limit is ${limit}. Split it into several allocations.`;
@@ -78,4 +72,13 @@ export function checkAllocate<Lot>(name: string, options: AllocateOptions<Lot>, 
   requireAtMost(maxPrices, lots.length * bidders.length, 'pairs of a lot and a bidder');
   // The code may change its lots while the bids come in.
   return { ...given, bidders, units, lots: defensiveCopy(lots) as Lot[] };
+}
+
+/** `caller` is the agent whose flow this is. */
+export function refuseOwnBid({ name, bidders }: Tender<unknown>, caller: AgentId | undefined): void {
+  if (caller !== undefined && bidders.includes(caller)) {
+    throw invalid(`'${name}' cannot be allocated`, {
+      bidders: `include the calling agent '${caller}', whose award would wait for this action to end. Leave it out, or allocate in a workflow`,
+    });
+  }
 }

@@ -2,14 +2,21 @@
  * `flow.allocate`, as code on top of a flow: one round for the bids, and then *passes*. A pass plans the open units in a
  * step, and calls the winners. What they decline enters the next pass.
  */
+
 import { hash } from 'node:crypto';
+import * as v from 'valibot';
+import { invitationsOf } from '../../../base/access/invited.ts';
 import { isQuorateError, messageOf, rootCause } from '../../../base/errors.ts';
 import { awardTag, type Messaging, messaging } from '../../../base/forwarding.ts';
 import { type Clock, seededRng } from '../../../base/runtime/clock.ts';
+import { wire } from '../../../base/served-calls.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
-import { waitBehind } from '../../../work/workflows/flow/waits.ts';
+import { waitBehind } from '../../../work/workflows/flow/promises.ts';
+import { defineVerb, servedCall } from '../../../work/workflows/flow/verb.ts';
 import type { MeshFlow } from '../../../work/workflows/mesh-flow.ts';
+import { needsOfMessage } from '../../messages/flow/grants.ts';
+import { keepForClient } from '../../rounds/flow/served.ts';
 import type { Allocation, Award } from '../api/allocation.ts';
 import { bidSchema } from '../planning/bids.ts';
 import { Ledger, type Reply, type Win } from '../planning/ledger.ts';
@@ -17,6 +24,7 @@ import { plan } from '../planning/plan.ts';
 import { reasonFor } from '../planning/reason.ts';
 import { solverFor } from '../solver/solver.ts';
 import type { Tender } from './allocate-arguments.ts';
+import { checkAllocate, refuseOwnBid } from './allocate-arguments.ts';
 
 /**
  * A winner gets so many awards at a time. They share a round trip, and a winner that is full wastes few calls. Open
@@ -24,9 +32,43 @@ import type { Tender } from './allocate-arguments.ts';
  */
 const batchSize = 16;
 
-type Flow = Pick<MeshFlow, 'ask' | 'step'> & { readonly [messaging]: Messaging };
+type Flow = MeshFlow & { readonly [messaging]: Messaging };
 
-export async function flowAllocate<Lot>(flow: Flow, clock: Clock, tender: Tender<Lot>): Promise<Allocation<Lot>> {
+export const allocateVerb = defineVerb({
+  name: 'allocate',
+  returns: 'wait',
+  check: checkAllocate<unknown>,
+  async perform(run, tender) {
+    refuseOwnBid(tender, run.agent);
+    run.assertOutsideOfSteps('allocate');
+    return await allocate(run.flow as Flow, run.store.clock, tender);
+  },
+  served: [
+    servedCall({
+      type: 'allocate',
+      fields: {
+        name: wire.text,
+        options: v.strictObject({
+          bidders: v.array(wire.text),
+          goal: v.any(),
+          award: v.optional(wire.text, 'award'),
+          ...wire.unchecked('lots', 'units', 'reserve', 'deadlineMs', 'sealed', 'awardMs', 'solveMs'),
+        }),
+      },
+      needs: ({ options: { bidders, award } }, { client }) => [
+        ...invitationsOf(bidders),
+        ...bidders.flatMap((bidder) => needsOfMessage(client, bidder, award)),
+      ],
+      names: ({ options }) => ({ agent: options.bidders }),
+      async perform({ name, options }, { flow, withdrawable }) {
+        const allocation = await withdrawable(flow.allocate(name, options));
+        return allocation && { ...allocation, round: keepForClient(flow, allocation.round) };
+      },
+    }),
+  ],
+});
+
+async function allocate<Lot>(flow: Flow, clock: Clock, tender: Tender<Lot>): Promise<Allocation<Lot>> {
   const { name, bidders, lots, deadlineMs, sealed, solveMs } = tender;
   const schema = bidSchema(lots.length);
   const asked = flow.ask(name, { participants: bidders, question: lots, schema, deadlineMs, sealed });

@@ -6,14 +6,17 @@
 import * as v from 'valibot';
 import { checkCall, invalid, oneOf } from '../../../base/checks/arguments.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import { type Addressed, labelOf } from '../../../base/forwarding.ts';
+import { type Addressed, labelOf, nameOfMessage } from '../../../base/forwarding.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
 import { handlerFailed } from '../../../protocols/messaging/outcome.ts';
 import { encodeInput, signalArguments } from '../../../protocols/store/store.ts';
 import { agentNamed } from '../../../work/workflows/agent-named.ts';
 import { encodeFailure, waitedTooLong } from '../../../work/workflows/failures.ts';
-import { timeFrom, type Wait, type Waits } from '../../../work/workflows/flow/waits.ts';
+import type { Ending, FlowRun } from '../../../work/workflows/flow/flow-run.ts';
+import type { OpenCall } from '../../../work/workflows/flow/open-call.ts';
+import { flowPromise } from '../../../work/workflows/flow/promises.ts';
+import { timeFrom, type Wait } from '../../../work/workflows/flow/waits.ts';
 import type { Written } from '../../../work/workflows/journal/commands.ts';
 import {
   bytesOfMessages,
@@ -26,10 +29,10 @@ import {
   type Route,
   topic as topicName,
 } from '../../../work/workflows/journal/rows/message.ts';
-import type { Execution } from '../../../work/workflows/run/execution.ts';
-import { traced } from '../../../work/workflows/run/spans.ts';
+import { spanNameOf } from '../../../work/workflows/run/spans.ts';
 import type { Way } from '../api/messages.ts';
 import { maxStaged, stagingEntry } from '../validator/commands.ts';
+import { callWait } from '../wait.ts';
 
 /** The end of an action carries this many bytes of messages, beside its result and its state. */
 const maxEndBytes = 16 * 1024;
@@ -51,8 +54,7 @@ export function checkMethod(method: string): void {
 }
 
 export class Messenger {
-  readonly #execution: Execution;
-  readonly #waits: Waits;
+  readonly #run: FlowRun;
   /** The messages that leave with the end. */
   readonly #uncommitted: Committed[] = [];
   /** The agents to which one of those goes without a delay. */
@@ -64,46 +66,44 @@ export class Messenger {
   /** Resolves when the messages that a pause has held back are written. */
   #resumed: Promise<void> | undefined;
 
-  constructor(execution: Execution, waits: Waits) {
-    this.#execution = execution;
-    this.#waits = waits;
-    execution.completeEnd = (end) => this.#completeEnd(end);
+  constructor(run: FlowRun) {
+    this.#run = run;
+    run.atEnd((end) => this.#completeEnd(end));
   }
 
   /** A delayed call waits in its own run, so that no cancellation can arrive before it. */
   call(addressed: Addressed): Promise<Value> {
-    const execution = this.#execution;
+    const run = this.#run;
     const { delayMs, timeoutMs, signal } = checkCall('flow.call', callOptions, addressed.options);
     const message = this.#outgoing('flow.call', addressed);
     this.#refuseOvertaking('flow.call', message);
     const label = labelOf('flow.call', addressed);
     const { misfit } = addressed;
-    const wait = this.#waits.begin({
-      label,
+    const wait = run.wait({
+      kind: callWait,
+      name: nameOfMessage(addressed),
+      hasCallee: true,
       timeoutMs,
       signal,
-      send: (call) => {
-        const write = (): void => {
-          // A timer that has rung would bring a parked run back at once.
-          execution.clock.cancel(call);
-          this.#write({ kind: 'waits', call, name: label, timeoutMs, message: traced(execution, 'call', message) });
-        };
+      open: (call) => {
+        const waits = { kind: 'waits', call: call.number, name: label, timeoutMs } as const;
+        const send = (): void => this.#send(call, { ...waits, message: this.#traced('call', message) });
         // Later messages must not wait for a slow schema. If that refuses, the failure cancels the callee.
-        if (misfit instanceof Promise) void misfit.then((error) => error && this.#fail(call, label, error));
-        if (misfit instanceof Error) this.#fail(call, label, misfit);
-        else if (delayMs) execution.sleep(call, delayMs, label, write);
-        else write();
+        if (misfit instanceof Promise) void misfit.then((error) => error && this.#fail(call, error));
+        if (misfit instanceof Error) this.#fail(call, misfit);
+        else if (delayMs) call.sleep(delayMs, send);
+        else send();
       },
       errorOf(failure, { tries, value }) {
-        if ((value ?? tries) === undefined) return waitedTooLong(execution.id, label, timeoutMs ?? 0);
+        if ((value ?? tries) === undefined) return waitedTooLong(run.id, label, timeoutMs ?? 0);
         const cause = reviveThrown(failure);
         if (tries === undefined) return cause;
         const failed = handlerFailed(message.agent, message.method, cause);
-        return new QuorateError(failed.code, failed.message, { ...failed.data, id: execution.id }, { cause });
+        return new QuorateError(failed.code, failed.message, { ...failed.data, id: run.id }, { cause });
       },
     });
-    this.#latest = { wait, signal, after: execution.state.lastOutcome };
-    return wait.outcome;
+    this.#latest = { wait, signal, after: run.lastOutcome };
+    return flowPromise(wait.outcome, wait);
   }
 
   sendNow(addressed: Addressed): Promise<void> {
@@ -111,20 +111,13 @@ export class Messenger {
     const message = this.#outgoing('flow.send', addressed, delayMs);
     this.#refuseOvertaking('flow.send', message);
     const name = labelOf('flow.send', addressed);
-    const { promise, resolve, reject } = Promise.withResolvers<void>();
     const { misfit } = addressed;
-    if (misfit instanceof Error) this.#refused = { misfit, after: this.#execution.state.lastOutcome };
-    const begin = (call: number): void => {
-      if (misfit instanceof Error) this.#fail(call, name, misfit);
-      else this.#write({ kind: 'done', call, name, message: traced(this.#execution, 'send', message) });
-    };
-    this.#execution.register(name, {
-      begin,
-      resolve: () => resolve(),
-      reject,
-      errorOf: (failure) => reviveThrown(failure),
+    if (misfit instanceof Error) this.#refused = { misfit, after: this.#run.lastOutcome };
+    const sent = this.#run.record(name, (call) => {
+      if (misfit instanceof Error) this.#fail(call, misfit);
+      else this.#send(call, { kind: 'done', call: call.number, name, message: this.#traced('send', message) });
     });
-    return promise;
+    return flowPromise(sent);
   }
 
   sendAtEnd(addressed: Addressed): void {
@@ -149,7 +142,7 @@ export class Messenger {
     this.#assertMaySend(way);
     if (!v.is(topicName, topic) || !topic.isWellFormed())
       throw invalid(`${way} needs the name of a topic`, { topic: `must be text of 1 to ${maxStreamName} characters` });
-    const { home, services } = this.#execution.run.store;
+    const { home, services } = this.#run.store;
     const link = services?.homes.linkOf(topic);
     if (link !== undefined && way === 'subscribe') {
       const text = `The topic '${topic}' is across a link, which subscriptions do not cross. Let an agent on its side subscribe, and send the items on.`;
@@ -159,16 +152,16 @@ export class Messenger {
   }
 
   #assertMaySend(way: string): void {
-    const { id, state } = this.#execution;
-    this.#execution.assertOutsideOfSteps(way);
-    if (state.end !== undefined) {
+    const { id, hasReturned } = this.#run;
+    this.#run.assertOutsideOfSteps(way);
+    if (hasReturned) {
       const text = `Run '${id}' used ${way} after it had returned, so nothing was sent. Await the code that sends.`;
       throw new QuorateError('NOT_PERMITTED', text, { id, reason: 'ended' });
     }
   }
 
   #outgoing(way: Way, { kind, key, method, message, unlessGone, isFinal, isByKey }: Addressed, delayMs = 0): Outgoing {
-    const { run } = this.#execution;
+    const run = this.#run;
     this.#assertMaySend(way);
     const { id: agent } = agentNamed(way, kind, key);
     if (kind.includes('/')) throw invalid(`${way} needs a key and a kind`, { kind: 'must have no slash' });
@@ -186,38 +179,39 @@ export class Messenger {
   #refuseOvertaking(way: Way, { agent, method, route }: Outgoing): void {
     if (route.delayMs !== undefined || !this.#receivers.has(agent)) return;
     const text = `${way} of '${method}' would reach '${agent}' before an earlier send(), which leaves only when the action returns. Write 'await flow.send(…)' for the earlier message, or send it after this one.`;
-    throw new QuorateError('NOT_PERMITTED', text, { id: this.#execution.id, agent, reason: 'overtakes' });
+    throw new QuorateError('NOT_PERMITTED', text, { id: this.#run.id, agent, reason: 'overtakes' });
   }
 
   /** A schema may judge otherwise in a replay, so its refusal is recorded. */
-  #fail(call: number, name: string, error: Error): void {
-    this.#write({ kind: 'failed', call, name, value: encodeFailure(error) });
+  #fail(call: OpenCall, error: Error): void {
+    this.#send(call, { kind: 'failed', call: call.number, name: call.name, value: encodeFailure(error) });
   }
 
-  /** A paused run begins no step, and so it sends nothing either. */
-  #write(entry: Written): void {
-    const write = (): void => void this.#execution.write(entry);
-    this.#resumed = this.#execution.pass('attempt')?.then(write);
-    if (this.#resumed === undefined) write();
+  #send(call: OpenCall, entry: Written): void {
+    this.#resumed = call.send(() => [entry]);
+  }
+
+  /** Returns the message with the span of its sending. Call it when the message is written, so that a replay adds none. */
+  #traced(verb: 'call' | 'send', message: Outgoing): Outgoing {
+    const trace = this.#run.markSending(`${verb} ${spanNameOf(message)}`, { 'quorate.agent': message.agent });
+    return trace === undefined ? message : { ...message, trace };
   }
 
   /** Returns the last entry with the uncommitted messages, or with their number after it has staged them. */
-  async #completeEnd(end: Written): Promise<Written> {
+  async #completeEnd(end: Written): Promise<Ending> {
     this.#refuseUnawaited();
     await this.#resumed;
-    const sends = this.#uncommitted.map((one) => ('agent' in one ? traced(this.#execution, 'send', one) : one));
-    if (sends.length === 0 || (end.kind !== 'ended' && end.kind !== 'continued')) return end;
-    if (sends.length <= maxReleased && bytesOfMessages(sends) <= maxEndBytes) return { ...end, sends };
-    this.#execution.tell({ type: 'effect' });
-    for (const entry of stagingOf(sends)) void this.#execution.write(entry);
-    return { ...end, sends: sends.length };
+    const sends = this.#uncommitted.map((one) => ('agent' in one ? this.#traced('send', one) : one));
+    if (sends.length === 0 || (end.kind !== 'ended' && end.kind !== 'continued')) return { end };
+    if (sends.length <= maxReleased && bytesOfMessages(sends) <= maxEndBytes) return { end: { ...end, sends } };
+    return { ahead: [...stagingOf(sends)], end: { ...end, sends: sends.length } };
   }
 
   /** The end cancels the open calls. That is what the loser of a race needs, but a forgotten `await` would lose work. */
   #refuseUnawaited(): void {
-    const { id, state } = this.#execution;
-    if (this.#refused?.after === state.lastOutcome) throw this.#refused.misfit;
-    if (this.#latest?.after !== state.lastOutcome) return;
+    const { id, lastOutcome } = this.#run;
+    if (this.#refused?.after === lastOutcome) throw this.#refused.misfit;
+    if (this.#latest?.after !== lastOutcome) return;
     const { wait, signal } = this.#latest;
     if (wait.withdrawal !== undefined || signal?.aborted) return;
     const text = `Run '${id}' returned without waiting for its ${wait.label}, which is now cancelled. Await it; for a list, use flow.map instead of forEach. If the result does not matter, use send or flow.send.`;

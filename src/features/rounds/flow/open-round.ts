@@ -3,6 +3,7 @@
  * themselves. They add a note to the round's wait when they need the asker's code: its rule may let the round end early,
  * or the round has ended and its answers must be checked or fetched. Each owner acts on the latest note.
  */
+
 import * as v from 'valibot';
 import { invalid } from '../../../base/checks/arguments.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
@@ -13,10 +14,9 @@ import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { encodeFailure } from '../../../work/workflows/failures.ts';
 import { resendForever } from '../../../work/workflows/flow/claims.ts';
-import type { Attendant } from '../../../work/workflows/flow/waits.ts';
+import type { FlowRun } from '../../../work/workflows/flow/flow-run.ts';
+import type { OpenCall } from '../../../work/workflows/flow/open-call.ts';
 import { isLargeValue, type Written } from '../../../work/workflows/journal/commands.ts';
-import type { Execution } from '../../../work/workflows/run/execution.ts';
-import { markSending } from '../../../work/workflows/run/spans.ts';
 import type { RoundAnswer } from '../api/round.ts';
 import { type AnyRule, answerOf, type Correction, type EndedRound, participantOf } from '../records/answers.ts';
 import { loadAnswer, readParticipants } from '../records/reading.ts';
@@ -48,76 +48,69 @@ function checkSize(name: string, participants: readonly ParticipantView[]): void
   throw new QuorateError('PAYLOAD_TOO_LARGE', text, { bytes, limit: maxLargeValueBytes });
 }
 
-export class OpenRound implements Attendant {
-  readonly label: string;
-  readonly #execution: Execution;
+export class OpenRound {
+  readonly #run: FlowRun;
   readonly #terms: RoundTerms;
   /** The answers by the index of their participant, so that each is fetched and checked once. */
   readonly #checked = new Map<number, Promise<CheckedAnswer>>();
   #latest: RoundNews | undefined;
 
-  constructor(execution: Execution, terms: RoundTerms) {
-    this.label = `round ${terms.name}`;
-    this.#execution = execution;
+  constructor(run: FlowRun, terms: RoundTerms) {
+    this.#run = run;
     this.#terms = terms;
   }
 
-  open(call: number): void {
-    const { run, halted } = this.#execution;
-    const { services } = run.store;
+  open(call: OpenCall): void {
+    const { services } = this.#run.store;
     if (services === undefined || !mayLackKeys(this.#terms, services)) {
-      this.#openUnlessPaused(call);
+      this.#ask(call);
       return;
     }
     void this.#persist((within) => services.links.refresh(within)).then(
-      () => this.#openUnlessPaused(call),
-      (error) => halted.aborted || this.#fail(call, error),
+      () => this.#ask(call),
+      (error) => this.#run.flow.signal.aborted || call.write(failureOf(call, error)),
     );
   }
 
-  #openUnlessPaused(call: number): void {
-    const write = (): void => {
+  #ask(call: OpenCall): void {
+    void call.send(() => {
       try {
-        this.#write(this.#opening(call));
+        return this.#opening(call);
       } catch (error) {
-        this.#fail(call, error);
-      }
-    };
-    // A paused run begins no step, and so it asks nobody either.
-    const resumed = this.#execution.pass('attempt');
-    if (resumed === undefined) write();
-    else void resumed.then(write);
-  }
-
-  onNote(call: number, note: unknown): void {
-    // The owner writes notes too, for patches and for the marks of a client.
-    if (!v.is(roundNewsSchema, note)) return;
-    const execution = this.#execution;
-    this.#latest = note;
-    const isDue = (): boolean => this.#latest === note && execution.state.calls.waitingSince(call) !== undefined;
-    void execution.send(async () => {
-      if (!isDue()) return;
-      try {
-        const entries = await untilAborted(this.#replyTo(call, note), execution.halted.share());
-        if (isDue()) this.#write(entries);
-      } catch (error) {
-        if (isQuorateError(error, 'STALE_TOKEN')) execution.stop(error);
-        else if (!execution.halted.aborted && !(error instanceof HostLost)) this.#fail(call, error);
+        return failureOf(call, error);
       }
     });
   }
 
-  #opening(call: number): Written[] {
+  onNote(call: OpenCall, note: unknown): void {
+    // The owner writes notes too, for patches and for the marks of a client.
+    if (!v.is(roundNewsSchema, note)) return;
+    this.#latest = note;
+    const isDue = (): boolean => this.#latest === note && call.isWaiting;
+    void call.attend(async () => {
+      if (!isDue()) return;
+      const { signal } = this.#run.flow;
+      try {
+        const entries = await untilAborted(this.#replyTo(call, note), signal);
+        if (isDue()) call.write(entries);
+      } catch (error) {
+        if (isQuorateError(error, 'STALE_TOKEN')) throw error;
+        if (!signal.aborted && !(error instanceof HostLost)) call.write(failureOf(call, error));
+      }
+    });
+  }
+
+  #opening({ number: call, name: label }: OpenCall): Written[] {
     const { name, participants, question, deadlineMs, schema, until } = this.#terms;
     const unanswered = participants.map((one): RoundAnswer => ({ ...participantOf(one), state: 'late' }));
     const threshold = until && thresholdOf(until, unanswered);
     const entries = entriesToOpen({
       call,
-      label: this.label,
+      label,
       name,
-      home: this.#execution.run.store.home,
-      trace: markSending(this.#execution, `ask ${name}`),
-      ...locateParticipants(this.#terms, this.#execution.run.store.services),
+      home: this.#run.store.home,
+      trace: this.#run.markSending(`ask ${name}`),
+      ...locateParticipants(this.#terms, this.#run.store.services),
       question,
       deadlineMs,
       schema: this.#jsonSchema(),
@@ -135,15 +128,16 @@ export class OpenRound implements Attendant {
       return schema && encodeJsonSchema(schema);
     } catch (error) {
       const text = `The schema of the round '${name}' has no JSON Schema, so people cannot correct a wrong answer: ${messageOf(error)}`;
-      this.#execution.run.store.warn?.(text);
+      this.#run.store.warn?.(text);
       return undefined;
     }
   }
 
-  async #replyTo(call: number, news: RoundNews): Promise<Written[]> {
+  async #replyTo(open: OpenCall, news: RoundNews): Promise<Written[]> {
+    const call = open.number;
     const { id, end } = news;
     const { until } = this.#terms;
-    if (end !== undefined) return this.#closing(call, { id, end }, await this.#answersOf(news));
+    if (end !== undefined) return this.#closing(open, { id, end }, await this.#answersOf(news));
     // A deploy has removed the rule, so the round takes its full course.
     if (until === undefined) return [];
     const answers = (await this.#answersOf(news)).map(({ participant, correction }) =>
@@ -155,23 +149,27 @@ export class OpenRound implements Attendant {
     return [asWritten({ kind: 'round', act: 'awaits', call, seen, threshold })];
   }
 
-  #closing(call: number, round: Pick<EndedRound, 'id' | 'end'>, checked: readonly CheckedAnswer[]): Written[] {
+  #closing(
+    { number: call, name }: OpenCall,
+    round: Pick<EndedRound, 'id' | 'end'>,
+    checked: readonly CheckedAnswer[],
+  ): Written[] {
     const subject = `The result of the round '${this.#terms.name}'`;
     const corrections = checked.flatMap(({ correction }) => correction ?? []);
     const verdict = encodeLarge(subject, corrections);
     const ended: EndedRound = { ...round, seats: checked.map(({ participant }) => participant), verdict };
     return [
       asWritten({ kind: 'round', act: 'checks', call, value: verdict }),
-      { kind: 'done', call, name: this.label, value: encodeLarge(subject, ended) },
+      { kind: 'done', call, name, value: encodeLarge(subject, ended) },
     ];
   }
 
   async #answersOf({ id, seats: inNote, isChecked }: RoundNews): Promise<CheckedAnswer[]> {
     // The validators keep no verdict of a round that was opened without a schema.
     const schema = isChecked && this.#terms.schema;
-    const { token, run } = this.#execution;
-    const stored =
-      inNote ?? (await this.#persist((within) => readParticipants(run.store.client, { id, token }, within)));
+    const { client } = this.#run.store;
+    const { token } = this.#run.flow;
+    const stored = inNote ?? (await this.#persist((within) => readParticipants(client, { id, token }, within)));
     checkSize(this.#terms.name, stored);
     return Promise.all(
       stored.map((participant, index) => {
@@ -184,7 +182,7 @@ export class OpenRound implements Attendant {
   }
 
   async #check(stored: ParticipantView, index: number, schema: RoundTerms['schema']): Promise<CheckedAnswer> {
-    const { client } = this.#execution.run.store;
+    const { client } = this.#run.store;
     const participant = isLargeValue(stored.value)
       ? await this.#persist((within) => loadAnswer(client, stored, within))
       : stored;
@@ -193,16 +191,12 @@ export class OpenRound implements Attendant {
   }
 
   #persist<T>(read: (within: OrderingOptions) => Promise<T>): Promise<T> {
-    const { run, halted } = this.#execution;
-    return run.store.client.retry(read, { ...resendForever, signal: halted.share() });
-  }
-
-  /** With `tries`, this counts like the failure of a step, so a rerun asks again. */
-  #fail(call: number, error: unknown): void {
-    this.#write([{ kind: 'failed', call, name: this.label, value: encodeFailure(error), tries: 1 }]);
-  }
-
-  #write(entries: readonly Written[]): void {
-    for (const entry of entries) void this.#execution.write(entry);
+    const { store, flow } = this.#run;
+    return store.client.retry(read, { ...resendForever, signal: flow.signal });
   }
 }
+
+/** With `tries`, this counts like the failure of a step, so a rerun asks again. */
+const failureOf = ({ number, name }: OpenCall, error: unknown): Written[] => [
+  { kind: 'failed', call: number, name, value: encodeFailure(error), tries: 1 },
+];

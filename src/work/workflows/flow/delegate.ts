@@ -12,25 +12,18 @@ import { encodeFailure, failureIn } from '../failures.ts';
 import type { FlowServices } from '../flow-services.ts';
 import { heldUp } from '../handles/delays.ts';
 import { refusalError } from '../journal/refusals.ts';
+import { labelOf } from '../journal/rows/wait-rules.ts';
 import { delegationReply, standInWorkflow, standingsReply } from '../journal/stand-in-commands.ts';
-import { inRun, type Tenure } from '../run/tenure.ts';
+import { inRun } from '../run/tenure.ts';
+import type { WaitKind } from '../wait-kind.ts';
 import type { Claim } from './claims.ts';
+import { hashOfCall, ownStep, type Patience, whileOpen } from './coordinating.ts';
+import type { FlowRun } from './flow-run.ts';
 import { outcomeOf, type StandInRequest } from './stand-in-requests.ts';
-import type { Wait, WaitSpec } from './waits.ts';
+import type { Wait } from './waits.ts';
 
 /** The time for one attempt to reach the root, and the pause before the next. Milliseconds. */
 const askMs = 2_000;
-
-export type Patience = Partial<Pick<WaitSpec, 'timeoutMs' | 'signal'>>;
-
-/** As in `Coordinator`. */
-interface Holder {
-  readonly tenure: Tenure;
-  hashOf(call: number, label: string): string;
-  hold(label: string, claim: Claim, patience: Patience): Wait;
-  whileOpen(wait: Wait, name: string, run: (signal: AbortSignal) => Promise<void>): Promise<void>;
-  step<T>(name: string, run: (signal: AbortSignal) => Promise<T>, frees: Wait): Promise<T>;
-}
 
 interface Delegated {
   readonly wait: Wait;
@@ -48,16 +41,17 @@ async function isMissingAfterRestore({ client }: Store, id: string, signal: Abor
 }
 
 export function delegate(
-  coordinator: Holder,
-  label: string,
+  run: FlowRun,
+  kind: WaitKind,
   request: Pick<StandInRequest, 'what' | 'name' | 'options' | 'agent' | 'run'>,
-  patience: Patience,
+  { timeoutMs, signal }: Patience,
   check?: Claim['check'],
 ): Delegated {
-  const { home, zone, services, clock, client } = coordinator.tenure.run.store;
+  const { home, zone, services, clock, client } = run.store;
+  const label = labelOf(kind, request.name);
   // A dry run has no services, but begins no step either.
   const workflows = (): ReturnType<FlowServices['workflows']> => (services as FlowServices).workflows();
-  const idAt = (call: number): string => `${standInWorkflow}-${coordinator.hashOf(call, label).slice(0, 32)}`;
+  const idAt = (call: number): string => `${standInWorkflow}-${hashOfCall(run, call, label).slice(0, 32)}`;
   const input: StandInRequest = { ...request, home, zone };
   const lock = request.what === 'lock' || request.what === 'semaphore' ? request.name : undefined;
   const command = (call: number) => ({
@@ -73,12 +67,9 @@ export function delegate(
   };
   const isRootless = services?.homes.hasRoot === false;
   const refuse = (): Promise<never> => Promise.reject(acrossLink(hubName));
-  const wait = coordinator.hold(
-    label,
-    { check: isRootless ? refuse : check, command, errorOf: (refusal) => refusalError(refusal, {}) },
-    patience,
-  );
-  const asking = coordinator.whileOpen(wait, `ask the mesh for ${request.name}`, async (signal) => {
+  const claim: Claim = { check: isRootless ? refuse : check, command, errorOf: (refusal) => refusalError(refusal, {}) };
+  const wait = run.wait({ kind, name: request.name, claim, timeoutMs, signal });
+  const asking = whileOpen(run, wait, `ask the mesh for ${request.name}`, async (signal) => {
     for (; !signal.aborted && !isRootless; await delay(clock, askMs, signal)) {
       try {
         await workflows().start(standInWorkflow, input, { id: await standIn(signal), signal, timeoutMs: askMs });
@@ -98,7 +89,8 @@ export function delegate(
     answer,
     async outcome<Outcome>(step: string) {
       await answer;
-      const outcome = await coordinator.step(
+      const outcome = await ownStep(
+        run,
         step,
         async (signal) => {
           // The run has asked while its site was a member.

@@ -10,22 +10,17 @@ import * as v from 'valibot';
 import { ignorePromise } from '../../../base/catching.ts';
 import { SetMap } from '../../../base/collections/maps.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
-import { firstOf } from '../../../base/runtime/waiting.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
-import {
-  abortCode,
-  encodeAbort,
-  encodeFailure,
-  tooManyUnread,
-  waitedTooLong,
-  waitsOverlap,
-  withdrawn,
-} from '../failures.ts';
+import { abortCode, encodeFailure, tooManyUnread, waitedTooLong, waitsOverlap, withdrawn } from '../failures.ts';
 import { maxUnread } from '../journal/commands.ts';
+import { isOfKind, labelOf } from '../journal/rows/wait-rules.ts';
 import type { Execution } from '../run/execution.ts';
 import type { Call } from '../run/tenure.ts';
+import type { WaitKind } from '../wait-kind.ts';
+import { eventWait } from '../waits/signals.ts';
 import { type Claim, sendClaim } from './claims.ts';
+import { OpenCall } from './open-call.ts';
 
 export const longestMs = 10 * 365 * 24 * 3_600_000;
 const timeText = 'must be a number of milliseconds, of at most ten years';
@@ -43,44 +38,31 @@ interface Signal {
   readonly index: number;
 }
 
-/** Stores a wait that needs its owner while it is open, as that of a round does. */
-export interface Attendant {
-  open(call: number): void;
-  onNote(call: number, note: unknown): void;
-}
-
-export interface WaitSpec extends Pick<Call, 'errorOf'> {
-  /** `event <name>` or `approval <name>`, unless there is a claim, a message or an attendant. */
-  readonly label: string;
+/** Without `claim` or `open`, a wait is stored as a plain entry, and a signal to its run ends it. */
+export interface WaitSpec extends Pick<Call, 'errorOf' | 'hasCallee'> {
+  readonly kind: WaitKind;
+  /** The journal names the wait by its kind and this. */
+  readonly name: string;
+  /** Stores the wait with a command to another reducer, which answers it later. */
   readonly claim?: Claim;
-  /** Stores the wait together with the message whose result ends it. */
-  readonly send?: (call: number) => void;
-  readonly attendant?: Attendant;
+  /** Stores the wait with entries of the verb's own. It is not called if the journal has the wait. */
+  readonly open?: (call: OpenCall) => void;
+  /** Receives the notes that are added to the wait while it is open. */
+  readonly onNote?: (call: OpenCall, note: unknown) => void;
   readonly question?: Uint8Array;
   readonly checkQuestion?: boolean | undefined;
   /** The answer, if nobody needs to be asked. */
   readonly known?: Pick<Signal, 'value'> | undefined;
-  readonly timeoutMs: number | undefined;
+  readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Fails a call in the journal if `signal` aborts before `ended` settles, so that a replay finds the same. */
-export function failOnAbort(
-  execution: Execution,
-  place: { readonly call: number; readonly name: string },
-  signal: AbortSignal,
-  ended: Promise<unknown>,
-): void {
-  const fail = (): void => void execution.write({ kind: 'failed', ...place, value: encodeAbort(signal) });
-  const over = new AbortController();
-  if (signal.aborted) fail();
-  else signal.addEventListener('abort', fail, { once: true, signal: firstOf(over.signal, execution.halted.share()) });
-  execution.listeners += 1;
-  const onEnded = (): void => {
-    execution.listeners -= 1;
-    over.abort();
-  };
-  ignorePromise(ended.finally(onEnded));
+/** Numbers the calls of one execution. */
+export interface Caller {
+  readonly execution: Execution;
+  readonly nextCall: number;
+  register(name: string, call: Call): void;
+  keyOf(call: number, name: string): string;
 }
 
 export class Wait {
@@ -98,6 +80,7 @@ export class Wait {
   readonly signal: Promise<Signal | undefined>;
   isOpen = true;
   readonly #execution: Execution;
+  readonly #asCall: OpenCall;
   readonly #isClaim: boolean;
   readonly #onLost: (wait: Wait) => void;
   /** Resolves once a claim is stored, or the first entry of another wait is queued. Unset if the journal has its end. */
@@ -105,29 +88,32 @@ export class Wait {
 
   /** `unread` resolves with a signal that an earlier wait has left, if any. */
   constructor(
-    execution: Execution,
+    caller: Caller,
     terms: WaitSpec,
     unread: Promise<Signal | undefined> | undefined,
     onLost: (wait: Wait) => void,
   ) {
-    const { label, timeoutMs = 0 } = terms;
+    const { execution } = caller;
+    const { timeoutMs = 0, onNote } = terms;
+    const label = labelOf(terms.kind, terms.name);
     const outcome = Promise.withResolvers<Value>();
     const signal = Promise.withResolvers<Signal | undefined>();
     this.label = label;
-    this.call = execution.nextCall;
+    this.call = caller.nextCall;
+    this.#asCall = new OpenCall(execution, this.call, label);
     this.deliveredAtBegin = execution.state.delivered;
     this.#isClaim = terms.claim !== undefined;
     this.outcome = outcome.promise;
     this.signal = signal.promise;
     this.#execution = execution;
     this.#onLost = onLost;
-    execution.register(label, {
+    caller.register(label, {
       question: terms.checkQuestion === false ? undefined : terms.question,
       begin: (call) => {
         this.begun = this.#begin(call, terms, unread).then(() => call);
       },
-      hasCallee: terms.send !== undefined,
-      onNote: terms.attendant?.onNote.bind(terms.attendant),
+      hasCallee: terms.hasCallee === true,
+      onNote: onNote && ((_call, note) => onNote(this.#asCall, note)),
       errorOf:
         terms.errorOf ??
         ((failure) =>
@@ -148,19 +134,18 @@ export class Wait {
   }
 
   get isStoredAsOpen(): boolean {
-    return this.#execution.state.calls.waitingSince(this.call) !== undefined;
+    return this.#asCall.isWaiting;
   }
 
   async #begin(call: number, terms: WaitSpec, unread: Promise<Signal | undefined> | undefined): Promise<void> {
     const execution = this.#execution;
-    const { label: name, question, timeoutMs, signal, claim, send, attendant } = terms;
+    const name = this.label;
+    const { question, timeoutMs, signal, claim, open } = terms;
     let written: Promise<void> | undefined;
     if (claim !== undefined && !this.isStoredAsOpen) {
-      await execution.send(() => sendClaim(execution, { call, name, timeoutMs }, claim));
-    } else if (send !== undefined) {
-      if (!this.isStoredAsOpen && !signal?.aborted) send(call);
-    } else if (attendant !== undefined) {
-      if (!this.isStoredAsOpen && !signal?.aborted) attendant.open(call);
+      await this.#asCall.attend(() => sendClaim(execution, { call, name, timeoutMs }, claim));
+    } else if (open !== undefined) {
+      if (!this.isStoredAsOpen && !signal?.aborted) open(this.#asCall);
     } else if (!this.isStoredAsOpen) {
       const left = terms.known ?? (unread && (await unread));
       written = execution.write(
@@ -175,14 +160,10 @@ export class Wait {
           : { kind: 'done', call, name, value: encodeLarge('A signal', left.value) },
       );
     }
-    if (signal !== undefined) failOnAbort(execution, { call, name }, signal, this.signal);
+    if (signal !== undefined) this.#asCall.failOnAbort(signal, this.signal);
     if (timeoutMs === undefined)
       return execution.run.store.services?.deadlocks.onStoredWait(execution, name, this.signal);
-    void Promise.resolve(written).then(() => {
-      const since = execution.state.calls.waitingSince(call);
-      if (since !== undefined)
-        execution.after(call, since, timeoutMs, () => execution.write({ kind: 'failed', call, name }));
-    });
+    void Promise.resolve(written).then(() => this.#asCall.timeOutAfter(timeoutMs));
   }
 
   onLostRace(): void {
@@ -201,9 +182,10 @@ export class Wait {
   }
 }
 
-const isEvent = (label: string): boolean => label.startsWith('event ');
+const isEvent = (label: string): boolean => isOfKind(eventWait, label);
 
 export class Waits {
+  readonly #caller: Caller;
   readonly #execution: Execution;
   /** The waits that have no outcome yet, by label. */
   readonly #open = new SetMap<string, Wait>();
@@ -215,15 +197,16 @@ export class Waits {
   /** How many calls of `flow.map` and `flow.all` are under way. */
   maps = 0;
 
-  constructor(execution: Execution) {
-    this.#execution = execution;
+  constructor(caller: Caller) {
+    this.#caller = caller;
+    this.#execution = caller.execution;
   }
 
   begin(terms: WaitSpec): Wait {
-    const { label } = terms;
+    const label = labelOf(terms.kind, terms.name);
     this.#warnOfOverlap(label);
     const unread = this.#losers.has(label) ? this.#takeUnread(label) : undefined;
-    const wait = new Wait(this.#execution, terms, unread, (loser) => this.#lose(loser));
+    const wait = new Wait(this.#caller, terms, unread, (loser) => this.#lose(loser));
     ignorePromise(wait.outcome);
     this.#open.add(label, wait);
     void wait.signal.then((signal) => {
@@ -294,99 +277,3 @@ export class Waits {
 const isLost = ({ withdrawal, interest }: Wait): boolean => withdrawal !== undefined || interest <= 0;
 
 const everyIn = (sets: SetMap<string, Wait>): Wait[] => [...sets.values()].flatMap((set) => [...set]);
-
-type Callback = ((value: never) => unknown) | null | undefined;
-
-interface RacePromise extends Promise<unknown> {
-  /** The wait that the promise stems from, directly or through `then`. */
-  entrant: Wait | undefined;
-  /** The promise was made by `then`, and has no listener itself. So its first listener adds no interest. */
-  isLast: boolean;
-}
-
-interface Race {
-  readonly onRejected: Callback;
-  /** `Promise.any` goes on after a rejection. */
-  endsOnRejection: boolean;
-  readonly contenders: RacePromise[];
-}
-
-/**
- * The function that resolves a race keeps it under this key. With a backlog of racing runs, one `WeakMap` of all races
- * would block the event loop for seconds.
- */
-const raceKey = Symbol('race');
-const { then } = Promise.prototype;
-
-/**
- * The promises of `flow`. They are ordinary promises that notice when nobody listens to them any more, because they have
- * lost a `Promise.race`. Without this, a wait that lost would take the next signal, and no code would receive it.
- *
- * It rests on two rules of ECMAScript. `Promise.race` and `Promise.any` pass one and the same function to the `then` of
- * all their promises. And they, like `await`, first read the `constructor` of each.
- */
-const prototype: object = Object.setPrototypeOf(
-  {
-    // Anything but `Promise` makes `await` call `then`.
-    get constructor(): unknown {
-      const { entrant } = this as unknown as RacePromise;
-      if (entrant === undefined) return Promise;
-      entrant.interest += 1;
-      return entrant.withdrawal === undefined ? Promise : undefined;
-    },
-    // biome-ignore lint/suspicious/noThenProperty: these are promises
-    then(this: RacePromise, onFulfilled: Callback, onRejected: Callback): Promise<unknown> {
-      const { entrant } = this;
-      if (entrant?.withdrawal !== undefined)
-        return Promise.reject(entrant.withdrawal).then(undefined, onRejected as never);
-      // The built-in method reads `constructor`, and so adds the interest of this listener.
-      if (entrant !== undefined && this.isLast) entrant.interest -= 1;
-      this.isLast = false;
-      const callbacks = inRace(this, onFulfilled, onRejected) ?? [onFulfilled, onRejected];
-      return racePromise(then.apply(this, callbacks as never), entrant, true);
-    },
-  },
-  Promise.prototype,
-);
-
-/** Changes the promise in place. A wrapper would take more ticks, and so reorder the calls of earlier runs. */
-export function racePromise<T>(promise: Promise<T>, entrant?: Wait, isLast = false): Promise<T> {
-  const changed = promise as Promise<T> & RacePromise;
-  changed.entrant = entrant;
-  changed.isLast = isLast;
-  return Object.setPrototypeOf(changed, prototype);
-}
-
-/** Returns the wait behind a promise of `flow`, if there is one. */
-export const waitBehind = (promise: unknown): Wait | undefined =>
-  promise instanceof Promise && Object.getPrototypeOf(promise) === prototype
-    ? (promise as RacePromise).entrant
-    : undefined;
-
-/** Returns callbacks that also end the race, if these may be those of a race. */
-function inRace(promise: RacePromise, onFulfilled: Callback, onRejected: Callback): Callback[] | undefined {
-  // The functions that resolve a promise have no name.
-  if (typeof onFulfilled !== 'function' || typeof onRejected !== 'function' || onFulfilled.name !== '')
-    return undefined;
-  const race: Race = Reflect.get(onFulfilled, raceKey) ?? { onRejected, endsOnRejection: true, contenders: [] };
-  Reflect.defineProperty(onFulfilled, raceKey, { value: race });
-  race.endsOnRejection &&= race.onRejected === onRejected;
-  race.contenders.push(promise);
-  const win = (): void => {
-    for (const { entrant } of race.contenders.splice(0)) {
-      if (entrant === undefined || entrant === promise.entrant) continue;
-      entrant.interest -= 2; // The race has read `constructor`, and called `then`.
-      entrant.onLostRace();
-    }
-  };
-  return [
-    (value) => {
-      win();
-      return onFulfilled(value);
-    },
-    (error) => {
-      if (race.endsOnRejection) win();
-      return onRejected(error);
-    },
-  ];
-}

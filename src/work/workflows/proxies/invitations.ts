@@ -22,9 +22,10 @@ import { requireRecord } from '../../../protocols/coordination/primitives/propos
 import { castBallot, checkBallot } from '../../../protocols/coordination/primitives/proposals/voters.ts';
 import { type Sent, type Store, unwrap } from '../../../protocols/store/store.ts';
 import { type Claim, resendForever } from '../flow/claims.ts';
-import type { Coordinator } from '../flow/coordinating.ts';
+import { ownStep } from '../flow/coordinating.ts';
+import type { FlowRun } from '../flow/flow-run.ts';
 import type { Invitee } from '../journal/invitees.ts';
-import { keyOfAuction } from '../waits/auction.ts';
+import { auctionWait, keyOfAuction } from '../waits/auction.ts';
 import { keyOfVote } from '../waits/vote.ts';
 
 /** An invitation that the validators have. */
@@ -43,7 +44,7 @@ export interface Invitation<Content = unknown> {
 export interface Answering {
   /** The store that has the vote or auction. */
   readonly store: Store;
-  readonly coordinator: Coordinator;
+  readonly run: FlowRun;
   readonly agent: AgentId;
   /** The run has a row in `journal/invitees.ts`. */
   readonly isInvitee: boolean;
@@ -82,8 +83,8 @@ const isTooLate = (error: unknown): boolean =>
     ['decided', 'voted-already', 'bidding-is-over'].includes(`${error.data['reason']}`));
 
 /** Call it before the agent's last word. That may end the vote or auction, which must not cancel this run. */
-async function excuse({ coordinator, isInvitee }: Answering, signal: AbortSignal): Promise<void> {
-  const { store, id } = coordinator.tenure.run;
+async function excuse({ run, isInvitee }: Answering, signal: AbortSignal): Promise<void> {
+  const { store, id } = run;
   if (isInvitee) unwrap(await store.client.repeat({ kind: 'invitees.free', id }, { ...resendForever, signal }));
 }
 
@@ -93,9 +94,9 @@ export async function answerProposal(
   record: ProposalRecord,
   decide: (proposal: Proposal) => unknown,
 ): Promise<Ballot> {
-  const { store, coordinator, agent } = answering;
+  const { store, run, agent } = answering;
   const cast = (ballot: Ballot): Promise<void> =>
-    coordinator.step('cast the vote', async (signal) => {
+    ownStep(run, 'cast the vote', async (signal) => {
       const casting = (one: Ballot) => castBallot(store, record.id, agent, one, { ...resendForever, signal });
       await excuse(answering, signal);
       await casting(ballot)
@@ -143,7 +144,7 @@ export async function answerAuction(
   view: AuctionView,
   value: (auction: AuctionState) => unknown,
 ): Promise<void> {
-  const { store, coordinator, agent } = answering;
+  const { store, run, agent } = answering;
   const { id, opening, terms } = view;
   const bidding = { id, opening, agent };
   const bid = async (amount: number, signal: AbortSignal): Promise<void> => {
@@ -154,7 +155,7 @@ export async function answerAuction(
       .catch(ignoring((error) => isTooLate(error) || isQuorateError(error, 'CONFLICT')));
   };
   const finish = (amount?: number): Promise<void> =>
-    coordinator.step(amount === undefined ? 'stop bidding' : 'place the bid', async (signal) => {
+    ownStep(run, amount === undefined ? 'stop bidding' : 'place the bid', async (signal) => {
       await excuse(answering, signal);
       if (amount !== undefined) await bid(amount, signal);
       const answer = await store.client.repeat({ kind: 'auction.pass', ...bidding }, { ...resendForever, signal });
@@ -176,7 +177,7 @@ export async function answerAuction(
     const minimum = await nextTurn(answering, { ...bidding, most: limit }).catch(ignoring(isTooLate));
     if (typeof minimum !== 'number' || minimum > limit) break;
     const amount = terms.mechanism === 'dutch' ? limit : Math.min(limit, Math.floor(minimum * (1 + raise)));
-    await coordinator.step('place the bid', (signal) => bid(amount, signal));
+    await ownStep(run, 'place the bid', (signal) => bid(amount, signal));
   }
   await finish();
 }
@@ -184,17 +185,17 @@ export async function answerAuction(
 type Bidding = Pick<AuctionView, 'id' | 'opening'> & Pick<Invitee, 'agent' | 'most'>;
 
 /** Resolves with the lowest useful bid, or with no number once bidding is over. */
-function nextTurn({ store, coordinator, isInvitee }: Answering, bidding: Bidding): Promise<unknown> {
+function nextTurn({ store, run, isInvitee }: Answering, bidding: Bidding): Promise<unknown> {
   const { id, opening, agent, most } = bidding;
   const hold = (command: ReturnType<Claim['command']>): Promise<unknown> => {
     const errorOf: Claim['errorOf'] = (refusal) => refusalError(refusal, errorMessages);
-    return coordinator.hold(`auction ${id}`, { command: () => command, errorOf }).outcome;
+    return run.wait({ kind: auctionWait, name: id, claim: { command: () => command, errorOf } }).outcome;
   };
-  if (store.home === coordinator.store.home) return hold({ kind: 'auction.await', ...bidding });
+  if (store.home === run.store.home) return hold({ kind: 'auction.await', ...bidding });
   const of = { home: store.home, id, opening };
-  if (isInvitee) return hold({ kind: 'invitees.add', id: coordinator.tenure.run.id, agent, of, most });
+  if (isInvitee) return hold({ kind: 'invitees.add', id: run.id, agent, of, most });
   // A run that 0.3.0 began has no row, so its agent stays awake.
-  return coordinator.step('wait for its turn', (signal) =>
+  return ownStep(run, 'wait for its turn', (signal) =>
     store.client.until({ topic: topics.auction(id), signal, read: (within) => readTurn(store, bidding, within) }),
   );
 }

@@ -5,6 +5,7 @@
  * when an operator gives that home up, or it becomes a linked site.
  * After a restore, `stand-in-reconciler.ts` brings the two together again.
  */
+
 import * as v from 'valibot';
 import { ignoring, reportUnless } from '../../../base/catching.ts';
 import { OwnContext } from '../../../base/runtime/own-context.ts';
@@ -16,12 +17,13 @@ import { type CommandClient, isExpected, parseReply, unwrap } from '../../../pro
 import type { Homes } from '../../homes/homes.ts';
 import { encodeFailure } from '../failures.ts';
 import { resendForever } from '../flow/claims.ts';
-import type { Coordinator } from '../flow/coordinating.ts';
-import { partsOfFlow } from '../flow/flow.ts';
+import { ownStep, StandsInFor } from '../flow/coordinating.ts';
+import { runOf } from '../flow/flow.ts';
 import type { StandInOutcome, StandInRequest } from '../flow/stand-in-requests.ts';
 import { foundSchema } from '../journal/replies.ts';
 import { freedTopic, standInWorkflow } from '../journal/stand-in-commands.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
+import { inRun, type PlaceInRun, type Tenure } from '../run/tenure.ts';
 import type { Workflows } from '../workflows.ts';
 
 /** The interval of reads that make up for a lost event. Milliseconds. */
@@ -31,13 +33,14 @@ export function defineStandIn(homes: Homes, workflows: Workflows): void {
   const context = new OwnContext();
   const hasLeft = (home: string): boolean => homes.isForgotten(home) || homes.isLinked(home);
   const code = async (flow: MeshFlow, request: StandInRequest): Promise<StandInOutcome | undefined> => {
-    const { coordinator } = partsOfFlow(flow);
+    const run = runOf(flow);
+    const { tenure } = inRun.getStore() as PlaceInRun;
     const { client } = homes.at(request.home).store;
-    coordinator.standsInFor = request.agent;
+    Object.assign(run.part(StandsInFor), { agent: request.agent, zone: request.zone });
     const over = new AbortController();
     const freed = flow.event('freed').then(() => over.abort()) as Promise<undefined>;
     const answer = (token?: number): Promise<void> =>
-      coordinator.step('answer', async (stopping) => {
+      ownStep(run, 'answer', async (stopping) => {
         const signal = firstOf(stopping, over.signal);
         const sending = client.repeat({ kind: 'standIns.answer', id: flow.id, token }, { ...resendForever, signal });
         await sending.then(
@@ -47,18 +50,18 @@ export function defineStandIn(homes: Homes, workflows: Workflows): void {
       });
     const work = async (): Promise<StandInOutcome | undefined> => {
       // A parked stand-in does not hear that it is freed. In the queue of a lock, it may learn that at its turn.
-      if (request.what !== 'lock' && request.what !== 'semaphore') coordinator.tenure.listeners += 1;
-      const outcome = await take(coordinator, request).catch((error: unknown) => ({ failure: encodeFailure(error) }));
-      if (typeof outcome === 'number') coordinator.tenure.listeners += 1;
+      if (request.what !== 'lock' && request.what !== 'semaphore') tenure.listeners += 1;
+      const outcome = await take(flow, request).catch((error: unknown) => ({ failure: encodeFailure(error) }));
+      if (typeof outcome === 'number') tenure.listeners += 1;
       await answer(typeof outcome === 'number' ? outcome : undefined);
       return typeof outcome === 'number' ? freed : outcome;
     };
-    context.run(signalWhenFreed, undefined, coordinator, flow.id, request);
+    context.run(signalWhenFreed, undefined, tenure, flow.id, request);
     return Promise.race([work(), freed]);
   };
 
   /** A step would count each restart against the run, and keep a node from stopping at once. */
-  function signalWhenFreed({ tenure }: Coordinator, id: string, { home, run }: StandInRequest): void {
+  function signalWhenFreed(tenure: Tenure, id: string, { home, run }: StandInRequest): void {
     if (tenure.run.isDry) return;
     const { client, onError } = homes.at(home).store;
     // What this node has read in a home must not take effect after the grace period of a restored one.
@@ -97,11 +100,8 @@ async function isGone(client: CommandClient, run: string, options: OrderingOptio
 }
 
 /** Resolves with the token of a lock, or with the outcome. */
-async function take(
-  coordinator: Coordinator,
-  { what, name, options, zone }: StandInRequest,
-): Promise<number | StandInOutcome> {
-  if (what === 'arrive') return { value: (await coordinator.arrive(name, options, zone)) as unknown as Value };
-  if (what === 'lock' || what === 'semaphore') return (await coordinator[what](name, options as never)).token;
-  return { value: (await (await coordinator[what](name, options as never)).certificate()) as unknown as Value };
+async function take(flow: MeshFlow, { what, name, options }: StandInRequest): Promise<number | StandInOutcome> {
+  if (what === 'arrive') return { value: (await flow.arrive(name, options)) as unknown as Value };
+  if (what === 'lock' || what === 'semaphore') return (await flow[what](name, options as never)).token;
+  return { value: (await (await flow[what](name, options as never)).certificate()) as unknown as Value };
 }

@@ -7,13 +7,11 @@
 import { ignorePromise, whenSettled } from '../../../base/catching.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
 import { QuorateError, stopped } from '../../../base/errors.ts';
-import { HostLost, type RecalledCall, type RunControl } from '../../../base/forwarding.ts';
+import { HostLost } from '../../../base/forwarding.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { pause } from '../../../base/runtime/clock.ts';
-import type { Value } from '../../../base/value.ts';
 import {
-  calledInStep,
   decoded,
   encodeFailure,
   failureIn,
@@ -27,7 +25,7 @@ import {
 } from '../failures.ts';
 import { type Entry, isLargeValue, type Written } from '../journal/commands.ts';
 import type { Head } from '../journal/replies.ts';
-import { Attempts, noteAfterMs } from './attempts.ts';
+import { Attempts } from './attempts.ts';
 import { Children } from './children.ts';
 import { ClientCode } from './client-control.ts';
 import { lossNote } from './core/crashes.ts';
@@ -46,7 +44,6 @@ import { CrashIsolation } from './crash-isolation.ts';
 import type { Hosted } from './hosted.ts';
 import { Jobs } from './jobs.ts';
 import { OwnJournal } from './own-journal.ts';
-import { recall } from './recall.ts';
 import { RunClock } from './run-clock.ts';
 import { type Call, inRun, orLost, type Step, type Tenure } from './tenure.ts';
 import { WideAbort } from './wide-abort.ts';
@@ -56,9 +53,8 @@ export type HostedRun = Hosted<Execution>;
 /** Time for the code to reach the next call in the journal, in milliseconds. A guess: only steps should take time. */
 export const defaultStallMs = 30_000;
 const maxMisfitLength = 1_000;
-const premiseNote = 'premise';
 
-export class Execution implements RunControl, Tenure {
+export class Execution implements Tenure {
   readonly id: string;
   run: HostedRun;
   readonly state: RunState<Call>;
@@ -68,16 +64,14 @@ export class Execution implements RunControl, Tenure {
   locks: Tenure['locks'];
   listeners = 0;
   isDelivering = false;
-  /** Set once the code has used messages. It adds those that leave with the end. If it rejects, the run fails. */
+  /** Set by `FlowRun.atEnd`. It adds to the entry that ends the run well. If it rejects, the run fails. */
   completeEnd: ((end: Written) => Promise<Written>) | undefined;
-  readonly #journal: OwnJournal;
+  readonly journal: OwnJournal;
   readonly #beganAt: number;
   /** The promise for each gate at which some work waits. */
   #waiting: Map<Gate, PromiseWithResolvers<boolean>> | undefined;
   /** Resolves when code that cannot react at once, as in a client, has reacted. */
   #reaction: Promise<void> | undefined;
-  /** The vacant number that the next call takes. */
-  #vacant: number | undefined;
   /** The steps that the code has begun since it last received an outcome. */
   #freshSteps: string[] | undefined;
   #stall: Alarm | undefined;
@@ -92,7 +86,7 @@ export class Execution implements RunControl, Tenure {
     this.run = run;
     this.state = new RunState(run);
     this.clock = new RunClock(run.store, run.agreedNow, !run.isDry);
-    this.#journal = new OwnJournal(this);
+    this.journal = new OwnJournal(this);
     this.#beganAt = run.store.clock.now();
   }
 
@@ -138,15 +132,15 @@ export class Execution implements RunControl, Tenure {
       case 'deliver':
         return this.isDelivering || this.#deliver();
       case 'append':
-        return this.#journal.write(output.entry);
+        return this.journal.write(output.entry);
       case 'keep':
-        return this.#journal.keep(output.outcome);
+        return this.journal.keep(output.outcome);
       case 'halt':
         return this.#halt();
       case 'undo':
-        return this.run.context.run(() => this.#needJobs().undoAll(output.end), undefined);
+        return this.run.context.run(() => this.jobs.undoAll(output.end), undefined);
       case 'drain':
-        return this.#needAttempts().stop(stopped());
+        return this.attempts.stop(stopped());
       case 'stuck':
         return this.#giveUp(output.why);
       case 'verdict':
@@ -161,7 +155,7 @@ export class Execution implements RunControl, Tenure {
 
   /** The input may have to be fetched, and the code receives nothing else before it. */
   async #beginCode(): Promise<void> {
-    this.#reaction = Promise.resolve(this.#journal.valueAt(0)).then((input) => {
+    this.#reaction = Promise.resolve(this.journal.valueAt(0)).then((input) => {
       if (!this.isOver) void this.run.context.run(this.#runCode, this, input);
     });
     await this.#deliver();
@@ -185,9 +179,9 @@ export class Execution implements RunControl, Tenure {
       void this.pass('write')?.then((isOpen) => isOpen && this.#open(opened));
       return;
     }
-    if (call.undo !== undefined) this.#needJobs().addUndo(number, call.undo(number));
+    if (call.undo !== undefined) this.jobs.addUndo(number, call.undo(number));
     if (opened.isNoteDue) {
-      const noted = this.#needJobs().note(number, name, { ...call.shown?.(number), agoMs: 0 });
+      const noted = this.jobs.note(number, name, { ...call.shown?.(number), agoMs: 0 });
       void Promise.resolve(noted).then(() => this.tell({ type: 'noted' }));
     }
     if (opened.begins) call.begin(number);
@@ -222,7 +216,7 @@ export class Execution implements RunControl, Tenure {
       }
       const what = nextDelivery(state);
       if (what === undefined) break;
-      const found = what === 'value' ? this.#journal.valueAt(state.delivered) : undefined;
+      const found = what === 'value' ? this.journal.valueAt(state.delivered) : undefined;
       const value = found instanceof Promise ? await found : found;
       if (what !== 'early') for (let turn = turns.wait(); turn !== undefined; turn = turns.wait()) await turn;
       this.tell({ type: 'receive', what, value });
@@ -245,20 +239,20 @@ export class Execution implements RunControl, Tenure {
   #halt(): void {
     const reason = new QuorateError('WORKFLOW_FAILED', `Run '${this.id}' is being undone.`, { id: this.id });
     this.halted.abort(reason);
-    this.#needAttempts().halt(reason);
+    this.attempts.halt(reason);
     this.clock.cancelAll();
   }
 
   async #giveUp(found: StuckReason): Promise<void> {
     const why: StuckReason = this.#client === undefined ? found : { ...found, isServed: true };
     if (this.run.isDry) return this.run.onVerdict?.({ differs: why });
-    await this.#journal.write(refusalEntry(this.state, why, this.run.terms !== undefined));
+    await this.journal.write(refusalEntry(this.state, why, this.run.terms !== undefined));
     this.stop(new Error('This run is stuck.'));
   }
 
   #release(reason: unknown): void {
     this.over.abort(reason);
-    this.#journal.close();
+    this.journal.close();
     this.#attempts?.close(reason);
     this.halted.abort(reason);
     this.clock.cancelAll();
@@ -273,13 +267,13 @@ export class Execution implements RunControl, Tenure {
     if (names.length > 0 && !this.run.isDry) this.warn(locksAbandoned(this.id, names));
   }
 
-  #needAttempts(): Attempts {
-    this.#attempts ??= new Attempts(this, this.#journal);
+  get attempts(): Attempts {
+    this.#attempts ??= new Attempts(this, this.journal);
     return this.#attempts;
   }
 
-  #needJobs(): Jobs {
-    this.#jobs ??= new Jobs(this, this.#journal, this.#needAttempts(), this.#isolation);
+  get jobs(): Jobs {
+    this.#jobs ??= new Jobs(this, this.journal, this.attempts, this.#isolation);
     return this.#jobs;
   }
 
@@ -287,13 +281,13 @@ export class Execution implements RunControl, Tenure {
 
   /** Reads the journal, unless `entries` are all of it, and runs the code. */
   async start(entries: readonly Entry[] | undefined): Promise<void> {
-    const journal = this.#journal;
+    const journal = this.journal;
     if (entries !== undefined) journal.learn(0, entries);
     else await journal.read(1);
     await journal.writeKept();
     const { crashes } = this.state;
     if (crashes !== undefined && !this.run.isDry) {
-      this.#isolation = new CrashIsolation(this, journal, this.#needAttempts(), crashes);
+      this.#isolation = new CrashIsolation(this, journal, this.attempts, crashes);
       await this.#isolation.begin();
     }
     this.tell({ type: 'loaded', isAssigned: true });
@@ -301,7 +295,7 @@ export class Execution implements RunControl, Tenure {
 
   /** Runs the code of a run that is not stored yet. It has no effect until `confirm`, `finish` or `stop` is called. */
   startTentatively(started: Entry): void {
-    this.#journal.learn(0, [started, { kind: 'taken', at: started.at, node: started.node }]);
+    this.journal.learn(0, [started, { kind: 'taken', at: started.at, node: started.node }]);
     this.tell({ type: 'loaded', isAssigned: false });
   }
 
@@ -313,25 +307,25 @@ export class Execution implements RunControl, Tenure {
 
   /** Ends a tentative run that has been stored whole, with these last entries. */
   finish(last: readonly Entry[]): void {
-    this.#journal.learn(this.state.entries.length, last, true);
+    this.journal.learn(this.state.entries.length, last, true);
   }
 
   /** Reads new entries until the local journal has `length` entries. */
   readUpTo(length: number): Promise<void> {
-    return this.#journal.read(length);
+    return this.journal.read(length);
   }
 
   /** Takes an entry that an event has brought. If earlier ones are missing, it reads them. */
   learn(index: number, entry: Entry): void {
-    this.#journal.learn(index, [entry]);
-    void this.#journal.read(index + 1);
+    this.journal.learn(index, [entry]);
+    void this.journal.read(index + 1);
   }
 
   /** Starts no more steps, and resolves when the running ones have ended and their outcomes are written. */
   async drain(): Promise<void> {
     this.tell({ type: 'drain' });
     await this.#attempts?.drained();
-    await this.#journal.written();
+    await this.journal.written();
   }
 
   /** Drains, and gives the run back to the validators. */
@@ -357,13 +351,13 @@ export class Execution implements RunControl, Tenure {
     if (this.run.isDry)
       return this.run.onVerdict?.({ end: { kind: 'failing', value: encodeFailure(new HostLost(true)) } });
     this.tell({ type: 'drain' });
-    await this.#journal.written();
+    await this.journal.written();
     await this.#leave({ kind: 'began', name: lossNote }, { kind: 'left' });
   }
 
   async #leave(...entries: Written[]): Promise<void> {
     this.tell({ type: 'leave', entries });
-    await this.#journal.written();
+    await this.journal.written();
     this.stop(notOwner());
   }
 
@@ -376,11 +370,11 @@ export class Execution implements RunControl, Tenure {
    * may be stored already, because the id could belong to another run by now.
    */
   whenEnded(signal: AbortSignal | undefined): Promise<RunEnd | undefined> | undefined {
-    if (this.#journal.hasSentEnd || this.isOver || signal?.aborted) return undefined;
+    if (this.journal.hasSentEnd || this.isOver || signal?.aborted) return undefined;
     return this.over.wait(signal).then(() => {
       const { value } = this.state.entries.at(-1) ?? {};
       const { id, endedAs: state } = this;
-      if (state === undefined || !this.#journal.hasSentEnd || typeof value === 'number' || isLargeValue(value)) return;
+      if (state === undefined || !this.journal.hasSentEnd || typeof value === 'number' || isLargeValue(value)) return;
       const isSealed = this.run.round !== undefined && state === 'done';
       return { head: { id, workflow: this.run.workflow, state }, outcome: isSealed ? undefined : value };
     });
@@ -427,7 +421,7 @@ export class Execution implements RunControl, Tenure {
 
   get #activity(): Activity {
     return {
-      isBusy: this.isDelivering || this.#journal.written() !== undefined || this.#jobs?.owesNote === true,
+      isBusy: this.isDelivering || this.journal.written() !== undefined || this.#jobs?.owesNote === true,
       steps: this.#attempts?.activity ?? 'resting',
       awaited: this.#children?.awaited ?? new Set(),
       holdsProcessLock: this.locks?.isHolding === true,
@@ -435,7 +429,7 @@ export class Execution implements RunControl, Tenure {
     };
   }
 
-  // For the code of the run
+  // For the code of the run. Its verbs get here only through `flow/flow-run.ts`.
 
   get children(): Children {
     this.#children ??= new Children(this.run, this.over);
@@ -443,7 +437,7 @@ export class Execution implements RunControl, Tenure {
   }
 
   get client(): ClientCode {
-    this.#client ??= new ClientCode(this, this.#journal, this.#needAttempts(), this.#needJobs());
+    this.#client ??= new ClientCode(this, this.journal, this.attempts, this.jobs);
     return this.#client;
   }
 
@@ -453,50 +447,10 @@ export class Execution implements RunControl, Tenure {
     return place?.tenure === this ? place.step : undefined;
   }
 
-  /** Refuses a call inside a step, because a replay skips the step and would number the later calls differently. */
-  assertOutsideOfSteps(name: string): void {
-    if (this.currentStep !== undefined) throw calledInStep(this.id, name);
-  }
-
-  /** Stops a tentative run, which has no keys yet, and throws. */
-  keyOf(call: number, name: string): string {
-    this.tell({ type: 'needsAssignment' });
-    if (!this.state.isAssigned) this.over.throwIfAborted();
-    return this.state.calls.keyOf(call, name);
-  }
-
-  get nextCall(): number {
-    return this.#vacant ?? this.state.calls.made;
-  }
-
-  /** Numbers the next call. It is resolved or rejected once its outcome is in the journal. */
-  register(name: string, call: Call): void {
-    this.assertOutsideOfSteps(name);
-    const vacant = this.#vacant;
-    this.#vacant = undefined;
+  /** Gives a call the next number, or a `vacant` one. It is settled once its outcome is in the journal. */
+  register(name: string, call: Call, vacant: number | undefined): void {
     const hasBegun = this.#attempts?.isEager(this.state.calls.made);
     this.tell({ type: 'call', name, call, vacant, hasBegun, isNoteDue: this.#client?.isNoteDue });
-  }
-
-  patched(name: string, isRetired: boolean): boolean {
-    this.assertOutsideOfSteps('patched');
-    this.tell({ type: 'patch', name, isRetired, isTaken: false });
-    return this.state.patches?.answers.get(name) === true;
-  }
-
-  /** Has a value stored before the first call begins, for replays to read. The value must not change. */
-  setPremise(value: Value): void {
-    const note = (): Written => ({ kind: 'began', name: premiseNote, value: encodeLarge('The state', value) });
-    this.tell({ type: 'premise', note });
-  }
-
-  /** Resolves with what this execution or an earlier one has given to `setPremise`. */
-  async premise(): Promise<Value> {
-    const { entries, premise } = this.state;
-    const index = entries.findIndex(
-      ({ kind, call, name }) => kind === 'began' && call === undefined && name === premiseNote,
-    );
-    return decoded(index < 0 ? premise?.().value : await this.#journal.valueAt(index));
   }
 
   perform(number: number, step: Step): void {
@@ -504,19 +458,7 @@ export class Execution implements RunControl, Tenure {
       this.#freshSteps ??= [];
       this.#freshSteps.push(step.name);
     }
-    this.#needJobs().perform(number, step);
-  }
-
-  /** Like `after`, from the last outcome on. The run's history shows the call under this name meanwhile. */
-  sleep(number: number, ms: number, name: string, onDue: () => void): void {
-    const { resumedAt } = this.state;
-    if (ms >= noteAfterMs) void this.#needJobs().note(number, name, { agoMs: 0, until: resumedAt + ms });
-    this.after(number, resumedAt, ms, onDue);
-  }
-
-  /** Calls back `ms` after a date, unless the call has ended or the run has failed by then. */
-  after(number: number, since: number, ms: number, onDue: () => void): void {
-    if (!this.halted.aborted && this.state.calls.open.has(number)) this.clock.set(number, since, ms, onDue);
+    this.jobs.perform(number, step);
   }
 
   write(entry: Written): Promise<void> | undefined {
@@ -526,17 +468,7 @@ export class Execution implements RunControl, Tenure {
 
   /** Returns a promise like that of `write`, if entries wait to be written. */
   written(): Promise<void> | undefined {
-    return this.#journal.written();
-  }
-
-  /** Sends a journal command other than an entry, in its turn. Until it has ended, the run counts as working. */
-  async send(command: () => Promise<void>): Promise<void> {
-    const sending = async (): Promise<void> => {
-      if ((await this.pass('step')) === false || (await this.pass('firm')) === false) return;
-      await this.#journal.written();
-      if (!this.halted.aborted) await command();
-    };
-    await this.#needAttempts().track(sending());
+    return this.journal.written();
   }
 
   beforeEffect(): Promise<void> | undefined {
@@ -572,7 +504,7 @@ export class Execution implements RunControl, Tenure {
     this.tell({ type: 'closed', end });
   }
 
-  /** Stands in for the code of a durable method or an answer that the agent does not have. */
+  /** Takes the place of the code of a durable method or an answer that the agent does not have. */
   lacksCode(method: string, misfit?: string): Promise<never> {
     this.tell({ type: 'refuse', why: { call: 0, was: method, ...(misfit && { misfit }) } });
     return new Promise(() => undefined);
@@ -592,31 +524,6 @@ export class Execution implements RunControl, Tenure {
     this.#reaction = reaction;
     this.#stall?.cancel();
     this.#carryOut({ type: 'deliver' });
-  }
-
-  async wasRevoked(): Promise<boolean> {
-    return !this.run.isDry && this.#journal.wasRevoked();
-  }
-
-  get hasNamedKeys(): boolean {
-    return this.run.hasNamedKeys;
-  }
-
-  get nextRecorded(): RunControl['nextRecorded'] {
-    return this.state.calls.nextRecorded;
-  }
-
-  async recall(last?: string): Promise<RecalledCall[]> {
-    return this.state.calls.ahead.size === 0 ? [] : recall(this, this.#journal, last);
-  }
-
-  inPlaceOf<T>(vacant: RecalledCall | undefined, call: () => T): T {
-    this.#vacant = vacant?.number;
-    try {
-      return call();
-    } finally {
-      this.#vacant = undefined;
-    }
   }
 }
 

@@ -21,12 +21,6 @@ export function parentSpanIn(tenure: Tenure): TraceContext | undefined {
   return ownSpans.get(tenure) ?? (traceparent === undefined ? undefined : { traceparent });
 }
 
-/** Returns the message with the span of its sending. Call it when the message is written, so that a replay adds none. */
-export function traced(tenure: Tenure, verb: 'call' | 'send', message: Outgoing): Outgoing {
-  const trace = markSending(tenure, `${verb} ${nameOf(message)}`, { 'quorate.agent': message.agent });
-  return trace === undefined ? message : { ...message, trace };
-}
-
 /** Records the moment at which a run sends something. Returns the `traceparent` for its receivers. */
 export function markSending(tenure: Tenure, name: string, details?: Record<string, string>): string | undefined {
   const { telemetry } = tenure.run.store;
@@ -45,7 +39,7 @@ export function markSending(tenure: Tenure, name: string, details?: Record<strin
 export function traceReceiver(telemetry: Telemetry, tenure: Tenure, receiver: Address): void {
   if (tenure.over.aborted) return;
   const span = telemetry.begin({
-    name: nameOf(receiver),
+    name: spanNameOf(receiver),
     kind: 'consumer',
     parent: parentSpanIn(tenure),
     agent: { id: receiver.agent, kind: kindAbove(receiver.agent) },
@@ -56,7 +50,7 @@ export function traceReceiver(telemetry: Telemetry, tenure: Tenure, receiver: Ad
 }
 
 /** Tools group spans by their names, so a name has the kind and not the agent. */
-const nameOf = ({ agent, method }: Address): string => `${kindAbove(agent)}/${method}`;
+export const spanNameOf = ({ agent, method }: Address): string => `${kindAbove(agent)}/${method}`;
 
 function errorOf({ id, state }: Tenure): Error {
   const value = state.entries.at(-1)?.value;

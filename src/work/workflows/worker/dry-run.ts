@@ -13,6 +13,7 @@ import type { Value } from '../../../base/value.ts';
 import { type CommandClient, ReadingClient, type StateReader, type Store } from '../../../protocols/store/store.ts';
 import { failureIn, stuckError } from '../failures.ts';
 import { flowOver } from '../flow/flow.ts';
+import type { Verbs } from '../flow/verb.ts';
 import { openRunsSchema } from '../journal/replies.ts';
 import { unmarked } from '../journal/rows/message.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
@@ -94,6 +95,7 @@ export const readingStore = (store: Store, reader: StateReader): ReadingStore =>
 
 export interface DryCode {
   readonly code: (flow: MeshFlow, input: never, execution: Execution) => unknown;
+  readonly verbs: Verbs;
   readonly patches: PatchList;
   /** The asynchronous context of the code. Default: that of the caller. */
   readonly context?: OwnContext;
@@ -102,7 +104,7 @@ export interface DryCode {
 export async function dryRun(
   store: ReadingStore,
   run: RunToReplay,
-  { code, patches, context = new OwnContext() }: DryCode,
+  { code, verbs, patches, context = new OwnContext() }: DryCode,
   { signal, stallMs, isFinished, premise }: DryRunOptions,
 ): Promise<Replayed> {
   const { clock, client } = store;
@@ -131,7 +133,7 @@ export async function dryRun(
     childrenOf: () => undefined,
     endOf: () => undefined,
     onEnded: () => undefined,
-    code: (self, input) => code(flowOver(self, run, never), input as never, self),
+    code: (self, input) => code(flowOver(self, verbs, run, never), input as never, self),
     patches,
     stall: { ms: stallMs, isExcused: () => client.reads > 0 },
     onSend() {

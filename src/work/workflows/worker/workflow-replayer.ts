@@ -2,16 +2,27 @@
 
 import { forwarded } from '../../../base/forwarding.ts';
 import type { Store } from '../../../protocols/store/store.ts';
+import type { Verbs } from '../flow/verb.ts';
 import type { PatchList } from '../patches.ts';
 import type { Definitions } from './definitions.ts';
-import { type DryRunOptions, dryRun, type Replayed, type Replayer, type RunToReplay, readingStore } from './dry-run.ts';
+import {
+  type DryCode,
+  type DryRunOptions,
+  dryRun,
+  type Replayed,
+  type Replayer,
+  type RunToReplay,
+  readingStore,
+} from './dry-run.ts';
 
 export class WorkflowReplayer implements Replayer {
   readonly #store: Store;
+  readonly #verbs: Verbs;
   readonly #definitions: Definitions;
 
-  constructor(store: Store, definitions: Definitions) {
+  constructor(store: Store, verbs: Verbs, definitions: Definitions) {
     this.#store = store;
+    this.#verbs = verbs;
     this.#definitions = definitions;
   }
 
@@ -48,6 +59,7 @@ export class WorkflowReplayer implements Replayer {
     if (!run.hasBegun) return {};
     const { code, patches } = definition;
     const store = readingStore(this.#store, options.reader);
-    return dryRun(store, { ...run, version }, { code: (flow, input) => code(flow, input), patches }, options);
+    const dry: DryCode = { code: (flow, input) => code(flow, input), verbs: this.#verbs, patches };
+    return dryRun(store, { ...run, version }, dry, options);
   }
 }

@@ -10,6 +10,7 @@ import type { Value } from '../../../base/value.ts';
 import { isExpected, type Store } from '../../../protocols/store/store.ts';
 import type { RunEnd } from '../failures.ts';
 import { flowOver } from '../flow/flow.ts';
+import type { Verbs } from '../flow/verb.ts';
 import { type Written, workerLeaseMs } from '../journal/commands.ts';
 import type { Child } from '../run/children.ts';
 import { Execution, type HostedRun } from '../run/execution.ts';
@@ -29,6 +30,7 @@ import { WorkflowReplayer } from './workflow-replayer.ts';
 
 export interface WorkerParts {
   readonly store: RunStore;
+  readonly verbs: Verbs;
   /** The worker aborts this controller when it has stopped. */
   readonly stopping: AbortController;
   /** This node's worker for another home, whose definitions and slots this one shares. */
@@ -60,6 +62,7 @@ const leaveMs = 1_000;
 
 export class WorkflowWorker {
   readonly store: Store;
+  readonly verbs: Verbs;
   readonly replayer: WorkflowReplayer;
   /** Set in tests that replay each finished run. The worker beside this one uses it too. */
   audit: Audit | undefined;
@@ -96,6 +99,7 @@ export class WorkflowWorker {
     const { store } = parts;
     const stopping = parts.stopping.signal;
     this.store = store;
+    this.verbs = parts.verbs;
     this.#parts = parts;
     this.#questions = new SharedQuestions(parts.store);
     this.#turns = new Turns(store.clock);
@@ -119,7 +123,7 @@ export class WorkflowWorker {
     const watcher = { now: () => store.clock.now(), onFirstWaiter };
     this.#definitions =
       beside === undefined ? new Definitions((count) => new Semaphore(count, watcher)) : beside.#definitions;
-    this.replayer = new WorkflowReplayer(store, this.#definitions);
+    this.replayer = new WorkflowReplayer(store, parts.verbs, this.#definitions);
     this.#rescue = new Rescue(store, this.replayer);
     this.#registration = new WorkerRegistration({
       store,
@@ -359,7 +363,12 @@ export class WorkflowWorker {
       code: (self, input) =>
         code(
           // A replay gives the run a new token, so that what its code writes begins again too.
-          flowOver(self, { version, subject, agent: agent?.id }, () => void this.#handOver(self, store.self)),
+          flowOver(
+            self,
+            this.verbs,
+            { version, subject, agent: agent?.id },
+            () => void this.#handOver(self, store.self),
+          ),
           input as never,
         ),
       childrenOf: (run) => this.#find(run)?.children,

@@ -6,14 +6,15 @@ import { checkCall, oneOf, wholeFrom } from '../../../../base/checks/arguments.t
 import { defensiveCopy } from '../../../../base/encoding/payload-copy.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { pause } from '../../../../base/runtime/clock.ts';
+import { wire } from '../../../../base/served-calls.ts';
 import { NonRetryableError } from '../../../../base/thrown.ts';
 import { type Criteria, compileCriteria } from '../../../../crdt/registry/criteria.ts';
 import { type FindOptions, type FoundAgent, type FoundAgents, maxFound } from '../../../../crdt/registry/search.ts';
-import type { Flow } from '../../calls.ts';
 import type { FlowServices } from '../../flow-services.ts';
 import { heldUp } from '../../handles/delays.ts';
-import type { MeshFlow } from '../../mesh-flow.ts';
 import { inRun, type RunStore, zoneOfRun } from '../../run/tenure.ts';
+import type { FlowRun } from '../flow-run.ts';
+import { defineVerb, servedCall } from '../verb.ts';
 
 const findArguments = v.object({
   first: v.optional(wholeFrom(1, maxFound)),
@@ -24,12 +25,27 @@ const findArguments = v.object({
 const retries = 120;
 const againMs = 2_000;
 
-export async function flowFind(
-  flow: Pick<Flow, 'step'>,
-  { id, store }: { readonly id: string; readonly store: RunStore },
-  ...[given, options]: Parameters<MeshFlow['find']>
+export const findVerb = defineVerb({
+  name: 'find',
+  returns: 'promise',
+  check: (criteria, options) => ({ criteria, options: checkCall('flow.find', findArguments, options) }),
+  perform: (run, { criteria, options }) => findAll(run, criteria, options),
+  served: [
+    servedCall({
+      type: 'find',
+      fields: { criteria: v.any(), options: v.object(wire.unchecked('first', 'partial', 'scope')) },
+      needs: () => [{ verb: 'read', resource: 'agents', name: undefined }],
+      perform: async ({ criteria, options }, { flow, maySee }) =>
+        (await flow.find(criteria, options)).filter(({ id }) => maySee(id)),
+    }),
+  ],
+});
+
+async function findAll(
+  { id, store, flow }: FlowRun,
+  given: Criteria,
+  { first, scope, partial }: v.InferOutput<typeof findArguments>,
 ): Promise<readonly FoundAgent[]> {
-  const { first, scope, partial } = checkCall('flow.find', findArguments, options);
   const home = scope !== 'cluster' ? zoneOfRun(store, id) : undefined;
   const criteria = defensiveCopy(given);
   compileCriteria(criteria); // A mistake is thrown at once, and not retried.

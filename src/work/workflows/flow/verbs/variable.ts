@@ -6,14 +6,16 @@ import { agentOfRun } from '../../../../base/access/owned-ids.ts';
 import { ignorePromise } from '../../../../base/catching.ts';
 import { checked } from '../../../../base/checks/arguments.ts';
 import { isQuorateError } from '../../../../base/errors.ts';
+import { type Serving, wire } from '../../../../base/served-calls.ts';
 import type { Value } from '../../../../base/value.ts';
 import { variableName } from '../../../../protocols/variables/definition.ts';
 import type { Caller } from '../../../../protocols/variables/learning/caller.ts';
 import type { ObservedVariable } from '../../../../protocols/variables/variables.ts';
-import type { Flow } from '../../calls.ts';
 import type { FlowServices } from '../../flow-services.ts';
-import type { FlowVariable } from '../../mesh-flow.ts';
+import type { FlowVariable, MeshFlow } from '../../mesh-flow.ts';
 import { inRun } from '../../run/tenure.ts';
+import type { FlowRun } from '../flow-run.ts';
+import { defineVerb, servedCall } from '../verb.ts';
 
 const variableArguments = v.object({ name: variableName });
 /** Leaves room for the verb in the name of a step. */
@@ -22,12 +24,57 @@ const maxShownLength = 200;
 const suggestions = new WeakMap<object, readonly unknown[]>();
 const maxSuggestions = 256;
 
-export function flowVariable<T>(
-  flow: Pick<Flow, 'step'>,
-  services: FlowServices | undefined,
-  name: string,
-): FlowVariable<T> {
-  checked(variableArguments, { name });
+export const variableVerb = defineVerb({
+  name: 'variable',
+  returns: 'value',
+  check: (name) => checked(variableArguments, { name }),
+  perform: (run, { name }) => flowVariable(run, name),
+  served: [
+    servedCall({
+      type: 'get',
+      fields: { name: wire.text, ...wire.unchecked('context') },
+      needs: ({ name }) => [{ verb: 'read', resource: 'variables', name }],
+      perform: ({ name, context }, { flow }) => flow.variable(name).get({ context }),
+    }),
+    servedCall({
+      type: 'suggest',
+      fields: { name: wire.text },
+      needs: ({ name }) => [{ verb: 'read', resource: 'variables', name }],
+      perform: ({ name }, { flow }) => flow.variable(name).suggest(),
+    }),
+    servedCall({
+      type: 'report',
+      fields: { name: wire.text, score: v.any(), value: wire.value, ...wire.unchecked('context') },
+      needs: ({ name }) => [{ verb: 'report', resource: 'variables', name }],
+      perform: ({ name, score, value, context }, { flow }) =>
+        flow.variable<unknown>(name).report(score, { value, context }),
+    }),
+    servedCall({
+      type: 'trial',
+      fields: { name: wire.text, options: v.object(wire.unchecked('context', 'among', 'user', 'subject')) },
+      needs: ({ name, options }) => [
+        { verb: options.subject === undefined ? 'try' : 'manage', resource: 'variables', name },
+      ],
+      perform: ({ name, options }, by) =>
+        by.flow.variable(name).trial({ ...options, subject: options.subject ?? confinedTo(by, name) }),
+    }),
+    servedCall({
+      type: 'rate',
+      fields: { name: wire.text, ticket: v.any(), score: v.any(), ...wire.unchecked('subject') },
+      needs: ({ name, subject }) => [{ verb: subject === undefined ? 'rate' : 'manage', resource: 'variables', name }],
+      perform: ({ name, ticket, score, subject }, by) =>
+        by.flow.variable(name).rate(ticket, score, { subject: subject ?? confinedTo(by, name) }),
+    }),
+  ],
+});
+
+/** Without `manage`, a client has only the trials of the run's subject, or its own if the run has no subject. */
+function confinedTo({ client, flow }: Serving<MeshFlow>, variable: string): string | undefined {
+  if (client === undefined || client.may({ verb: 'manage', resource: 'variables', name: variable })) return undefined;
+  return flow.subject ?? client.subject;
+}
+
+function flowVariable<T>({ flow, store: { services } }: FlowRun, name: string): FlowVariable<T> {
   function step<Result>(verb: string, use: (variable: ObservedVariable) => unknown): Promise<Result> {
     const run = async (): Promise<unknown> => {
       // A dry run has no services, but begins no step either.
