@@ -6,6 +6,7 @@ import { basename, join } from 'node:path';
  *
  *   base ← storage, crdt, p2p ← protocols ← work ← agents ← migrate ← node ← control ← index.ts ← integrations ← cli
  *
+ * A feature imports these layers, and they get it only from the lists that lie directly in `src/features`.
  * Type imports count like any other import: a layer that uses another's types depends on that layer.
  * `test/tooling/import-rules.slow.test.ts` plants violations and checks that each of these rules reports them.
  *
@@ -63,15 +64,15 @@ const orders = {
   'work/workflows': [
     ['worker', 'proxies'],
     ['flow'],
+    ['waits'],
     ['handles'],
-    ['round-records'],
     ['run', 'deadlocks'],
+    ['wait-kind.ts'],
     ['failures.ts', 'flow-services.ts'],
     ['journal', 'workflows.ts'],
     ['mesh-flow.ts'],
-    ['allocation'],
-    ['messages.ts', 'rounds'],
-    ['calls.ts', 'step.ts', 'patches.ts', 'hold-ups.ts'],
+    ['agent-named.ts'],
+    ['agent-definition.ts', 'calls.ts', 'step.ts', 'patches.ts', 'hold-ups.ts'],
   ],
   agents: [['teams'], ['durable', 'supervised'], ['shared'], ['api']],
   'agents/durable': [['definition', 'deploys', 'views'], ['sleep'], ['calls', 'search']],
@@ -107,6 +108,53 @@ const rulesOfOrder = ([folder, rows]) => [
   ),
 ];
 
+const inFeature = '^src/features/[^/]+/';
+export const featureLists = '^src/features/[^/]+$';
+
+/** The features that others build on, from the bottom. Each may import only itself and those before it. */
+const stackedFeatures = ['messages', 'rounds', 'allocation'];
+
+const rulesOfFeatures = [
+  ...stackedFeatures.map((name, at) =>
+    rule(
+      'features-in-order',
+      'Let the later feature declare this, or move it into the earlier one.',
+      { path: partsOf('features', name) },
+      { path: layers('features'), pathNot: partsOf('features', ...stackedFeatures.slice(0, at + 1)) },
+    ),
+  ),
+  rule(
+    'core-knows-no-feature',
+    'Let the feature declare this, and add it to a list in src/features.',
+    { path: '^src/', pathNot: [top, layers('features', 'browser/features', 'testing', 'cli', 'client')] },
+    { path: inFeature },
+  ),
+  rule(
+    'faces-use-no-feature-internals',
+    'The command line and the client may use only the operations and the public types of a feature.',
+    { path: layers('cli', 'client') },
+    { path: inFeature, pathNot: `${inFeature}(api|control)/` },
+  ),
+  rule(
+    'lists-are-handed-down',
+    'Take this list as a parameter from the node. Only the public types in features/api.ts are for all layers.',
+    { path: '^src/', pathNot: [top, layers('features', 'browser', 'testing', 'control', 'node')] },
+    { path: featureLists, pathNot: '/api\\.ts$' },
+  ),
+  rule(
+    'features-know-no-faces',
+    'Only the folder control/ of a feature may use src/control, and none may use what lies above that.',
+    { path: inFeature, pathNot: `${inFeature}control/` },
+    { path: above('node') },
+  ),
+  rule(
+    'validators-know-no-node',
+    'Reducers also run without a node, as in a restore.',
+    { path: `${inFeature}validator/` },
+    { path: [layers('node'), `${inFeature}(node|flow|control)/`] },
+  ),
+];
+
 /** Files whose types are public. The options files also hold their schemas, which their types do not expose. */
 const publicTypes = entries
   .map((face) => readFileSync(join(import.meta.dirname, `src/${face}.ts`), 'utf8'))
@@ -116,15 +164,7 @@ const publicTypes = entries
 export default {
   forbidden: [
     rule('no-cycles', 'Merge files that import each other, or extract what they share.', {}, { circular: true }),
-    {
-      ...rule(
-        'no-cycles-of-folders',
-        'Move what both need into the lower folder.',
-        { path: '^src/', pathNot: layers('cli').replace(/\/$/, '') },
-        { circular: true },
-      ),
-      scope: 'folder',
-    },
+    ...rulesOfFeatures,
     rule(
       'public-types-stand-alone',
       'Valibot is no part of the public interface. Write the type out, and check it in another file.',
@@ -161,8 +201,8 @@ export default {
     ),
     rule(
       'agents-use-public-coordination',
-      'Agents use locks and votes as applications do. Only the list of reducers needs more.',
-      { path: layers('agents'), pathNot: '^src/agents/reducers\\.ts$' },
+      'Agents use locks and votes as applications do.',
+      { path: layers('agents') },
       { path: layers('protocols/coordination'), pathNot: '/coordination\\.ts$' },
     ),
     rule(
@@ -204,7 +244,7 @@ export default {
     rule(
       'control-attaches-to-a-mesh',
       'The control socket serves an assembled mesh, and must not import its internals.',
-      { path: layers('control') },
+      { path: layers('control', 'features/[^/]+/control') },
       { path: [internals, layers('storage', 'cli', 'integrations'), top], pathNot: '^src/node/(mesh|options)\\.ts$' },
     ),
     rule(

@@ -33,6 +33,7 @@ const inSlowAndRelease: readonly Check[] = [
   // Biome interprets this one plugin, which takes about as long as all of `lint`.
   { name: 'catches', command: ['biome', 'lint', '--error-on-warnings', '--only=plugin', 'src'] },
   { name: 'imports', command: ['depcruise', '--config', '.dependency-cruiser.mjs', ...importedFolders] },
+  { name: 'folders', command: ['depcruise', '--config', '.dependency-cruiser-folders.mjs', 'src'] },
   { name: 'dead-code', command: ['knip'] },
   { name: 'dependencies', command: ['knip', '--production', '--workspace', '.', '--include', 'dependencies'] },
   { name: 'reference', command: script('reference', '--check') },

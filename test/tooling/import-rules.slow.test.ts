@@ -6,7 +6,11 @@ import { cruise, type ICruiseResult } from 'dependency-cruiser';
 import extractDepcruiseConfig from 'dependency-cruiser/config-utl/extract-depcruise-config';
 import { afterAll, describe, expect, it } from 'vitest';
 
-const rules = await extractDepcruiseConfig(join(import.meta.dirname, '../../.dependency-cruiser.mjs'));
+const ruleSets = await Promise.all(
+  ['.dependency-cruiser.mjs', '.dependency-cruiser-folders.mjs'].map((name) =>
+    extractDepcruiseConfig(join(import.meta.dirname, '../..', name)),
+  ),
+);
 
 const packages = ['yjs', 'libp2p', 'commander', 'valibot', 'vitest'];
 const folders: string[] = [];
@@ -36,11 +40,15 @@ async function brokenRules(files: Record<string, readonly string[]>, keyword = '
       `${imports.map((path, i) => `${keyword} * as i${i} from '${path}';`).join('\n')}\nexport type A = 1;\n`,
     );
   }
-  // Only the compiler settings are left out: they name this project's folders.
-  const { tsConfig: _, ...options } = rules.options ?? {};
   const tops = [...new Set(Object.keys(files).map((name) => name.split('/')[0] as string))];
-  const { output } = await cruise(tops, { ...options, baseDir: folder, ruleSet: rules, validate: true });
-  return [...new Set((output as ICruiseResult).summary.violations.map((violation) => violation.rule.name))].sort();
+  const broken = new Set<string>();
+  for (const rules of ruleSets) {
+    // Only the compiler settings are left out: they name this project's folders.
+    const { tsConfig: _, ...options } = rules.options ?? {};
+    const { output } = await cruise(tops, { ...options, baseDir: folder, ruleSet: rules, validate: true });
+    for (const { rule } of (output as ICruiseResult).summary.violations) broken.add(rule.name);
+  }
+  return [...broken].sort();
 }
 
 describe('import rules', () => {
@@ -131,6 +139,31 @@ describe('import rules', () => {
   ])('in %s, put %s above %s', async (folder, high, low) => {
     expect(await brokenBy(`${folder}/${high}`, `${folder}/${low}`)).toEqual([]);
     expect(await brokenBy(`${folder}/${low}`, `${folder}/${high}`)).toEqual([`${posix.basename(folder)}-in-order`]);
+  });
+
+  it.each([
+    ...['base', 'protocols/store', 'work', 'agents', 'migrate', 'node', 'control', 'integrations'].map((layer) => [
+      'core-knows-no-feature',
+      `${layer}/a`,
+      'features/any/api/a',
+    ]),
+    ['faces-use-no-feature-internals', 'cli/a', 'features/any/node/a'],
+    ['lists-are-handed-down', 'work/a', 'features/waits'],
+    ['features-in-order', 'features/messages/a', 'features/rounds/a'],
+    ['features-in-order', 'features/rounds/a', 'features/links/a'],
+    ['features-know-no-faces', 'features/any/node/a', 'control/a'],
+    ['control-attaches-to-a-mesh', 'features/any/control/a', 'work/a'],
+    ['validators-know-no-node', 'features/any/validator/a', 'node/a'],
+  ])('%s: %s may not import %s', async (name, from, to) => expect(await brokenBy(from, to)).toEqual([name]));
+
+  it('let the node list a feature that builds on it', async () => {
+    const files = {
+      'src/node/service.ts': [],
+      'src/features/any/service.ts': ['../../node/service.ts'],
+      'src/features/services.ts': ['./any/service.ts'],
+      'src/node/services.ts': ['../features/services.ts'],
+    };
+    expect(await brokenRules(files)).toEqual([]);
   });
 
   it('keep durable and supervised agents apart', async () => {

@@ -16,8 +16,8 @@ import { isKeyExposed, isOpenToOthers, type System, systemOf } from '../../base/
 import { describeVersion, tooOld } from '../../base/version.ts';
 import { featureGroups } from '../../features/operations.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import type { MeshOptions } from '../../node/options.ts';
 import { lacksRoot } from '../default-home.ts';
+import type { Facts } from '../facts.ts';
 import { checkZone, diagnoseAgreement } from './agreement.ts';
 import { describeArchive } from './archive.ts';
 import { checkRefusals } from './refusals.ts';
@@ -26,14 +26,9 @@ import { diagnoseTuning } from './tuning.ts';
 type Status = ReturnType<Mesh['status']>;
 type Checkups = Awaited<ReturnType<Mesh['membership']['checkups']>>;
 
-/** The options that the node was started with, which `mesh.status()` does not include. */
-export interface DiagnosisFacts {
-  readonly options: Pick<MeshOptions, 'bootstrap'>;
-}
-
 const dialTimeoutMs = 3_000;
 
-export async function diagnose(mesh: Mesh, facts: DiagnosisFacts, signal: AbortSignal): Promise<Finding[]> {
+export async function diagnose(mesh: Mesh, facts: Pick<Facts, 'options'>, signal: AbortSignal): Promise<Finding[]> {
   const status = mesh.status();
   // If the application did not pass `bootstrap` to `serveControl`, only the failed addresses can be checked.
   const { bootstrap = status.joinFailures.map(({ address }) => address) } = facts.options;
