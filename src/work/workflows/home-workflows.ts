@@ -41,7 +41,7 @@ export class HomeWorkflows implements Workflows {
   constructor(homes: Homes, storeOf: (home: Home) => Store, warn?: (message: string) => void) {
     this.#homes = homes;
     this.patientSteps = new PatientSteps(homes);
-    // A durable call starts its children in its own home, so this node offers its workflows there too.
+    // A durable call starts its children in its own home, so this node serves its workflows there too.
     this.#all = new PerHome(
       (home) => new MeshWorkflows(storeOf(home), warn, home === homes.own ? { beside: this.root.worker } : {}),
     );

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { realClock, seededRng } from '../../../src/base/runtime/clock.ts';
-import { type Market, type Offer, roomOf } from '../../../src/features/allocation/planning/assignment.ts';
+import { type Market, type Quote, roomOf } from '../../../src/features/allocation/planning/assignment.ts';
 import { plan } from '../../../src/features/allocation/planning/plan.ts';
 import type { Solve } from '../../../src/features/allocation/solver/program.ts';
 import { solverFor } from '../../../src/features/allocation/solver/solver.ts';
@@ -8,7 +8,7 @@ import { solverFor } from '../../../src/features/allocation/solver/solver.ts';
 const unlimited = Number.POSITIVE_INFINITY;
 const solver = { solve: solverFor(realClock), solveMs: 600_000 };
 const times = <T>(length: number, make: (at: number) => T): T[] => Array.from({ length }, (_, at) => make(at));
-const totalOf = (wins: readonly Offer[]): number => wins.reduce((sum, { price }) => sum + price, 0);
+const totalOf = (wins: readonly Quote[]): number => wins.reduce((sum, { price }) => sum + price, 0);
 
 /** Prices are exact in floating point, at any scale, and some are a billion times the others. */
 function drawMarket(seed: number): Market {
@@ -18,24 +18,24 @@ function drawMarket(seed: number): Market {
   const price = (): number => scale * (rng.below(12) === 0 ? 2 ** 30 : rng.below(9));
   const supply = times(1 + rng.below(4), () => 1 + rng.below(2));
   const rooms = times(1 + rng.below(3), () => roomOf(orNone(rng.below(4)), orNone(scale * rng.below(16))));
-  const offers = supply.flatMap((_, lot) => rooms.map((_, bidder) => ({ lot, bidder, price: price() })));
-  return { goal: seed % 2 ? 'lowestCost' : 'highestBid', supply, rooms, offers: offers.filter(() => rng.below(5) > 0) };
+  const quotes = supply.flatMap((_, lot) => rooms.map((_, bidder) => ({ lot, bidder, price: price() })));
+  return { goal: seed % 2 ? 'lowestCost' : 'highestBid', supply, rooms, quotes: quotes.filter(() => rng.below(5) > 0) };
 }
 
-const fits = ({ supply, rooms }: Market, wins: readonly Offer[]): boolean =>
+const fits = ({ supply, rooms }: Market, wins: readonly Quote[]): boolean =>
   supply.every((units, at) => wins.filter(({ lot }) => lot === at).length <= units) &&
   rooms.every(({ capacity, budget }, at) => {
     const own = wins.filter(({ bidder }) => bidder === at);
     return own.length <= capacity && totalOf(own) <= budget;
   });
 
-function* everyPlan(market: Market, wins: readonly Offer[] = [], from = 0): Generator<readonly Offer[]> {
+function* everyPlan(market: Market, wins: readonly Quote[] = [], from = 0): Generator<readonly Quote[]> {
   if (!fits(market, wins)) return;
   yield wins;
-  for (let at = from; at < market.offers.length; at++) yield* everyPlan(market, [...wins, market.offers[at]!], at);
+  for (let at = from; at < market.quotes.length; at++) yield* everyPlan(market, [...wins, market.quotes[at]!], at);
 }
 
-const scoreOf = ({ goal }: Market, wins: readonly Offer[]): [number, number] =>
+const scoreOf = ({ goal }: Market, wins: readonly Quote[]): [number, number] =>
   goal === 'lowestCost' ? [wins.length, -totalOf(wins)] : [0, totalOf(wins)];
 
 test('a plan is as good as the best that brute force finds', async () => {
@@ -54,14 +54,14 @@ test('a plan keeps every limit and wastes no room, whatever the solver returns',
     const rng = seededRng(seed);
     const solve: Solve = async ({ costs }) => ({ values: costs.map(() => 4 * rng.float() - 1) });
     const { wins } = await plan(market, { ...solver, solve });
-    const further = market.offers.filter((offer) => fits(market, [...wins, offer]));
+    const further = market.quotes.filter((quote) => fits(market, [...wins, quote]));
     expect([fits(market, wins), further], `seed ${seed}`).toEqual([true, []]);
   }
 });
 
 test('0.1 and 0.2 fit into a budget of 0.3', async () => {
-  const offers = [0.1, 0.2].map((price, lot) => ({ lot, bidder: 0, price }));
-  const { wins } = await plan({ goal: 'highestBid', supply: [1, 1], rooms: [roomOf(2, 0.3)], offers }, solver);
+  const quotes = [0.1, 0.2].map((price, lot) => ({ lot, bidder: 0, price }));
+  const { wins } = await plan({ goal: 'highestBid', supply: [1, 1], rooms: [roomOf(2, 0.3)], quotes }, solver);
   expect(wins).toHaveLength(2);
 });
 
@@ -71,7 +71,7 @@ describe('a market that is too hard to solve', () => {
     goal: 'highestBid',
     supply: times(100, () => 1),
     rooms: times(20, () => roomOf(unlimited, 5)),
-    offers: times(2_000, (at) => ({ lot: at % 100, bidder: Math.floor(at / 100), price: 1 + rng.float() })),
+    quotes: times(2_000, (at) => ({ lot: at % 100, bidder: Math.floor(at / 100), price: 1 + rng.float() })),
   };
 
   test('gets a plan that says so', async () => {

@@ -1,5 +1,5 @@
 /**
- * Tries durable calls dry against the kinds that this process defines. Each gets a stand-in for its agent: an instance
+ * Tries durable calls dry against the kinds that this process defines. Each gets a dummy of its agent: an instance
  * that is made from the stored state, holds nothing, is not registered, and whose saves, alarms and streams go nowhere.
  */
 

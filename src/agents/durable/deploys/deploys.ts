@@ -94,7 +94,7 @@ export class Deploys implements DeployControl {
         if (this.#hasStopped) return;
         for (const served of home === undefined ? [homes.root] : servedBy(homes)) this.#rescues.at(served).look();
       };
-      // Clients with the same offer share one definition, so its code may change whenever one comes or goes.
+      // Clients with the same manifest share one definition, so its code may change whenever one comes or goes.
       if (copies in kind.factory) (kind.factory[copies] as WatchCopies)(look);
       else look();
     }

@@ -79,7 +79,7 @@ async function allocate<Lot>(flow: Flow, clock: Clock, tender: Tender<Lot>): Pro
   }));
   const ledger = new Ledger(tender, lots.length, bids);
   const order = drawOrder(bids.length, round.id);
-  const offer = ({ lot: index, unit, bidder, price }: Win): Promise<Reply> => {
+  const propose = ({ lot: index, unit, bidder, price }: Win): Promise<Reply> => {
     // A lost `flow.race` withdraws the round's wait, even after that has ended.
     const withdrawal = waitBehind(asked)?.withdrawal;
     if (withdrawal !== undefined) throw withdrawal;
@@ -95,7 +95,7 @@ async function allocate<Lot>(flow: Flow, clock: Clock, tender: Tender<Lot>): Pro
     unproven ??= planned.unproven;
     const expected = ledger.settled + planned.wins.length;
     const winners = Map.groupBy(ledger.withUnits(planned.wins), ({ bidder }) => bidder);
-    await Promise.all(Array.from(winners, ([bidder, wins]) => offerInBatches(ledger, bidder, wins, offer)));
+    await Promise.all(Array.from(winners, ([bidder, wins]) => proposeInBatches(ledger, bidder, wins, propose)));
     if (ledger.settled === expected) return conclude(tender, round, ledger, unproven);
   }
 }
@@ -107,16 +107,16 @@ function drawOrder(bidders: number, round: string): number[] {
   return draws.sort((a, b) => a.draw - b.draw).map(({ bidder }) => bidder);
 }
 
-async function offerInBatches(
+async function proposeInBatches(
   ledger: Ledger,
   bidder: number,
   wins: readonly Win[],
-  offer: (win: Win) => Promise<Reply>,
+  propose: (win: Win) => Promise<Reply>,
 ): Promise<void> {
   for (let from = 0; from < wins.length; from += batchSize) {
-    const batch = wins.slice(from, from + batchSize).filter((win) => ledger.mayOffer(win));
+    const batch = wins.slice(from, from + batchSize).filter((win) => ledger.mayAward(win));
     if (batch.length === 0) continue;
-    ledger.record(bidder, await Promise.all(batch.map(async (win) => [win, await offer(win)] as const)));
+    ledger.record(bidder, await Promise.all(batch.map(async (win) => [win, await propose(win)] as const)));
   }
 }
 
@@ -156,7 +156,7 @@ function conclude<Lot>(
   const awards = ledger.awards();
   const unawarded = ledger.unawarded();
   const total = awards.reduce((sum, { price }) => sum + price, 0);
-  const counts = { awarded: awards.length, offered: lots.length * units };
+  const counts = { awarded: awards.length, available: lots.length * units };
   const reason = reasonFor({ goal, ...counts, total, declined, unproven }, round.answers);
   const summary = { reason, total, declined, optimal: unproven === undefined };
   round.decide({

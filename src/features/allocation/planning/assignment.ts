@@ -2,7 +2,7 @@
 import type { AllocationGoal } from '../api/allocation.ts';
 
 /** `lot` and `bidder` are positions in the market's lists. */
-export interface Offer {
+export interface Quote {
   readonly lot: number;
   readonly bidder: number;
   readonly price: number;
@@ -21,8 +21,8 @@ export interface Market {
   /** The units of each lot. */
   readonly supply: readonly number[];
   readonly rooms: readonly Readonly<Room>[];
-  /** Between equal prices, the earlier offer comes first. */
-  readonly offers: readonly Offer[];
+  /** Between equal prices, the earlier quote comes first. */
+  readonly quotes: readonly Quote[];
 }
 
 /** In floating point, 0.1 + 0.2 exceeds 0.3. A budget allows for that much, and no more. */
@@ -46,7 +46,7 @@ export function occupy(room: Room, price: number, units: number): void {
 }
 
 export class Assignment {
-  /** The units that each offer wins. */
+  /** The units that each quote wins. */
   readonly units: Float64Array;
   readonly #market: Market;
   readonly #supply: number[];
@@ -54,12 +54,12 @@ export class Assignment {
   count = 0;
   total = 0;
 
-  /** Takes as much of `wanted` as fits, and then whatever else fits, both in the order of the offers. */
+  /** Takes as much of `wanted` as fits, and then whatever else fits, both in the order of the quotes. */
   constructor(market: Market, wanted?: Float64Array) {
     this.#market = market;
     this.#supply = [...market.supply];
     this.#rooms = market.rooms.map((room) => ({ ...room }));
-    this.units = new Float64Array(market.offers.length);
+    this.units = new Float64Array(market.quotes.length);
     if (wanted !== undefined) this.#fill(wanted);
     this.#fill();
   }
@@ -83,12 +83,12 @@ export class Assignment {
     this.#fill();
   }
 
-  /** Returns the groups of offers with the same lot and price, of which one has won. */
+  /** Returns the groups of quotes with the same lot and price, of which one has won. */
   #ties(): number[][] {
-    const { offers, supply } = this.#market;
+    const { quotes, supply } = this.#market;
     const byLot = supply.map(() => new Map<number, number[]>());
-    for (const [at, { lot, price }] of offers.entries()) if (this.units[at] !== 0) byLot[lot]?.set(price, []);
-    for (const [at, { lot, price }] of offers.entries()) byLot[lot]?.get(price)?.push(at);
+    for (const [at, { lot, price }] of quotes.entries()) if (this.units[at] !== 0) byLot[lot]?.set(price, []);
+    for (const [at, { lot, price }] of quotes.entries()) byLot[lot]?.get(price)?.push(at);
     return byLot.flatMap((byPrice) => [...byPrice.values()]);
   }
 
@@ -96,7 +96,7 @@ export class Assignment {
     let from = { at: -1, held: 0 };
     let to = { at: -1, held: Number.POSITIVE_INFINITY };
     for (const at of tie) {
-      const { bidder, price } = this.#market.offers[at] as Offer;
+      const { bidder, price } = this.#market.quotes[at] as Quote;
       const room = this.#rooms[bidder] as Room;
       if (room.held > from.held && this.units[at] !== 0) from = { at, held: room.held };
       if (room.held < to.held && unitsThatFit(room, price) > 0) to = { at, held: room.held };
@@ -108,7 +108,7 @@ export class Assignment {
   }
 
   #fill(most?: Float64Array): void {
-    for (const [at, { lot, bidder, price }] of this.#market.offers.entries()) {
+    for (const [at, { lot, bidder, price }] of this.#market.quotes.entries()) {
       const left = this.#supply[lot] as number;
       const units = Math.min(left, most?.[at] ?? left, unitsThatFit(this.#rooms[bidder] as Room, price));
       if (units > 0) this.#add(at, units);
@@ -116,7 +116,7 @@ export class Assignment {
   }
 
   #add(at: number, units: number): void {
-    const { lot, bidder, price } = this.#market.offers[at] as Offer;
+    const { lot, bidder, price } = this.#market.quotes[at] as Quote;
     (this.units[at] as number) += units;
     (this.#supply[lot] as number) -= units;
     occupy(this.#rooms[bidder] as Room, price, units);

@@ -6,7 +6,7 @@
  */
 import type { AgentId } from '../../../base/value.ts';
 import type { AcceptedAward, AllocationBid, AllocationGoal, UnawardedLot } from '../api/allocation.ts';
-import { type Market, type Offer, occupy, type Room, roomOf } from './assignment.ts';
+import { type Market, occupy, type Quote, type Room, roomOf } from './assignment.ts';
 
 export interface Terms {
   readonly goal: AllocationGoal;
@@ -14,8 +14,8 @@ export interface Terms {
   readonly reserve?: number | readonly number[] | undefined;
 }
 
-/** An offer that a plan has chosen for one unit. */
-export interface Win extends Offer {
+/** A quote that a plan has chosen for one unit. */
+export interface Win extends Quote {
   readonly unit: number;
 }
 
@@ -27,7 +27,7 @@ export type Awarded = Omit<AcceptedAward, 'lot' | 'round'>;
 export type Unawarded = Omit<UnawardedLot, 'lot'>;
 
 /**
- * A bidder that declines so many whole batches in a row is offered no more. Its bid is out of date, and each further
+ * A bidder that declines so many whole batches in a row is awarded no more. Its bid is out of date, and each further
  * lot would cost a pass. Open runs replay with this number, so changing it needs a patch.
  */
 const maxDeclinedBatches = 3;
@@ -39,7 +39,7 @@ interface Bidder {
   /** The lots that it has declined, each with the reason. */
   readonly declined: Map<number, string>;
   declinedBatches: number;
-  /** Why it is offered nothing more. */
+  /** Why it is awarded nothing more. */
   out?: string;
 }
 
@@ -71,24 +71,24 @@ export class Ledger {
   /** Returns what is left to plan. `order` lists the bidders as they come between equal prices. */
   market(order: readonly number[]): Market {
     const supply = this.#open.map(({ size }) => size);
-    const offers: Offer[] = [];
+    const quotes: Quote[] = [];
     for (const [lot, units] of supply.entries()) {
       if (units === 0) continue;
       for (const bidder of order) {
         const price = priceOf(this.#bidders[bidder] as Bidder, lot);
-        if (this.#meetsReserve(price, lot) && this.mayOffer({ lot, bidder })) offers.push({ lot, bidder, price });
+        if (this.#meetsReserve(price, lot) && this.mayAward({ lot, bidder })) quotes.push({ lot, bidder, price });
       }
     }
-    return { goal: this.#terms.goal, supply, offers, rooms: this.#bidders.map(({ room }) => room) };
+    return { goal: this.#terms.goal, supply, quotes, rooms: this.#bidders.map(({ room }) => room) };
   }
 
-  /** Gives each of a plan's offers a different open unit of its lot. */
-  withUnits(offers: readonly Offer[]): Win[] {
+  /** Gives each of a plan's quotes a different open unit of its lot. */
+  withUnits(quotes: readonly Quote[]): Win[] {
     const units = this.#open.map((open) => open.values());
-    return offers.map((offer) => ({ ...offer, unit: units[offer.lot]?.next().value as number }));
+    return quotes.map((quote) => ({ ...quote, unit: units[quote.lot]?.next().value as number }));
   }
 
-  mayOffer({ lot, bidder }: Omit<Offer, 'price'>): boolean {
+  mayAward({ lot, bidder }: Omit<Quote, 'price'>): boolean {
     const { out, declined } = this.#bidders[bidder] as Bidder;
     return out === undefined && !declined.has(lot);
   }

@@ -7,11 +7,11 @@
  */
 
 import type { Program, Solve } from '../solver/program.ts';
-import { Assignment, type Market, type Offer, type Room, unitsThatFit } from './assignment.ts';
+import { Assignment, type Market, type Quote, type Room, unitsThatFit } from './assignment.ts';
 
 export interface Plan {
   /** One for each unit that is assigned. */
-  readonly wins: readonly Offer[];
+  readonly wins: readonly Quote[];
   /** Why the plan is not proven optimal. */
   readonly unproven?: string | undefined;
 }
@@ -20,7 +20,7 @@ interface Solver {
   readonly solve: Solve;
   /** The time for searches in whole numbers. */
   readonly solveMs: number;
-  /** Lets the event loop run between two passes over the offers. */
+  /** Lets the event loop run between two passes over the quotes. */
   readonly pause?: () => Promise<void> | undefined;
 }
 
@@ -49,30 +49,30 @@ export async function plan(given: Market, solver: Solver): Promise<Plan> {
   const { best, unproven } = hasBestPrices(market, greedy) ? { best: greedy } : await optimize(market, greedy, solver);
   await solver.pause?.();
   best.spread();
-  const wins: Offer[] = [];
-  for (const [at, offer] of market.offers.entries())
-    for (let left = best.units[at] as number; left > 0; left--) wins.push(offer);
+  const wins: Quote[] = [];
+  for (const [at, quote] of market.quotes.entries())
+    for (let left = best.units[at] as number; left > 0; left--) wins.push(quote);
   return { wins, unproven };
 }
 
-/** Keeps the offers that can win, the best first, and lowers each supply and capacity to what those can use. */
-function tightened({ goal, supply, rooms, offers: all }: Market): Market {
+/** Keeps the quotes that can win, the best first, and lowers each supply and capacity to what those can use. */
+function tightened({ goal, supply, rooms, quotes: all }: Market): Market {
   const sign = goal === 'lowestCost' ? 1 : -1;
-  const offers = all
+  const quotes = all
     .filter(({ lot, bidder, price }) => supply[lot] !== 0 && unitsThatFit(rooms[bidder] as Room, price) > 0)
     .sort((a, b) => sign * (a.price - b.price))
     // The copies lie in memory in their new order, which makes each later pass several times quicker.
     .map(({ lot, bidder, price }) => ({ lot, bidder, price }));
   const wanted = supply.map(() => 0);
   const cheapest = rooms.map(() => Number.POSITIVE_INFINITY);
-  for (const { lot, bidder, price } of offers) {
+  for (const { lot, bidder, price } of quotes) {
     wanted[lot] = supply[lot] as number;
     cheapest[bidder] = Math.min(cheapest[bidder] as number, price);
   }
   const usable = (room: Room, price: number): number => (Number.isFinite(price) ? unitsThatFit(room, price) : 0);
   return {
     goal,
-    offers,
+    quotes,
     supply: wanted,
     rooms: rooms.map((room, at) => ({ ...room, capacity: usable(room, cheapest[at] as number) })),
   };
@@ -81,22 +81,22 @@ function tightened({ goal, supply, rooms, offers: all }: Market): Market {
 const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0);
 
 /** Nothing beats an assignment that gives every unit its best price, so that needs no solver. */
-function hasBestPrices({ supply, offers }: Market, { units, count }: Assignment): boolean {
+function hasBestPrices({ supply, quotes }: Market, { units, count }: Assignment): boolean {
   const best: number[] = [];
-  for (const { lot, price } of offers) best[lot] ??= price;
-  return count === sum(supply) && offers.every(({ lot, price }, at) => units[at] === 0 || price === best[lot]);
+  for (const { lot, price } of quotes) best[lot] ??= price;
+  return count === sum(supply) && quotes.every(({ lot, price }, at) => units[at] === 0 || price === best[lot]);
 }
 
 /** Maximizes the units assigned, and then minimizes their cost. One combined objective would round the prices away. */
 async function optimize(market: Market, greedy: Assignment, solver: Solver): Promise<Search> {
-  const { goal, offers, rooms, supply } = market;
+  const { goal, quotes, rooms, supply } = market;
   const costs = costsOf(market);
   await solver.pause?.();
   if (goal === 'highestBid') return improve(market, greedy, programOf(market, costs, 0), solver);
   const mostUnits = Math.min(sum(supply), sum(rooms.map(({ capacity }) => capacity)));
   if (greedy.count === mostUnits) return improve(market, greedy, programOf(market, costs, mostUnits), solver);
   const half = { ...solver, solveMs: solver.solveMs / 2 };
-  const most = await improve(market, greedy, programOf(market, new Float64Array(offers.length).fill(-1), 0), half);
+  const most = await improve(market, greedy, programOf(market, new Float64Array(quotes.length).fill(-1), 0), half);
   const cheapest = await improve(market, most.best, programOf(market, costs, most.best.count), half);
   return { best: cheapest.best, unproven: most.unproven ?? cheapest.unproven };
 }
@@ -117,8 +117,8 @@ async function improve(market: Market, start: Assignment, program: Program, solv
   return { best, unproven: "the solver's plan exceeded a budget by a rounding error" };
 }
 
-function costsOf({ goal, offers }: Market): Float64Array {
-  const prices = offers.map(({ price }) => price);
+function costsOf({ goal, quotes }: Market): Float64Array {
+  const prices = quotes.map(({ price }) => price);
   const positive = new Float64Array(prices.filter((price) => price > 0)).sort();
   // A low quantile, because bidders name huge costs for the lots that they do not want, and those may be most.
   const typical = positive[Math.floor(positive.length / 64)] ?? 1;
@@ -126,8 +126,8 @@ function costsOf({ goal, offers }: Market): Float64Array {
   return new Float64Array(prices).map((price) => (goal === 'lowestCost' ? price : -price) / unit);
 }
 
-/** Builds the linear program: a column for each offer, and rows for supplies, capacities, budgets and the least count. */
-function programOf({ supply, rooms, offers }: Market, costs: Float64Array, leastCount: number): Program {
+/** Builds the linear program: a column for each quote, and rows for supplies, capacities, budgets and the least count. */
+function programOf({ supply, rooms, quotes }: Market, costs: Float64Array, leastCount: number): Program {
   const capacities = rooms.map(({ capacity }) => capacity);
   const rowUpper = Float64Array.from([...supply, ...capacities, ...rooms.map(() => typicalSize), sum(supply)]);
   const rowLower = new Float64Array(rowUpper.length).fill(Number.NEGATIVE_INFINITY);
@@ -144,7 +144,7 @@ function programOf({ supply, rooms, offers }: Market, costs: Float64Array, least
     indices.push(row);
     values.push(value);
   };
-  for (const { lot, bidder, price } of offers) {
+  for (const { lot, bidder, price } of quotes) {
     const part = price / (rooms[bidder] as Room).budget;
     put(lot, 1);
     put(supply.length + bidder, 1);
@@ -153,5 +153,5 @@ function programOf({ supply, rooms, offers }: Market, costs: Float64Array, least
     starts.push(indices.length);
   }
   const matrix = { starts: new Int32Array(starts), indices: new Int32Array(indices), values: new Float64Array(values) };
-  return { costs, upper: new Float64Array(offers.map(({ lot }) => supply[lot] as number)), rowLower, rowUpper, matrix };
+  return { costs, upper: new Float64Array(quotes.map(({ lot }) => supply[lot] as number)), rowLower, rowUpper, matrix };
 }

@@ -26,8 +26,8 @@ export interface LoadSharingParts {
 
 /** How long runs must queue, and how often the validators are then asked, in milliseconds. */
 const askMs = 1_000;
-/** The most runs that are offered at once. Each move is a command. */
-const maxOffered = 2_000;
+/** The most runs that are shared at once. Each move is a command. */
+const maxShared = 2_000;
 
 export class LoadSharing {
   readonly #parts: LoadSharingParts;
@@ -55,9 +55,9 @@ export class LoadSharing {
         // The latest would wait longest.
         const queued = runsOf(definition)
           .filter(({ execution }) => execution.isQueued)
-          .slice(-maxOffered);
+          .slice(-maxShared);
         for (const [version, runs] of Map.groupBy(queued, (run) => run.version))
-          await this.#offer(definition, version, runs);
+          await this.#shareRuns(definition, version, runs);
       }
     } catch (error) {
       if (!stopping.aborted && !isExpected(error)) store.onError(error, 'sharing runs of workflows');
@@ -66,7 +66,7 @@ export class LoadSharing {
     if (crowded().length > 0) this.wake();
   }
 
-  async #offer({ name, slots }: Definition, version: number, runs: readonly ActiveRun[]): Promise<void> {
+  async #shareRuns({ name, slots }: Definition, version: number, runs: readonly ActiveRun[]): Promise<void> {
     const { store, handOver, stopping: signal } = this.#parts;
     const command = { kind: 'journal.share', workflow: name, version, queued: runs.length, slots: slots.count };
     const shares = parseReply(sharesSchema, accepted(await store.client.submit(command, { signal })));

@@ -47,7 +47,7 @@ export class WorkerRegistration {
   /** Set during a rest, which aborting it ends. */
   #resting: AbortController | undefined;
   /** The spare slots of each definition, as last announced. */
-  #offered: readonly number[] = [];
+  #announcedSpare: readonly number[] = [];
   /** The last agreed time received, and the local time of its receipt. */
   #agreed = { time: 0, heardAt: 0 };
 
@@ -72,9 +72,9 @@ export class WorkerRegistration {
   }
 
   /** Call it when steps begin to wait for slots. Other nodes must not hand runs to slots that are no longer spare. */
-  withdrawOffers(): void {
+  withdrawSpareSlots(): void {
     const served = this.#parts.served();
-    if (served.some(({ slots }, at) => slots.hasWaiters && (this.#offered[at] ?? 0) > 0)) void this.announce();
+    if (served.some(({ slots }, at) => slots.hasWaiters && (this.#announcedSpare[at] ?? 0) > 0)) void this.announce();
   }
 
   /** Gives up all runs, and acquires a new lease. */
@@ -126,8 +126,8 @@ export class WorkerRegistration {
   #onRenewed(answer: Answer): undefined {
     const { wasIdle } = this.#parts;
     this.#onAnswer(answer);
-    // The last offer of slots stands for the whole rest.
-    this.#idleRenewals = wasIdle() && !this.#offered.includes(0) ? this.#idleRenewals + 1 : 0;
+    // The spare slots that were announced last stay valid while the worker rests.
+    this.#idleRenewals = wasIdle() && !this.#announcedSpare.includes(0) ? this.#idleRenewals + 1 : 0;
     if (this.#idleRenewals >= renewalsBeforeRest) void this.#rest();
   }
 
@@ -179,7 +179,7 @@ export class WorkerRegistration {
   #heartbeat(): Sent {
     const { nameOf, self, load } = this.#parts.store;
     const served = this.#parts.served();
-    this.#offered = served.map(({ slots }) => (load?.isBusy ? 0 : slots.spare));
+    this.#announcedSpare = served.map(({ slots }) => (load?.isBusy ? 0 : slots.spare));
     const named = served.flatMap(({ namedKeys }, index) => (namedKeys ? [index] : []));
     return {
       kind: 'journal.attend',
@@ -189,7 +189,7 @@ export class WorkerRegistration {
         keepMs === undefined ? [name, since, version] : [name, since, version, Math.min(keepMs, forEver)],
       ),
       name: nameOf(self).slice(0, maxNodeName),
-      spare: this.#offered,
+      spare: this.#announcedSpare,
       ...(this.#parts.kinds && { kinds: this.#parts.kinds() }),
       limits: served.map(this.#parts.limitOf),
       ...(named.length > 0 && { namedKeys: named }),

@@ -116,7 +116,7 @@ export class WorkflowWorker {
     });
     const onFirstWaiter = (): void => {
       for (const worker of this.#workers) {
-        worker.#registration.withdrawOffers();
+        worker.#registration.withdrawSpareSlots();
         worker.#loadSharing.wake();
       }
     };
