@@ -12,7 +12,7 @@ import { type Clock, seededRng } from '../../../base/runtime/clock.ts';
 import { wire } from '../../../base/served-calls.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
-import { waitBehind } from '../../../work/workflows/flow/promises.ts';
+import { waitBehind } from '../../../work/workflows/flow/flow.ts';
 import { defineVerb, servedCall } from '../../../work/workflows/flow/verb.ts';
 import type { MeshFlow } from '../../../work/workflows/mesh-flow.ts';
 import { needsOfMessage } from '../../messages/flow/grants.ts';

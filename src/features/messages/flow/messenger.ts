@@ -13,9 +13,9 @@ import { handlerFailed } from '../../../protocols/messaging/outcome.ts';
 import { encodeInput, signalArguments } from '../../../protocols/store/store.ts';
 import { agentNamed } from '../../../work/workflows/agent-named.ts';
 import { encodeFailure, waitedTooLong } from '../../../work/workflows/failures.ts';
+import { flowPromise } from '../../../work/workflows/flow/flow.ts';
 import type { Ending, FlowRun } from '../../../work/workflows/flow/flow-run.ts';
 import type { OpenCall } from '../../../work/workflows/flow/open-call.ts';
-import { flowPromise } from '../../../work/workflows/flow/promises.ts';
 import { timeFrom, type Wait } from '../../../work/workflows/flow/waits.ts';
 import type { Written } from '../../../work/workflows/journal/commands.ts';
 import {

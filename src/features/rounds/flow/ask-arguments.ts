@@ -1,4 +1,5 @@
 /** Checks the arguments of `flow.ask`. */
+
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import * as v from 'valibot';
 import { personPrefix } from '../../../base/access/owned-ids.ts';
@@ -9,6 +10,7 @@ import { encodeInput, givenName, signalArguments } from '../../../protocols/stor
 import { timeFrom } from '../../../work/workflows/flow/waits.ts';
 import { maxSealedParticipants } from '../../../work/workflows/journal/rows/attestation.ts';
 import { agent as agentSchema, maxMethodLength } from '../../../work/workflows/journal/rows/message.ts';
+import { defaultDeadlineMs } from '../../../work/workflows/wait-kind.ts';
 import type { AskRoundOptions } from '../api/rounds.ts';
 import { type AnyRule, ruleSchema } from '../records/answers.ts';
 import { maxParticipants, type Participant } from '../validator/commands.ts';
@@ -23,8 +25,6 @@ export interface RoundTerms {
   readonly until?: AnyRule | undefined;
   readonly signal?: AbortSignal | undefined;
 }
-
-const defaultDeadlineMs = 86_400_000;
 
 const standardSchema = custom<StandardSchemaV1>((given) =>
   typeof (given as StandardSchemaV1 | null)?.['~standard']?.validate === 'function'

@@ -1,15 +1,17 @@
 /** What a run in a home asks of its stand-in in the root. */
+
 import { ignoring } from '../../../base/catching.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { Value } from '../../../base/value.ts';
 import { encodeFailure } from '../failures.ts';
+import type { MeshFlow } from '../mesh-flow.ts';
 import type { Workflows } from '../workflows.ts';
 
 export interface StandInRequest {
   /** The home of the run that asks. */
   readonly home: string;
-  /** The method of the flow, and its arguments. */
-  readonly what: 'lock' | 'semaphore' | 'arrive' | 'propose' | 'auction';
+  /** The verb that the stand-in calls, with `name` and `options` as its arguments. */
+  readonly what: keyof MeshFlow;
   readonly name: string;
   readonly options: object;
   /** The zone in which the run arrives. */
@@ -20,7 +22,7 @@ export interface StandInRequest {
   readonly run?: string;
 }
 
-/** The result of a stand-in. `value` is a `BarrierPassage`, or the certificate of a vote or auction. */
+/** The result of a stand-in. `value` is what its verb has returned, or the certificate of a vote or auction. */
 export type StandInOutcome = { readonly value: Value } | { readonly failure: Uint8Array };
 
 export async function outcomeOf(workflows: Workflows, id: string, signal: AbortSignal): Promise<StandInOutcome> {

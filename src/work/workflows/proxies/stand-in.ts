@@ -22,7 +22,7 @@ import { runOf } from '../flow/flow.ts';
 import type { StandInOutcome, StandInRequest } from '../flow/stand-in-requests.ts';
 import { foundSchema } from '../journal/replies.ts';
 import { freedTopic, standInWorkflow } from '../journal/stand-in-commands.ts';
-import type { MeshFlow } from '../mesh-flow.ts';
+import type { MeshFlow, RunLock } from '../mesh-flow.ts';
 import { inRun, type PlaceInRun, type Tenure } from '../run/tenure.ts';
 import type { Workflows } from '../workflows.ts';
 
@@ -101,7 +101,8 @@ async function isGone(client: CommandClient, run: string, options: OrderingOptio
 
 /** Resolves with the token of a lock, or with the outcome. */
 async function take(flow: MeshFlow, { what, name, options }: StandInRequest): Promise<number | StandInOutcome> {
-  if (what === 'arrive') return { value: (await flow.arrive(name, options)) as unknown as Value };
-  if (what === 'lock' || what === 'semaphore') return (await flow[what](name, options as never)).token;
-  return { value: (await (await flow[what](name, options as never)).certificate()) as unknown as Value };
+  const outcome: unknown = await flow[what](name, options);
+  if (what === 'lock' || what === 'semaphore') return (outcome as RunLock).token;
+  if (what !== 'propose' && what !== 'auction') return { value: outcome as Value };
+  return { value: await (outcome as { certificate(): Promise<Value> }).certificate() };
 }

@@ -3,9 +3,8 @@
 import * as v from 'valibot';
 import { isThenable } from '../../../../base/catching.ts';
 import { checkCall, checked, functionOf, wholeFrom } from '../../../../base/checks/arguments.ts';
-import { callVerb } from '../flow.ts';
+import { callVerb, waitBehind } from '../flow.ts';
 import type { CoreRun } from '../flow-run.ts';
-import { waitBehind } from '../promises.ts';
 import { defineVerb } from '../verb.ts';
 import type { Waits } from '../waits.ts';
 
