@@ -81,16 +81,15 @@ export const hubMirrorsService = defineService({
   },
 });
 
-interface Crossing
-  extends Needs<
-    'homes' | 'registry' | 'messaging' | 'agents' | 'hosts' | 'definitions' | 'outbox' | 'subjects' | 'access'
-  > {
+type Crossing = Needs<
+  'homes' | 'registry' | 'messaging' | 'agents' | 'hosts' | 'definitions' | 'outbox' | 'subjects' | 'access'
+> & {
   readonly links: NodeLinks;
   /** Aborts just before the links stop. */
   readonly unlinking: AbortController;
   readonly channels: ChannelDrivers;
   readonly rounds: HomeRounds;
-}
+};
 
 /** Lets messages and calls cross the links, and connects them. It replaces `access` by one that reaches the peers too. */
 export const linkTrafficService = defineService({
