@@ -66,3 +66,13 @@ it('a voter in a home is not deadlocked while its own sleep can end the call', a
   await all.sim.advance(20_000);
   expect((await all.waiting().status()).delay).toMatchObject({ kind: 'vote', needsRepair: false });
 });
+
+it('a cycle is reported within a minute behind a backlog of other work', async () => {
+  const work = (flow: MeshFlow) => awaitGo(flow).then(() => callLead(flow));
+  await using all = await stage({ wait: ask({ participants: [helper] }) }, work, {});
+  const { workflows } = all.nodeOf('helper');
+  await Promise.all(Array.from({ length: 2_500 }, () => workflows.start('unserved')));
+  for (const { id } of await workflows.list({ agent: helper, open: true })) await workflows.get(id).signal('go');
+  await all.sim.advance(60_000);
+  expect(all.findings()).toMatchObject([{ advice: expect.stringContaining("round 'question'") }]);
+});

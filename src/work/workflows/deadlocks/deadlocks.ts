@@ -8,6 +8,7 @@
 
 import { reportUnless, whenSettled } from '../../../base/catching.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
+import { pause } from '../../../base/runtime/clock.ts';
 import { OwnContext } from '../../../base/runtime/own-context.ts';
 import { isExpected, parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
 import type { Homes } from '../../homes/homes.ts';
@@ -24,6 +25,8 @@ const pausesMs = [200, 800, 3_000];
 const maxSearchesPerSecond = 50;
 /** The most deadlocks that a sweep keeps in sight. */
 const maxKept = 50;
+/** A look reads on until it has this many starts of one sort, or has read this many pages. Only a start costs a search. */
+const lookLimits = { starts: 50, pages: 20 };
 
 /** A run that has waited for a lock or a call. */
 interface Suspect {
@@ -122,7 +125,7 @@ export class Deadlocks implements DeadlockWatch {
 const swept = ['lock', 'run', 'gathering'] as const;
 type Swept = (typeof swept)[number];
 
-/** Goes round the locks, queues and gatherings of one home, a page of each at a time, in this validator's own state. */
+/** Goes round the locks, queues and gatherings of one home, a portion at a time, in this validator's own state. */
 export class Sweep {
   readonly #deadlocks: Deadlocks;
   readonly #store: Store;
@@ -143,7 +146,7 @@ export class Sweep {
     const isBetweenRounds = (): boolean => this.#cursors.values().every((cursor) => cursor === undefined);
     const beginsRound = isBetweenRounds();
     const starts = [...this.#kept];
-    for (const of of swept) starts.push(...(await this.#nextPage(of)));
+    for (const of of swept) starts.push(...(await this.#nextStarts(of)));
     this.#clearAt = starts.length === 0 && beginsRound && isBetweenRounds() ? executed : undefined;
     const graph = this.#deadlocks.graph();
     const found = new Map<string, { readonly start: Stored; readonly deadlock: Deadlock }>();
@@ -153,6 +156,17 @@ export class Sweep {
     }
     this.#kept = Array.from(found.values(), ({ start }) => start);
     return Array.from(found.values(), ({ deadlock }) => deadlock);
+  }
+
+  /** Passes over pages with few starts, so that a backlog of other work does not hide a deadlock behind it. */
+  async #nextStarts(of: Swept): Promise<Iterable<Stored>> {
+    const starts = new Map<string, Stored>();
+    for (let pages = 0; pages < lookLimits.pages && starts.size < lookLimits.starts; pages++) {
+      if (pages > 0) await pause(this.#store.clock, 1);
+      for (const start of await this.#nextPage(of)) starts.set(start.key, start);
+      if (this.#cursors.get(of) === undefined) break;
+    }
+    return starts.values();
   }
 
   async #nextPage(of: Swept): Promise<Stored[]> {
