@@ -2,7 +2,7 @@
 
 import { invalid } from '../../../base/checks/arguments.ts';
 import type { Value } from '../../../base/value.ts';
-import { encodeInput } from '../../../protocols/store/client/arguments.ts';
+import { encodeInput } from '../../../protocols/store/store.ts';
 import { rootName, unitOf } from '../../homes/names.ts';
 import { kindAbove } from '../../host-rules.ts';
 import type { ChildOptions, StepContext } from '../calls.ts';

@@ -39,6 +39,16 @@ const getters = {
   [forwarded]: sharedGetter((flow: OwnFlow) => flow[ownRun].control),
 };
 
+/** A flow starts as a copy of an object that has all its keys. Adding them one by one takes V8 twice as long. */
+const blanks = new WeakMap<Verbs, object>();
+
+function blankFor(verbs: Verbs): object {
+  const keys = ['id', 'version', 'subject', ownRun, ...verbs.ofFlows.map(({ name }) => name)];
+  const blank = Object.fromEntries(keys.map((key) => [key, undefined]));
+  blanks.set(verbs, blank);
+  return blank;
+}
+
 /** The methods are bound, and are the flow's own properties, because code may destructure or spread it. */
 export function flowOver(
   execution: Execution,
@@ -46,7 +56,8 @@ export function flowOver(
   { version, subject, agent }: Pick<Flow, 'version' | 'subject'> & { readonly agent?: string | undefined },
   replay: () => void,
 ): MeshFlow {
-  const members: Record<PropertyKey, unknown> = { id: execution.id, version, subject };
+  const blank = blanks.get(verbs) ?? blankFor(verbs);
+  const members: Record<PropertyKey, unknown> = { ...blank, id: execution.id, version, subject };
   const run = new ExecutedRun(execution, members as unknown as MeshFlow, agent, replay);
   members[ownRun] = run;
   for (const verb of verbs.ofFlows) members[verb.name] = callVerb.bind(undefined, run, verb);

@@ -3,7 +3,7 @@
 import * as v from 'valibot';
 import { checkCall } from '../../../../base/checks/arguments.ts';
 import { wire } from '../../../../base/served-calls.ts';
-import { givenName } from '../../../../protocols/store/client/arguments.ts';
+import { givenName } from '../../../../protocols/store/store.ts';
 import type { CoreRun } from '../flow-run.ts';
 import { defineVerb, servedCall } from '../verb.ts';
 

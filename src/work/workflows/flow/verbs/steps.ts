@@ -6,7 +6,7 @@ import { checkCall, functionOf, wholeFrom } from '../../../../base/checks/argume
 import { encodeLarge } from '../../../../base/encoding/codec.ts';
 import { needToServe, wire } from '../../../../base/served-calls.ts';
 import type { Value } from '../../../../base/value.ts';
-import { givenName, signalArguments } from '../../../../protocols/store/client/arguments.ts';
+import { givenName, signalArguments } from '../../../../protocols/store/store.ts';
 import { decoded } from '../../failures.ts';
 import type { CoreRun } from '../flow-run.ts';
 import { defineVerb, servedCall } from '../verb.ts';

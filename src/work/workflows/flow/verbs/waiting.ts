@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { checkCall } from '../../../../base/checks/arguments.ts';
 import { encodeLarge } from '../../../../base/encoding/codec.ts';
 import { wire } from '../../../../base/served-calls.ts';
-import { givenName, signalArguments } from '../../../../protocols/store/client/arguments.ts';
+import { givenName, signalArguments } from '../../../../protocols/store/store.ts';
 import type { Approval } from '../../calls.ts';
 import { notApproved } from '../../failures.ts';
 import { approvalWait, eventWait } from '../../waits/signals.ts';
