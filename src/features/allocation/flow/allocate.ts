@@ -80,7 +80,7 @@ async function allocate<Lot>(flow: Flow, clock: Clock, tender: Tender<Lot>): Pro
   const ledger = new Ledger(tender, lots.length, bids);
   const order = drawOrder(bids.length, round.id);
   const propose = ({ lot: index, unit, bidder, price }: Win): Promise<Reply> => {
-    // A lost `flow.race` withdraws the round's wait, even after that has ended.
+    // Awards stop when the allocation loses a `flow.race`, which marks even an ended round's wait as withdrawn.
     const withdrawal = waitBehind(asked)?.withdrawal;
     if (withdrawal !== undefined) throw withdrawal;
     const agent = bids[bidder]?.agent as AgentId;
@@ -132,7 +132,7 @@ async function callWinner(flow: Flow, { award, awardMs }: Tender<unknown>, messa
   }
 }
 
-/** Only the end of the winner's action shows that it has saved nothing. Rethrows what does not concern the winner. */
+/** Reads the error of an award: `unknown` if the winner may still have accepted. Rethrows the allocator's own errors. */
 function meaningOf(error: unknown): 'declined' | 'gone' | 'unknown' {
   // A timeout or a deadlock cancels the action, which may end before the cancellation arrives.
   if (isQuorateError(error, 'TIMED_OUT') || isQuorateError(error, 'CONFLICT')) return 'unknown';
@@ -140,12 +140,12 @@ function meaningOf(error: unknown): 'declined' | 'gone' | 'unknown' {
   const { cause } = error;
   const lost = isQuorateError(cause, 'NOT_FOUND') ? cause.data['reason'] : undefined;
   if (isQuorateError(cause, 'UNKNOWN_OUTCOME') || lost === 'home-forgotten') return 'unknown';
-  // A link may have refused only the result.
+  // A link may have carried the award, and refused only its result.
   if (isQuorateError(cause) && ['too-large', 'unsupported'].includes(String(cause.data['reason']))) return 'unknown';
   return lost === 'agent-deleted' || lost === 'agent-unknown' ? 'gone' : 'declined';
 }
 
-/** Notes the outcome with the round, which has the lots as its question, and returns it with them. */
+/** Records the outcome as the round's decision, and returns it. The record omits the lots, which the round has. */
 function conclude<Lot>(
   { goal, lots, units, reserve }: Tender<Lot>,
   round: Allocation['round'],

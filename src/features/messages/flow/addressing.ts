@@ -51,12 +51,12 @@ export function address(way: Way, of: Naming[0], which: unknown): (method: strin
 /** What this file reads of a definition. */
 type Methods = Readonly<Record<'actions' | 'queries', Readonly<Record<string, { readonly length: number }>>>>;
 
-/** The receiver would keep such a message until its schema changes, and the sender's later ones behind it. */
+/** Returns why the action's schema refuses a message. Once sent, it would be stuck, and hold up the sender's later ones. */
 function misfitOf(definition: AgentDefinition, agent: string, method: string, message: unknown): Addressed['misfit'] {
   const { methods } = definition[definitionMark] as { methods?: Record<string, { input?: StandardSchemaV1 }> };
   const errorIn = (result: StandardSchemaV1.Result<unknown> | undefined): Error | undefined =>
     result?.issues && invalidMessage(agent, method, result.issues);
-  // A transform may change its argument.
+  // The schema gets a copy, because a transform in it may change its argument.
   const result = methods?.[method]?.input?.['~standard'].validate(copyPayload(message));
   if (result instanceof Promise) return result.then(errorIn, (error: unknown) => handlerFailed(agent, method, error));
   return errorIn(result);

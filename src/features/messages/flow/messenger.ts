@@ -55,13 +55,13 @@ export function checkMethod(method: string): void {
 
 export class Messenger {
   readonly #run: FlowRun;
-  /** The messages that leave with the end. */
+  /** What the action's `send`, `subscribe` and `unsubscribe` have asked for. It is stored when the action returns. */
   readonly #uncommitted: Committed[] = [];
-  /** The agents to which one of those goes without a delay. */
+  /** The agents for which an uncommitted message has no delay. No later message may reach them before it. */
   readonly #receivers = new Set<string>();
-  /** The latest call, and the index of the last outcome that the code had received before it. */
+  /** The latest `flow.call`, and the run's `lastOutcome` then. If that is the same at the end, nobody awaited it. */
   #latest: { readonly wait: Wait; readonly signal: AbortSignal | undefined; readonly after: number } | undefined;
-  /** Likewise, the latest `flow.send` that its schema has refused. */
+  /** Likewise, the latest `flow.send` that a schema has refused. If nobody awaited it, the run fails with its error. */
   #refused: { readonly misfit: Error; readonly after: number } | undefined;
   /** Resolves when the messages that a pause has held back are written. */
   #resumed: Promise<void> | undefined;
@@ -71,7 +71,7 @@ export class Messenger {
     run.atEnd((end) => this.#completeEnd(end));
   }
 
-  /** A delayed call waits in its own run, so that no cancellation can arrive before it. */
+  /** The caller holds a delayed call back itself. Otherwise a cancellation could reach the callee before the call. */
   call(addressed: Addressed): Promise<Value> {
     const run = this.#run;
     const { delayMs, timeoutMs, signal } = checkCall('flow.call', callOptions, addressed.options);
@@ -169,20 +169,20 @@ export class Messenger {
     const input = encodeInput('A message', message);
     const homes = run.store.services?.homes;
     if (isByKey) homes?.expectAtSites(kind);
-    // A kind of which this node has not heard may have a home.
+    // If this node does not know the kind, it cannot know its home, so the route leaves that open.
     const to = homes?.linkOf(agent) !== undefined || homes?.isDeclared(kind) ? homes.known(agent)?.name : undefined;
     const route = { from: run.store.home, to, ...(delayMs > 0 && { delayMs }) };
     return { agent, method, input, route, ...(unlessGone && { unlessGone }), ...(isFinal && { isFinal }) };
   }
 
-  /** A delay does not help a call, because the action cannot return before the result. */
+  /** Throws if a message would pass an uncommitted one. A delayed call would too: the action waits for its result. */
   #refuseOvertaking(way: Way, { agent, method, route }: Outgoing): void {
     if (route.delayMs !== undefined || !this.#receivers.has(agent)) return;
     const text = `${way} of '${method}' would reach '${agent}' before an earlier send(), which leaves only when the action returns. Write 'await flow.send(…)' for the earlier message, or send it after this one.`;
     throw new QuorateError('NOT_PERMITTED', text, { id: this.#run.id, agent, reason: 'overtakes' });
   }
 
-  /** A schema may judge otherwise in a replay, so its refusal is recorded. */
+  /** Stores a schema's refusal as the call's outcome, because a deploy may change the schema before a replay. */
   #fail(call: OpenCall, error: Error): void {
     this.#send(call, { kind: 'failed', call: call.number, name: call.name, value: encodeFailure(error) });
   }
@@ -197,7 +197,7 @@ export class Messenger {
     return trace === undefined ? message : { ...message, trace };
   }
 
-  /** Returns the last entry with the uncommitted messages, or with their number after it has staged them. */
+  /** Adds the uncommitted messages to the run's last entry. If they do not fit, they go ahead and it has their number. */
   async #completeEnd(end: Written): Promise<Ending> {
     this.#refuseUnawaited();
     await this.#resumed;
@@ -207,7 +207,7 @@ export class Messenger {
     return { ahead: [...stagingOf(sends)], end: { ...end, sends: sends.length } };
   }
 
-  /** The end cancels the open calls. That is what the loser of a race needs, but a forgotten `await` would lose work. */
+  /** Fails a run that returns without awaiting its last message. Its end would cancel that call without a word. */
   #refuseUnawaited(): void {
     const { id, lastOutcome } = this.#run;
     if (this.#refused?.after === lastOutcome) throw this.#refused.misfit;

@@ -88,7 +88,7 @@ function participantOf(given: unknown, refusal: (problem: string) => Error): Par
   if (typeof weight !== 'number' || !Number.isFinite(weight) || weight <= 0)
     throw refusal('must have a finite weight above 0');
   const name = id ?? agent;
-  // Votes and barriers name a person by such an id.
+  // Votes and barriers name a person as 'subject:NAME', so a round takes that form too.
   const person = typeof name === 'string' && name.startsWith(personPrefix) ? name.slice(personPrefix.length) : subject;
   if (person !== undefined) {
     const parsed = v.safeParse(givenName, person);

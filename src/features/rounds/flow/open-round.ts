@@ -40,7 +40,7 @@ function thresholdOf(rule: AnyRule, answers: readonly RoundAnswer[]): number | u
   return needed === 0 ? undefined : Math.min(responded + needed, Number.MAX_VALUE);
 }
 
-/** The answers become one value of the journal. This refuses them before they have filled the memory. */
+/** Throws if the answers would not fit into one value of the journal. It runs before the large ones are fetched. */
 function checkSize(name: string, participants: readonly ParticipantView[]): void {
   const bytes = participants.reduce((sum, { value }) => sum + (value === undefined ? 0 : valueBytes(value)), 0);
   if (bytes <= maxLargeValueBytes) return;
@@ -53,6 +53,7 @@ export class OpenRound {
   readonly #terms: RoundTerms;
   /** The answers by the index of their participant, so that each is fetched and checked once. */
   readonly #checked = new Map<number, Promise<CheckedAnswer>>();
+  /** The validators' latest note. The reply to an earlier one is dropped. */
   #latest: RoundNews | undefined;
 
   constructor(run: FlowRun, terms: RoundTerms) {
@@ -165,7 +166,7 @@ export class OpenRound {
   }
 
   async #answersOf({ id, seats: inNote, isChecked }: RoundNews): Promise<CheckedAnswer[]> {
-    // The validators keep no verdict of a round that was opened without a schema.
+    // A schema that a deploy has added to an open round is ignored, because the validators would not store its verdict.
     const schema = isChecked && this.#terms.schema;
     const { client } = this.#run.store;
     const { token } = this.#run.flow;
@@ -196,7 +197,7 @@ export class OpenRound {
   }
 }
 
-/** With `tries`, this counts like the failure of a step, so a rerun asks again. */
+/** Returns the entry that fails a round's wait. `tries` makes it count like a failed step, so a rerun asks again. */
 const failureOf = ({ number, name }: OpenCall, error: unknown): Written[] => [
   { kind: 'failed', call: number, name, value: encodeFailure(error), tries: 1 },
 ];

@@ -9,7 +9,7 @@ import type { Asking } from '../validator/opening.ts';
 import { rosterOf } from '../validator/signatures.ts';
 import type { RoundTerms } from './ask-arguments.ts';
 
-/** Returns true if this node's copy of the links may lack a key: it has just started, or a site has just linked. */
+/** Returns true if a hub must read its links again to know the signing key of each participant's site. */
 export function mayLackKeys({ participants, sealed }: RoundTerms, { links }: FlowServices): boolean {
   if (links.site !== undefined) return false;
   const isOnlyInvited = (site = ''): boolean => links.has(site) && links.peer(site) === undefined;
@@ -39,7 +39,7 @@ const keyOf = (participant: Participant) => ('agent' in participant ? participan
 function located(participant: Participant, { homes, links }: FlowServices): Participant {
   if (!('agent' in participant)) return participant;
   const { agent } = participant;
-  // A kind of which this node has not heard may have a home, which may be the site that the agent's key names.
+  // If this node does not know the kind, the agent may still live at the linked site with which its key begins.
   const link = homes.linkOf(agent);
   const isDeclared = link !== undefined || homes.isDeclared(kindAbove(agent));
   const site = isDeclared ? link : zoneIn(agent);
