@@ -44,9 +44,7 @@ const blanks = new WeakMap<Verbs, object>();
 
 function blankFor(verbs: Verbs): object {
   const keys = ['id', 'version', 'subject', ownRun, ...verbs.ofFlows.map(({ name }) => name)];
-  const blank = Object.fromEntries(keys.map((key) => [key, undefined]));
-  blanks.set(verbs, blank);
-  return blank;
+  return Object.fromEntries(keys.map((key) => [key, undefined]));
 }
 
 /** The methods are bound, and are the flow's own properties, because code may destructure or spread it. */
@@ -56,7 +54,7 @@ export function flowOver(
   { version, subject, agent }: Pick<Flow, 'version' | 'subject'> & { readonly agent?: string | undefined },
   replay: () => void,
 ): MeshFlow {
-  const blank = blanks.get(verbs) ?? blankFor(verbs);
+  const blank = getOrInsert(blanks, verbs, () => blankFor(verbs));
   const members: Record<PropertyKey, unknown> = { ...blank, id: execution.id, version, subject };
   const run = new ExecutedRun(execution, members as unknown as MeshFlow, agent, replay);
   members[ownRun] = run;
