@@ -3,6 +3,7 @@ import { lstatSync, rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { isQuorateError, messageOf, QuorateError } from '../base/errors.ts';
 import { endOfId } from '../base/identity/node-id.ts';
+import { Condition } from '../base/runtime/condition.ts';
 import { type System, systemOf } from '../base/system.ts';
 import type { Value } from '../base/value.ts';
 import { controlDirectories, socketsInAll } from './directory.ts';
@@ -162,17 +163,17 @@ class SocketClient implements ControlClient {
     const items: Value[] = [];
     let hasEnded = false;
     let failure: Error | undefined;
-    let wake = (): void => undefined;
+    const news = new Condition();
     const onEnd = (error?: Error): void => {
       if (!hasEnded) failure = error;
       hasEnded = true;
-      wake();
+      news.notify();
     };
     const id = this.#start(operation, input, {
       onItem: (value) => {
         items.push(value);
         if (items.length > 256) this.#socket.pause(); // Applies backpressure to the node.
-        wake();
+        news.notify();
       },
       onEnd,
     });
@@ -185,9 +186,7 @@ class SocketClient implements ControlClient {
         this.#socket.resume();
         if (failure !== undefined) throw failure;
         if (hasEnded) return;
-        await new Promise<void>((resolve) => {
-          wake = resolve;
-        });
+        await news.wait();
       }
     } finally {
       signal?.removeEventListener('abort', onAbort);

@@ -1,6 +1,7 @@
 /** Changes in the mesh as they happen: members, agents, and the events that an operator acts on. */
 
 import { runnerOf } from '../../base/identity/node-name.ts';
+import { Condition } from '../../base/runtime/condition.ts';
 import type { Mesh, MeshEvents } from '../../node/mesh.ts';
 import { argument, criteria, flag, option } from '../field.ts';
 import { operation } from '../operation.ts';
@@ -66,35 +67,31 @@ const maxBacklog = 10_000;
 /** Merges events from several sources for one reader, in arrival order. */
 class Backlog {
   readonly #events: WatchEvent[] = [];
-  #onEvent = (): void => undefined;
-  #onEmpty = (): void => undefined;
+  readonly #pushed = new Condition();
+  readonly #emptied = new Condition();
 
   push(event: WatchEvent): void {
     if (this.#events.length >= maxBacklog) this.#events.shift();
     this.#events.push(event);
-    this.#onEvent();
+    this.#pushed.notify();
   }
 
   /** Forwards events from a source that has its own buffer. Takes each one only after the backlog has drained. */
   async follow(source: AsyncIterable<WatchEvent>): Promise<void> {
     for await (const event of source) {
       this.push(event);
-      await new Promise<void>((resolve) => {
-        this.#onEmpty = resolve;
-      });
+      await this.#emptied.wait();
     }
   }
 
   async *read(signal: AbortSignal): AsyncGenerator<WatchEvent, void> {
-    signal.addEventListener('abort', () => this.#onEvent(), { once: true });
+    signal.addEventListener('abort', this.#pushed.notify, { once: true });
     while (!signal.aborted) {
       const event = this.#events.shift();
       if (event !== undefined) yield event;
       else {
-        this.#onEmpty();
-        await new Promise<void>((resolve) => {
-          this.#onEvent = resolve;
-        });
+        this.#emptied.notify();
+        await this.#pushed.wait();
       }
     }
   }

@@ -8,6 +8,7 @@ import { messageOf } from '../../base/errors.ts';
 import { type Finding, warn } from '../../base/reporting/finding.ts';
 import { delay, realClock } from '../../base/runtime/clock.ts';
 import { endsNormally } from '../../base/runtime/closable.ts';
+import { Condition } from '../../base/runtime/condition.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { diagnose } from '../diagnosis/diagnosis.ts';
 import type { Facts } from '../facts.ts';
@@ -79,13 +80,12 @@ class OverviewPoller {
 
   async *watch(signal: AbortSignal): AsyncGenerator<Changes, void> {
     const changed = new Set<Part>();
-    let wake = (): void => undefined;
+    const news = new Condition();
     const onChange = (part: Part): void => {
       changed.add(part);
-      wake();
+      news.notify();
     };
-    const onAbort = (): void => wake();
-    signal.addEventListener('abort', onAbort, { once: true });
+    signal.addEventListener('abort', news.notify, { once: true });
     this.#watchers.add(onChange);
     this.#start();
     try {
@@ -98,12 +98,10 @@ class OverviewPoller {
           yield Object.fromEntries(parts) as Changes;
           continue;
         }
-        await new Promise<void>((resolve) => {
-          wake = resolve;
-        });
+        await news.wait();
       }
     } finally {
-      signal.removeEventListener('abort', onAbort);
+      signal.removeEventListener('abort', news.notify);
       this.#watchers.delete(onChange);
       if (this.#watchers.size === 0) this.#stop();
     }

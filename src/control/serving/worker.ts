@@ -6,6 +6,7 @@ import type { Principal } from '../../base/access/access.ts';
 import { redacted } from '../../base/access/redact.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { HostLost } from '../../base/forwarding.ts';
+import { Condition } from '../../base/runtime/condition.ts';
 import type { Services } from '../../base/served-calls.ts';
 import { describeThrown, reviveThrown, thrownIn } from '../../base/thrown.ts';
 import type { Manifest } from './manifests.ts';
@@ -51,7 +52,7 @@ export class Worker {
   readonly #open = new Map<number, Open>();
   readonly #unsent: object[] = [];
   #lastId = 0;
-  #wake: (() => void) | undefined;
+  readonly #changed = new Condition();
 
   constructor(client: Principal | undefined, declared: readonly Declared[]) {
     this.declared = declared;
@@ -68,15 +69,13 @@ export class Worker {
 
   send(message: object): void {
     if (!this.isLost) this.#unsent.push(message);
-    this.#wake?.();
+    this.#changed.notify();
   }
 
   /** Resolves with the next batch of messages for the client. The batch is empty once the client is lost. */
   async next(): Promise<object[]> {
     if (this.#unsent.length === 0 && !this.isLost) {
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
+      await this.#changed.wait();
       await setImmediate();
     }
     let [count, room] = [0, batchBytes];
@@ -174,7 +173,7 @@ export class Worker {
   lose(): void {
     this.isLost = true;
     this.#unsent.length = 0;
-    this.#wake?.();
+    this.#changed.notify();
     for (const [id, { invocation }] of this.#open) {
       invocation.onLost();
       this.end(id);

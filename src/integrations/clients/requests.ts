@@ -6,6 +6,7 @@ import * as v from 'valibot';
 import { attempt } from '../../base/catching.ts';
 import { partsOf } from '../../base/encoding/frame-parts.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { Condition } from '../../base/runtime/condition.ts';
 import { fairnessOf, type Place } from '../../control/access/fairness.ts';
 import { admit, demand } from '../../control/access/guard.ts';
 import { writeValue } from '../../control/json-form.ts';
@@ -39,7 +40,8 @@ interface OpenRequest {
   readonly outlivesLine: boolean;
   /** The batches that were sent, and have not been credited. */
   uncredited: number;
-  wake?: () => void;
+  /** Set once the replies stream. Notified when more of them may be sent. */
+  room?: Condition;
   deadline?: NodeJS.Timeout;
 }
 
@@ -164,7 +166,7 @@ class Requests implements Speaker {
     if (frame.type === 'cancel') open.over.abort(cancelled());
     else {
       open.uncredited = Math.max(0, open.uncredited - 1);
-      open.wake?.();
+      open.room?.notify();
     }
   }
 
@@ -286,8 +288,8 @@ class Requests implements Speaker {
   /** Asks for each reply only when the socket and the client's loop have room for it. */
   async #stream(open: OpenRequest, replies: Replies): Promise<undefined> {
     const { signal } = open.over;
-    const wake = (): void => open.wake?.();
-    signal.addEventListener('abort', wake);
+    open.room = new Condition();
+    signal.addEventListener('abort', open.room.notify);
     let [items, characters] = [0, 0];
     for await (const { json = 'null' } of replies) {
       characters += json.length;
@@ -295,10 +297,8 @@ class Requests implements Speaker {
       if (endsBatch) [items, characters, open.uncredited] = [0, 0, open.uncredited + 1];
       this.#reply(open, `{"type":"item","id":${open.id},${endsBatch ? '"credit":true,' : ''}"value":${json}}`);
       while (!signal.aborted && (open.uncredited >= batch.most || this.#line.isFull)) {
-        const unsubscribe = this.#line.isFull ? this.#line.onRoom(wake) : undefined;
-        await new Promise<void>((resolve) => {
-          open.wake = resolve;
-        });
+        const unsubscribe = this.#line.isFull ? this.#line.onRoom(open.room.notify) : undefined;
+        await open.room.wait();
         unsubscribe?.();
       }
       signal.throwIfAborted();

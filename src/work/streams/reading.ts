@@ -1,6 +1,7 @@
 /** One loop over a stream: turns what its cursor fetches into entries, and decides when the loop ends. */
 import { referenceIn } from '../../base/encoding/value-reference.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
+import { Condition } from '../../base/runtime/condition.ts';
 import type { Store } from '../../protocols/store/store.ts';
 import { decodeStored, isReleased } from '../../protocols/store/store.ts';
 import type { Mark } from './commands.ts';
@@ -25,7 +26,7 @@ export class Reading<T> implements Reader {
   readonly #signal: AbortSignal;
   readonly #timeoutMs: number | undefined;
   readonly #timeout: Alarm;
-  #wake: (() => void) | undefined;
+  readonly #changed = new Condition();
   #failure: { readonly error: unknown } | undefined;
 
   /** All waits reject with the reason of `signal`. */
@@ -41,10 +42,7 @@ export class Reading<T> implements Reader {
     signal.addEventListener('abort', this.wake);
   }
 
-  readonly wake = (): void => {
-    this.#wake?.();
-    this.#wake = undefined;
-  };
+  readonly wake = this.#changed.notify;
 
   fail(error: unknown): void {
     this.#failure ??= { error };
@@ -103,9 +101,7 @@ export class Reading<T> implements Reader {
       }
       if (this.#failure !== undefined) throw this.#failure.error;
       feed.serve(this);
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
+      await this.#changed.wait();
     }
   }
 

@@ -4,6 +4,7 @@
  * the mesh restarts its agent with the batches that it had saved.
  */
 import { isQuorateError } from '../../../base/errors.ts';
+import { Condition } from '../../../base/runtime/condition.ts';
 import type { AgentRecord, Mesh } from '../../../index.ts';
 import { capability, type IndexReply, type SearchReply } from './contract.ts';
 import type { Batch } from './corpus.ts';
@@ -43,7 +44,8 @@ export class IndexJob {
   /** For each batch, the agents that failed to index it. They are skipped while other agents remain. */
   readonly #inVain = new Map<number, Set<string>>();
   #attempts = 0;
-  #wake = (): void => undefined;
+  /** Notified of each event that may let the job make progress. */
+  readonly #changed = new Condition();
   #failure: unknown;
 
   /** The calls between the coordinator and the agents, in both directions. */
@@ -80,15 +82,14 @@ export class IndexJob {
   async run(): Promise<TermCounts> {
     const watching = new AbortController();
     const watch = this.#watchAgents(watching.signal);
-    const onAbort = (): void => this.#wake();
-    this.#signal.addEventListener('abort', onAbort, { once: true });
+    this.#signal.addEventListener('abort', this.#changed.notify, { once: true });
     try {
       for (;;) {
         await this.#indexAll();
         if (await this.#allHeld()) return this.totals();
       }
     } finally {
-      this.#signal.removeEventListener('abort', onAbort);
+      this.#signal.removeEventListener('abort', this.#changed.notify);
       watching.abort();
       await watch;
     }
@@ -98,7 +99,7 @@ export class IndexJob {
     while (this.#done.size < this.#batches.length) {
       this.#signal.throwIfAborted();
       if (this.#failure !== undefined) throw this.#failure;
-      if (!this.#startNext()) await this.#change();
+      if (!this.#startNext()) await this.#changed.wait();
     }
   }
 
@@ -113,18 +114,11 @@ export class IndexJob {
       return missing.length === 0;
     } catch (error) {
       if (!isQuorateError(error) || this.#signal.aborted) throw error;
-      const timer = setTimeout(() => this.#wake(), 200);
-      await this.#change();
+      const timer = setTimeout(this.#changed.notify, 200);
+      await this.#changed.wait();
       clearTimeout(timer);
       return false;
     }
-  }
-
-  /** Resolves at the next event that may let the job make progress. */
-  #change(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#wake = resolve;
-    });
   }
 
   /** Returns the files of a batch, for an agent that has restarted. */
@@ -216,7 +210,7 @@ export class IndexJob {
         this.#inVain.set(batch.id, (this.#inVain.get(batch.id) ?? new Set()).add(agent.id));
       } else this.#failure ??= error;
     }
-    this.#wake();
+    this.#changed.notify();
   }
 
   #finish(agent: string, batch: Batch, reply: IndexReply): void {
@@ -233,7 +227,7 @@ export class IndexJob {
     for await (const event of this.#mesh.registry.watch({ capabilities: capability }, { signal })) {
       if (event.type === 'up') this.#events.onUp?.(event.record);
       if (event.type === 'down') this.#events.onDown?.(event.record);
-      this.#wake();
+      this.#changed.notify();
     }
   }
 

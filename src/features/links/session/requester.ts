@@ -2,6 +2,7 @@
 
 import { MalformedFrame } from '../../../base/encoding/payload-reader.ts';
 import { QuorateError } from '../../../base/errors.ts';
+import { Condition } from '../../../base/runtime/condition.ts';
 import { maxFrameBytes } from '../../../p2p/link/transport.ts';
 import type { LinkCallOptions } from '../wire/links.ts';
 import { costOfItem, type Head, initialCredit } from './frames.ts';
@@ -15,7 +16,7 @@ interface OpenRequest {
   readonly replies: Uint8Array[];
   credit: number;
   outcome?: Outcome;
-  wake?: () => void;
+  readonly changed: Condition;
 }
 
 type Outcome = 'ended' | { readonly error: unknown };
@@ -42,7 +43,7 @@ export class Requester {
     if (this.#closedBy !== undefined) throw notDelivered(this.#closedBy);
     const id = this.#nextId++;
     const sending = this.#sender.send({ type: 'request', id, bytes: writeValue([name, input]) }, inOrder);
-    const request: OpenRequest = { sending, replies: [], credit: initialCredit };
+    const request: OpenRequest = { sending, replies: [], credit: initialCredit, changed: new Condition() };
     this.#open.set(id, request);
     this.#events.onOpen();
     const cancel = (): void => this.#cancel(id, 'ended');
@@ -72,9 +73,7 @@ export class Requester {
       }
       if (request.outcome === 'ended') return;
       if (request.outcome !== undefined) throw request.outcome.error;
-      await new Promise<void>((resolve) => {
-        request.wake = resolve;
-      });
+      await request.changed.wait();
     }
   }
 
@@ -94,7 +93,7 @@ export class Requester {
     request.credit -= costOfItem(length);
     return (bytes) => {
       request.replies.push(bytes);
-      request.wake?.();
+      request.changed.notify();
       if (type === 'reply') this.onEnd(id);
     };
   }
@@ -121,7 +120,7 @@ export class Requester {
     this.#open.delete(id);
     request.sending.withdraw();
     request.outcome = outcome;
-    request.wake?.();
+    request.changed.notify();
     this.#events.onEnd(id, this.#open.size);
   }
 }

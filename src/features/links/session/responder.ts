@@ -2,6 +2,7 @@
 import { MalformedFrame } from '../../../base/encoding/payload-reader.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
+import { Condition } from '../../../base/runtime/condition.ts';
 import { hasLeft } from '../../../base/runtime/waiting.ts';
 import { costOfItem, type Head, initialCredit } from './frames.ts';
 import type { Deliver } from './reassembly.ts';
@@ -22,7 +23,7 @@ interface Running {
   readonly cancelled: AbortController;
   credit: number;
   sending?: Sending | undefined;
-  wake?: () => void;
+  readonly changed: Condition;
 }
 
 const maxNameLength = 128;
@@ -52,13 +53,13 @@ export class Responder {
     const request = this.#running.get(id);
     if (request === undefined) return;
     request.credit += amount;
-    request.wake?.();
+    request.changed.notify();
   }
 
   cancel(id: number, reason?: Error): void {
     const request = this.#running.get(id);
     request?.sending?.withdraw();
-    request?.wake?.();
+    request?.changed.notify();
     request?.cancelled.abort(reason);
   }
 
@@ -80,7 +81,7 @@ export class Responder {
       this.#refuse(id, refusal);
       return;
     }
-    const request: Running = { id, cancelled: new AbortController(), credit: initialCredit };
+    const request: Running = { id, cancelled: new AbortController(), credit: initialCredit, changed: new Condition() };
     this.#running.set(id, request);
     const work = this.#answer(request, bytes).catch((error: unknown) =>
       this.#send(request, 'error', writeError(error)),
@@ -115,9 +116,7 @@ export class Responder {
       // One item at a time keeps them in order, whatever their lanes.
       await this.#send(request, 'item', bytes);
       while (request.credit <= 0 && !signal.aborted) {
-        await new Promise<void>((resolve) => {
-          request.wake = resolve;
-        });
+        await request.changed.wait();
       }
       if (signal.aborted) break;
     }

@@ -10,6 +10,7 @@
 import type { UIMessageChunk } from 'ai';
 import { ignorePromise } from '../../../base/catching.ts';
 import { isQuorateError } from '../../../base/errors.ts';
+import { Condition } from '../../../base/runtime/condition.ts';
 import type { StreamEntry } from '../../../index.ts';
 import { deltaOf, withDelta } from './deltas.ts';
 
@@ -26,26 +27,22 @@ export async function* joined(
   entries: AsyncIterable<StreamEntry<string>>,
   open: OpenTail,
 ): AsyncGenerator<UIMessageChunk[] | 'restart', void> {
-  let resume: (() => void) | undefined;
-  const wake = (): void => resume?.();
-  const stored = new Lookahead(entries, wake);
-  let attempt = new Attempt(open, wake);
+  const news = new Condition();
+  const stored = new Lookahead(entries, news.notify);
+  let attempt = new Attempt(open, news.notify);
   try {
     for (;;) {
       const next = stored.take();
       if (next?.done) return;
       if (next?.value.type === 'restart') {
         attempt.closeTail();
-        attempt = new Attempt(open, wake);
+        attempt = new Attempt(open, news.notify);
         yield 'restart';
       } else if (next?.value.type === 'item') yield attempt.onStored(JSON.parse(next.value.value));
       else if (next === undefined) {
         const early = attempt.takeEarly();
         if (early !== undefined) yield early;
-        else
-          await new Promise<void>((resolve) => {
-            resume = resolve;
-          });
+        else await news.wait();
       }
     }
   } finally {

@@ -1,5 +1,6 @@
 /** The tokens of an answer that are not stored yet, as its host serves them. `joining.ts` is the reader's side. */
 import type { UIMessageChunk } from 'ai';
+import { Condition } from '../../../base/runtime/condition.ts';
 import { append } from './chunks.ts';
 import { lengthOf, type Piece } from './joining.ts';
 
@@ -15,7 +16,7 @@ export class Tail {
   /** The position behind the last chunk. */
   length = 0;
   #tokens: { readonly at: number; readonly chunk: UIMessageChunk }[] = [];
-  #news: PromiseWithResolvers<void> | undefined;
+  readonly #news = new Condition();
   #isClosed = false;
 
   push(chunk: UIMessageChunk): void {
@@ -32,8 +33,7 @@ export class Tail {
 
   /** Sends each waiting reader a piece, even an empty one. */
   wake(): void {
-    this.#news?.resolve();
-    this.#news = undefined;
+    this.#news.notify();
   }
 
   close(): void {
@@ -44,10 +44,7 @@ export class Tail {
   /** Yields the JSON of pieces. A reader costs only its position: a slow one skips what was stored meanwhile. */
   async *read(): AsyncGenerator<string, void> {
     for (let position = 0; !this.#isClosed; ) {
-      if ((this.#tokens.at(-1)?.at ?? -1) < position) {
-        this.#news ??= Promise.withResolvers();
-        await this.#news.promise;
-      }
+      if ((this.#tokens.at(-1)?.at ?? -1) < position) await this.#news.wait();
       const unsent = this.#tokens.slice(this.#tokens.findLastIndex(({ at }) => at < position) + 1);
       position = unsent[0]?.at ?? position;
       const piece: Piece = [position, []];

@@ -9,6 +9,7 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { hubName } from '../../../../base/links/links.ts';
 import { Backoff } from '../../../../base/runtime/backoff.ts';
 import { delay, pause, type Rng } from '../../../../base/runtime/clock.ts';
+import { Condition } from '../../../../base/runtime/condition.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { LinkTransport } from '../../../../p2p/link/transport.ts';
 import type { Replies } from '../../session/responder.ts';
@@ -52,7 +53,7 @@ export class Dialer {
   readonly #unsubscribe: () => void;
   /** Aborts the present attempt or pause. */
   #step = new AbortController();
-  #wake: (() => void) | undefined;
+  readonly #changed = new Condition();
   #running: Promise<void> | undefined;
   #hasStopped = false;
 
@@ -74,7 +75,7 @@ export class Dialer {
     this.#hasStopped = true;
     this.#unsubscribe();
     this.#step.abort();
-    this.#wake?.();
+    this.#changed.notify();
     this.session?.close();
     await this.#running;
   }
@@ -91,7 +92,7 @@ export class Dialer {
   /** Call it when the stored link has changed. */
   review(): void {
     if (this.#parts.stored.isBanned) this.session?.close();
-    this.#wake?.();
+    this.#changed.notify();
     this.#parts.onChange(hubName);
   }
 
@@ -106,9 +107,7 @@ export class Dialer {
       if (stored.isBanned || this.holder !== undefined) {
         this.problem = stored.isBanned ? bannedHub() : connecting();
         this.#endStart();
-        await new Promise<void>((resolve) => {
-          this.#wake = resolve;
-        });
+        await this.#changed.wait();
         backoff.reset();
       } else {
         await this.#connect(transport).catch((error: unknown) => this.#onFailure(error));
