@@ -5,7 +5,6 @@ import type { ControlClient } from '../control/client.ts';
 import { numberFrom, option } from '../control/field.ts';
 import { type AcquireRequest, acquire } from '../control/shell/acquire.ts';
 import { chooseNode } from '../control/shell/running-node.ts';
-import type { Shell } from '../control/shell/terminal.ts';
 import { paint } from '../control/text.ts';
 import type { CommandContext } from './command.ts';
 import { exitCodes } from './exit-codes.ts';
@@ -27,31 +26,17 @@ If the lock is lost, the command gets SIGTERM, then SIGKILL. Killing quorate
 itself with SIGKILL frees the lock but leaves the command running. Only the
 token protects the resource then.`;
 
-/** Resolves with the exit code of the command. */
-export async function runHolding(
-  { node, ...shell }: CommandContext,
-  wanted: AcquireRequest,
-  program: readonly string[],
-  killAfter: number,
-): Promise<number> {
-  const { client } = await chooseNode(node);
-  try {
-    return await hold(shell, client, wanted, program, killAfter);
-  } finally {
-    client.close();
-  }
-}
-
 /**
- * Acquires the lock and runs the command. Ctrl-C cancels the wait, or sends SIGTERM to the command and waits for it.
+ * Acquires the lock, runs the command, and resolves with its exit code. Ctrl-C cancels the wait, or sends SIGTERM to
+ * the command and waits for it.
  */
-async function hold(
-  { terminal, interrupted }: Shell,
-  client: ControlClient,
+export async function runHolding(
+  { node, terminal, interrupted }: CommandContext,
   wanted: AcquireRequest,
   [program = '', ...args]: readonly string[],
   killAfter: number,
 ): Promise<number> {
+  using client = (await chooseNode(node)).client;
   const held = await acquire<{ readonly name: string; readonly token: number }>(client, wanted, interrupted);
   if (held === undefined) return exitCodes.interrupted;
   const { name, token } = held.answer;

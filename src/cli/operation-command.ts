@@ -18,7 +18,7 @@ export function asking(operation: Operation, onReply?: (reply: Value) => void): 
   return {
     ...operation,
     async run(input, { terminal, interrupted, json, node, typed }) {
-      const { client } = await chooseNode(node, { mustBeNamed: operation.isAboutNode === true });
+      using client = (await chooseNode(node, { mustBeNamed: operation.isAboutNode === true })).client;
       const notice = json ? undefined : operation.notice?.(readable(input));
       const timer = setTimeout(() => {
         if (notice !== undefined) terminal.err(`${paint.dim(notice)}\n`);
@@ -39,7 +39,6 @@ export function asking(operation: Operation, onReply?: (reply: Value) => void): 
         }
       } finally {
         clearTimeout(timer);
-        client.close();
       }
       // If the abort reason is a `QuorateError`, the output was closed. That does not count as an interrupt.
       const isCutOff = interrupted.aborted && !isQuorateError(interrupted.reason) && !operation.isEndless;

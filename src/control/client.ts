@@ -33,7 +33,7 @@ interface Waiting {
   onEnd(error?: Error): void;
 }
 
-export interface ControlClient {
+export interface ControlClient extends Disposable {
   readonly path: string;
   readonly greeting: Greeting;
   /** False once the connection has closed, or `close` was called. */
@@ -197,6 +197,10 @@ class SocketClient implements ControlClient {
 
   close(): void {
     this.#socket.destroy();
+  }
+
+  [Symbol.dispose](): void {
+    this.close();
   }
 
   #start(operation: string, input: Fields, waiting: Waiting): number {

@@ -94,7 +94,7 @@ interface Line {
 async function addLines(asked: Asked, context: CommandContext): Promise<number> {
   const { terminal, interrupted, json, node } = context;
   const { lines: file, key = randomBytes(8).toString('hex'), fromLine = 1, ...shared } = asked;
-  const { client } = await chooseNode(node, { mustBeNamed: false });
+  using client = (await chooseNode(node, { mustBeNamed: false })).client;
   const adding = new Adding(client, shared, key, fromLine);
   let shownAt = Number.NEGATIVE_INFINITY;
   try {
@@ -115,8 +115,6 @@ async function addLines(asked: Asked, context: CommandContext): Promise<number> 
       adding.explain(isInterrupt ? new QuorateError('STOPPED', 'Interrupted.') : error),
     );
     return isInterrupt ? exitCodes.interrupted : code;
-  } finally {
-    client.close();
   }
   terminal.out(`${json ? toJson(adding.facts) : readable(adding.summary)}\n`);
   return exitCodes.ok;

@@ -98,18 +98,14 @@ type AskedStatus = Parameters<typeof lacksRoot>[0] & {
 };
 
 async function askNode(node: string | undefined): Promise<{ dataDir: string; homes: string[] }> {
-  const { client } = await chooseNode(node, { mustBeNamed: node !== undefined });
-  try {
-    const status = (await client.request('status')) as AskedStatus;
-    const { dataDir, name, homes = [] } = status;
-    const root = lacksRoot(status) ? [] : [''];
-    if (dataDir !== undefined) return { dataDir, homes: [...root, ...homes.map((home) => home.name)] };
-    throw new QuorateError('INVALID_ARGUMENT', `${name} cannot be backed up: it has no data directory.`, {
-      node: name,
-    });
-  } finally {
-    client.close();
-  }
+  using client = (await chooseNode(node, { mustBeNamed: node !== undefined })).client;
+  const status = (await client.request('status')) as AskedStatus;
+  const { dataDir, name, homes = [] } = status;
+  const root = lacksRoot(status) ? [] : [''];
+  if (dataDir !== undefined) return { dataDir, homes: [...root, ...homes.map((home) => home.name)] };
+  throw new QuorateError('INVALID_ARGUMENT', `${name} cannot be backed up: it has no data directory.`, {
+    node: name,
+  });
 }
 
 export const machineModules = option(

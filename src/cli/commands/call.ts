@@ -64,20 +64,16 @@ async function countSkipped(where: Value, called: ReadonlySet<string>, context: 
 }
 
 async function* pagesOf(where: Value, { node, interrupted }: CommandContext): AsyncGenerator<FoundAgents, void> {
-  const { client } = await chooseNode(node);
-  try {
-    let after: string | undefined;
-    for (let pages = 0; pages < maxPages; pages++) {
-      const page = (await client.request(
-        'agents search',
-        { where, limit, after },
-        interrupted,
-      )) as unknown as FoundAgents;
-      yield page;
-      after = page.next;
-    }
-  } finally {
-    client.close();
+  using client = (await chooseNode(node)).client;
+  let after: string | undefined;
+  for (let pages = 0; pages < maxPages; pages++) {
+    const page = (await client.request(
+      'agents search',
+      { where, limit, after },
+      interrupted,
+    )) as unknown as FoundAgents;
+    yield page;
+    after = page.next;
   }
 }
 

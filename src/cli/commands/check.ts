@@ -92,12 +92,8 @@ async function codeIn(
 }
 
 async function withNode<T>(name: string | undefined, use: (node: Mesh) => Promise<T>): Promise<T> {
-  const { client } = await chooseNode(name);
-  try {
-    return await use(stateOf(client) as unknown as Mesh);
-  } finally {
-    client.close();
-  }
+  using client = (await chooseNode(name)).client;
+  return await use(stateOf(client) as unknown as Mesh);
 }
 
 const stateOf = (client: ControlClient): Pick<DeployControl, 'homes' | 'query' | 'load'> => ({

@@ -39,18 +39,14 @@ async function unfinishedRuns(
 ): Promise<WorkflowStatus[][]> {
   // Only an agent KIND/KEY gets messages.
   if (!String(wanted['agent']).includes('/')) return [];
-  const { client } = await chooseNode(node);
+  using client = (await chooseNode(node)).client;
   const list = async (which: Record<string, Value>): Promise<WorkflowStatus[]> =>
     (await client.request(
       'workflows list',
       { ...wanted, ...which, limit },
       interrupted,
     )) as unknown as WorkflowStatus[];
-  try {
-    // Nodes and validators of 0.4.0 cannot list what is owed.
-    const owed = await list({ owed: true }).catch(ignoring('INVALID_ARGUMENT', 'WRONG_VERSION'));
-    return [await list({ open: true }), owed ?? []];
-  } finally {
-    client.close();
-  }
+  // Nodes and validators of 0.4.0 cannot list what is owed.
+  const owed = await list({ owed: true }).catch(ignoring('INVALID_ARGUMENT', 'WRONG_VERSION'));
+  return [await list({ open: true }), owed ?? []];
 }

@@ -64,14 +64,10 @@ async function collect(
     );
     return [checkNodeVersion(process.versions.node), own, { check: 'running', level, found: node.message }, ...asked];
   }
-  const { client, note } = node;
-  if (note !== undefined && !json) terminal.err(`${paint.dim(note)}\n`);
-  try {
-    const checks = (await client.request('doctor')) as unknown as Finding[];
-    return [describeNode(client), checkSocket(client.path), ...checks, ...asked];
-  } finally {
-    client.close();
-  }
+  using client = node.client;
+  if (node.note !== undefined && !json) terminal.err(`${paint.dim(node.note)}\n`);
+  const checks = (await client.request('doctor')) as unknown as Finding[];
+  return [describeNode(client), checkSocket(client.path), ...checks, ...asked];
 }
 
 /**

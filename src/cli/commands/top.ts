@@ -23,7 +23,7 @@ export const top = command({
 If the output is a file or a pipe, it runs the checks of 'quorate doctor',
 prints one snapshot and exits.`,
   async run(_, { terminal, interrupted, json, node }) {
-    const { client } = await chooseNode(node);
+    using client = (await chooseNode(node)).client;
     const over = new AbortController();
     const signal = AbortSignal.any([interrupted, over.signal]);
     const screen = terminal.isTty && !json ? new Screen(terminal, () => over.abort()) : undefined;
@@ -42,7 +42,6 @@ prints one snapshot and exits.`,
       }
     } finally {
       screen?.close();
-      client.close();
     }
     return exitCodes.ok;
   },

@@ -139,6 +139,7 @@ function confined(node: ControlClient, token: string): ControlClient {
       return node.isOpen;
     },
     close: () => node.close(),
+    [Symbol.dispose]: () => node.close(),
     request: (name, input, signal) =>
       node.request('access ask', { token, name, input: input ?? {} }, signal).catch(fail),
     async *stream(name, input, signal) {
