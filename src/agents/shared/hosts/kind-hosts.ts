@@ -6,55 +6,61 @@ import type { Clock } from '../../../base/runtime/clock.ts';
 import type { Value } from '../../../base/value.ts';
 import { maxTimeoutMs } from '../../../protocols/messaging/limits.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
-import { type HomeRule, rootName } from '../../../work/homes/names.ts';
+import { rootName } from '../../../work/homes/names.ts';
 import type { PlacementRules } from '../../api/placement.ts';
 import { placementRules } from '../placement/rules.ts';
 import { isKindKey, isPlaceholder, kindKey, kindOfKey, parseOnce } from './entries.ts';
 
-/** A live node that can run agents of a kind. */
-export interface KindHost {
-  readonly node: NodeId;
+const names = v.pipe(v.array(v.string()), v.readonly());
+const kindSchema = v.object({
   /** The node is shutting down. It runs its agents until they have moved. */
-  readonly isLeaving: boolean;
+  isLeaving: v.boolean(),
   /** The free resources that the node announces are measured. */
-  readonly isMeasured: boolean;
+  isMeasured: v.boolean(),
   /** What each agent of the kind needs. */
-  readonly rules: PlacementRules;
+  rules: placementRules,
   /** The capabilities with which each agent of the kind is registered. */
-  readonly capabilities: readonly string[];
+  capabilities: v.optional(names, []),
   /** The node has defined the kind with `idleMs`. */
-  readonly sleeps?: boolean;
+  sleeps: v.optional(v.boolean()),
   /** The option `home` of the node's definition. */
-  readonly home?: HomeRule;
+  home: v.optional(v.picklist(['zone', 'spread'])),
   /** The home to which the node belongs, if the kind sleeps. */
-  readonly servesHome?: string;
+  servesHome: v.optional(v.string()),
   /** Changes with the code of the option `metadata`. Only a kind that sleeps has it. */
-  readonly edition?: number;
+  edition: v.optional(v.number()),
   /** When the node defined the kind, or began to leave, by its own clock. Milliseconds since 1970. */
-  readonly offeredAt?: number;
+  offeredAt: v.optional(v.number()),
   /** The default timeout of a call, if the kind sleeps and has one. */
-  readonly timeoutMs?: number;
+  timeoutMs: v.optional(numberFrom(1, maxTimeoutMs)),
   /** Differs for each definition with `publish`, so that watchers notice new code. */
-  readonly publishes?: number;
+  publishes: v.optional(v.number()),
   /** The methods that any grant of an agent covers, if the kind comes from `defineAgent`. */
-  readonly clients?: readonly string[];
+  clients: v.optional(names),
   /** Those that no grant covers, and those whose calls all its clients see. */
-  readonly serverOnly?: readonly string[];
-  readonly sharedCalls?: readonly string[];
+  serverOnly: v.optional(names),
+  sharedCalls: v.optional(names),
   /** The node's definition has the options that durable methods need. */
-  readonly mayBeDurable?: boolean;
+  mayBeDurable: v.optional(v.boolean()),
   /** The durable methods, if the kind comes from `defineAgent`. */
-  readonly actions?: readonly string[];
+  actions: v.optional(names),
   /** The actions whose calls a wake may store, because no code of the application runs before they are accepted. */
-  readonly firstCalls?: readonly string[];
+  firstCalls: v.optional(names),
   /** The queries that may run again after an unknown outcome. */
-  readonly retryQueries?: readonly string[];
-  readonly staysDeleted?: boolean;
+  retryQueries: v.optional(names),
+  staysDeleted: v.optional(v.boolean()),
   /** A mistake of a caller is an error. */
-  readonly isStrict?: boolean;
+  isStrict: v.optional(v.boolean()),
+});
+
+/** A live node that can run agents of a kind. */
+export interface KindHost extends Readonly<Omit<v.InferOutput<typeof kindSchema>, 'rules'>> {
+  readonly node: NodeId;
+  readonly rules: PlacementRules;
 }
 
-type Definition = Required<Pick<KindHost, 'clients' | 'serverOnly' | 'sharedCalls' | 'retryQueries' | 'isStrict'>>;
+type DefinedField = 'clients' | 'serverOnly' | 'sharedCalls' | 'retryQueries' | 'isStrict';
+export type Definition = { readonly [Field in DefinedField]: NonNullable<KindHost[Field]> };
 
 /** The most definitions that are remembered without a host. */
 const maxRemembered = 1_000;
@@ -175,29 +181,6 @@ export class KindHosts {
     this.#entries.delete(kindKey(kind));
   }
 }
-
-const kindSchema = v.object({
-  isLeaving: v.boolean(),
-  isMeasured: v.boolean(),
-  rules: placementRules,
-  capabilities: v.optional(v.array(v.string()), []),
-  sleeps: v.optional(v.boolean()),
-  home: v.optional(v.picklist(['zone', 'spread'])),
-  servesHome: v.optional(v.string()),
-  edition: v.optional(v.number()),
-  offeredAt: v.optional(v.number()),
-  publishes: v.optional(v.number()),
-  clients: v.optional(v.array(v.string())),
-  mayBeDurable: v.optional(v.boolean()),
-  actions: v.optional(v.array(v.string())),
-  firstCalls: v.optional(v.array(v.string())),
-  serverOnly: v.optional(v.array(v.string())),
-  sharedCalls: v.optional(v.array(v.string())),
-  retryQueries: v.optional(v.array(v.string())),
-  staysDeleted: v.optional(v.boolean()),
-  isStrict: v.optional(v.boolean()),
-  timeoutMs: v.optional(numberFrom(1, maxTimeoutMs)),
-});
 
 export function readKind(value: Value): Omit<KindHost, 'node'> | undefined {
   const parsed = v.safeParse(kindSchema, value);

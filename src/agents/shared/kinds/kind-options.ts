@@ -20,6 +20,7 @@ import { ruleOfOption } from '../../../work/homes/names.ts';
 import { patchList } from '../../../work/workflows/patches.ts';
 import type { AgentKindOptions } from '../../api/options.ts';
 import type { PlacementRules } from '../../api/placement.ts';
+import type { Definition, KindHost } from '../hosts/kind-hosts.ts';
 import { placementRules } from '../placement/rules.ts';
 import { hostsOption, ruledKindProblem } from '../policy/arguments.ts';
 import { homedKind } from '../policy/home-commands.ts';
@@ -74,15 +75,7 @@ const metadata = Object.fromEntries(ofRegistry.map((name) => [name, v.optional(v
 const schema = v.strictObject({ name: text(128), ...metadata, ...own });
 
 interface DefinitionOptions {
-  readonly [ofDefinition]?: {
-    readonly clients: readonly string[];
-    readonly serverOnly: readonly string[];
-    readonly sharedCalls: readonly string[];
-    readonly actions: readonly string[];
-    readonly firstCalls?: readonly string[];
-    readonly retryQueries: readonly string[];
-    readonly isStrict: boolean;
-  };
+  readonly [ofDefinition]?: Definition & Pick<KindHost, 'actions' | 'firstCalls'>;
 }
 
 export type KindConfig = ReturnType<typeof kindConfig>;

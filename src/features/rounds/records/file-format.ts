@@ -2,7 +2,8 @@
 import * as v from 'valibot';
 import { decodeLarge } from '../../../base/encoding/codec.ts';
 import { proofSchema } from '../../../work/homes/proof.ts';
-import { roundEndSchema, signedFields } from '../validator/replies.ts';
+import { signedFields } from '../validator/replies.ts';
+import { roundFacts } from '../validator/statement.ts';
 
 export const fileFormat = 'quorate/round/1';
 
@@ -18,14 +19,7 @@ export type FileValue = v.InferOutput<typeof valueSchema>;
 
 export const fileSchema = v.strictObject({
   format: v.literal(fileFormat),
-  id: v.string(),
-  name: v.string(),
-  end: roundEndSchema,
-  openedAt: v.number(),
-  deadlineAt: v.number(),
-  endedAt: v.number(),
-  hub: v.optional(v.string()),
-  sealed: v.optional(v.literal(true)),
+  ...roundFacts,
   question: valueSchema,
   schema: v.optional(valueSchema),
   seats: v.array(

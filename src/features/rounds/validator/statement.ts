@@ -5,7 +5,8 @@ import * as v from 'valibot';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import { type ParticipantView, roundEndSchema } from './replies.ts';
 
-export const roundStatementSchema = v.object({
+/** The fields that a statement and an exported file have in the same form. */
+export const roundFacts = {
   id: v.string(),
   name: v.string(),
   end: roundEndSchema,
@@ -15,6 +16,10 @@ export const roundStatementSchema = v.object({
   /** Set if sites take part: the id under which they know the hub. */
   hub: v.optional(v.string()),
   sealed: v.optional(v.literal(true)),
+};
+
+export const roundStatementSchema = v.object({
+  ...roundFacts,
   /** The last digest of the chain over all participants. */
   seats: v.string(),
   // The rest are digests of values.
