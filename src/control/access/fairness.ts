@@ -2,7 +2,7 @@
 
 import type { ClientLimits, Principal } from '../../base/access/access.ts';
 import { defaultLimits } from '../../base/access/grant.ts';
-import { keepNewest } from '../../base/collections/maps.ts';
+import { addCount, getOrInsert, keepNewest } from '../../base/collections/maps.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type Clock, realClock } from '../../base/runtime/clock.ts';
 import { TokenBucket } from '../../base/runtime/token-bucket.ts';
@@ -47,13 +47,8 @@ export class Fairness {
 
   /** Lifts the default limits, which are meant for users, for this subject until the returned function is called. */
   markAsWorker({ subject }: Client): () => void {
-    const count = (change: number): void => {
-      const sessions = (this.#workers.get(subject) ?? 0) + change;
-      if (sessions === 0) this.#workers.delete(subject);
-      else this.#workers.set(subject, sessions);
-    };
-    count(1);
-    return () => count(-1);
+    addCount(this.#workers, subject, 1);
+    return () => void addCount(this.#workers, subject, -1);
   }
 
   #isLifted({ subject, limits }: Client, limit: keyof ClientLimits): boolean {
@@ -120,7 +115,5 @@ export class Fairness {
 const byNode = new WeakMap<Mesh['access'], Fairness>();
 
 export function fairnessOf({ access }: Pick<Mesh, 'access'>): Fairness {
-  const fairness = byNode.get(access) ?? new Fairness(realClock);
-  byNode.set(access, fairness);
-  return fairness;
+  return getOrInsert(byNode, access, () => new Fairness(realClock));
 }

@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import * as v from 'valibot';
+import { getOrInsert } from '../../base/collections/maps.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { Declarations } from '../declarations.ts';
@@ -47,7 +48,7 @@ const byNode = new WeakMap<Infrastructure, OfNode>();
 const keyOf = (of: Input<typeof target>): string => JSON.stringify([of.agent, of.kind, of.capability, of.method]);
 
 function ofNode({ infrastructure }: Mesh): OfNode {
-  const found: OfNode = byNode.get(infrastructure) ?? {
+  return getOrInsert(byNode, infrastructure, () => ({
     calls: new Map(),
     declared: new Declarations({
       plural: 'breakers',
@@ -58,9 +59,7 @@ function ofNode({ infrastructure }: Mesh): OfNode {
         return { thing, isNew: before.every((one) => one.id !== thing.id) };
       },
     }),
-  };
-  byNode.set(infrastructure, found);
-  return found;
+  }));
 }
 
 function breakerOf(mesh: Mesh, wanted: Input<typeof target>): Breaker {

@@ -14,6 +14,7 @@ import {
 } from 'ai';
 import * as v from 'valibot';
 import { checkCall, functionOf, wholeFrom } from '../../base/checks/arguments.ts';
+import { getOrInsert } from '../../base/collections/maps.ts';
 import { type Flow, QuorateError } from '../../index.ts';
 import { boundCopy } from '../wrappers.ts';
 import { agentLike } from './agent-copy.ts';
@@ -222,11 +223,9 @@ function downloadSteps(steps: Steps, download: Download): Download {
         if (file.isUrlSupportedByModel && download === downloadUnsupported) return null;
         const key = `${file.isUrlSupportedByModel} ${file.url.href}`;
         // The input tells a chat's recorded downloads apart. The link itself may hold a secret.
-        const one =
-          fetched.get(key) ??
-          steps.run('download', async () => (await download([file]))[0] ?? null, { input: hash('sha256', key) });
-        fetched.set(key, one);
-        return one;
+        return getOrInsert(fetched, key, () =>
+          steps.run('download', async () => (await download([file]))[0] ?? null, { input: hash('sha256', key) }),
+        );
       }),
     );
 }

@@ -2,6 +2,7 @@
 
 import type { Duplex } from 'node:stream';
 import type { WebSocket } from 'ws';
+import { addCount } from '../../base/collections/maps.ts';
 import { uploadWindow } from '../../base/encoding/frame-parts.ts';
 import type { Mesh, Principal } from '../../index.ts';
 import { type Problem, problemForClients, type Refusal, refusal } from '../http/problems.ts';
@@ -198,9 +199,7 @@ export class Line {
   #count(bytes: number): void {
     const { ws, unread } = this.#parts;
     const { subject } = accountOf(this.client);
-    const ofSubject = (unread.get(subject) ?? 0) + bytes;
-    if (ofSubject === 0) unread.delete(subject);
-    else unread.set(subject, ofSubject);
+    addCount(unread, subject, bytes);
     this.#unread += bytes;
     // While its pongs are not heard, a client shows that it lives by reading.
     if (bytes < 0 && (ws.isPaused || this.#unread > backlog.deaf)) this.#silentBeats = 0;

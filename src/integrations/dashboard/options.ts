@@ -1,6 +1,7 @@
 /** The options of `serveDashboard` and `dashboardHandler`. */
 import type { Server } from 'node:http';
 import * as v from 'valibot';
+import { functionOf } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { anOrigin, aServer, checkOptions, entries } from '../http/options.ts';
 
@@ -54,9 +55,7 @@ const aPort = 'must be a port, from 0 to 65535';
 const ofHandler = {
   path: v.optional(v.pipe(v.string(aPath), v.regex(/^(\/\w[\w.~-]*)+$/, aPath)), '/quorate'),
   token: v.optional(entries.token.wrapped),
-  authorize: v.optional(
-    v.custom<NonNullable<DashboardOptions['authorize']>>((given) => typeof given === 'function', 'must be a function'),
-  ),
+  authorize: v.optional(functionOf<NonNullable<DashboardOptions['authorize']>>()),
   origin: v.optional(anOrigin('must be an origin such as https://app.example, without a path')),
   changes: v.optional(v.boolean('must be true or false'), false),
 } satisfies Record<keyof DashboardHandlerOptions, unknown>;

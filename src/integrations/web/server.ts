@@ -163,7 +163,7 @@ async function answer(
   // Only HTTP/1.0 clients, such as some health checks, omit the `Host` header.
   if (asked !== undefined && !isOwnName(asked, host, isBrowser(incoming.headers)))
     return refusal(403, `The host name ${printableHost(asked)} is not allowed. Use an IP address.`);
-  if (origin !== undefined && originHost(origin) !== asked)
+  if (origin !== undefined && URL.parse(origin)?.host !== asked)
     return refusal(403, 'Requests from pages of other origins are not allowed.');
   if (token !== undefined && !hasToken(authorization, token)) {
     return refusal(401, 'Send the token that was printed at the start: Authorization: Bearer …');
@@ -213,10 +213,6 @@ function isOwnName(asked: string, host: string, isFromBrowser: boolean): boolean
     /^[\w-]+$/.test(name) ||
     /^[\w.-]+\.(localhost|local|internal|home\.arpa)$/.test(name)
   );
-}
-
-function originHost(origin: string): string | undefined {
-  return URL.canParse(origin) ? new URL(origin).host : undefined;
 }
 
 function routeTo(path: string, routes: WebOptions['routes']): Route | undefined {

@@ -5,6 +5,7 @@ import type { AccessGrant } from '../../base/access/access.ts';
 import { grantEntries } from '../../base/access/grant.ts';
 import type { IdentityProvider, TokenVerifier } from '../../base/access/identity-provider.ts';
 import { checked } from '../../base/checks/arguments.ts';
+import { getOrInsert } from '../../base/collections/maps.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import type { Runtime } from '../../base/runtime/runtime.ts';
@@ -138,13 +139,11 @@ export class Providers {
   #keysOf(provider: IdentityProvider): jose.JWTVerifyGetKey {
     const { jwks, issuer } = provider;
     if (jwks === undefined) throw this.#refusal(provider, 'alg', 'it is not signed with HS256, and trust has no jwks');
-    const keys =
-      this.#keySets.get(provider) ??
-      (typeof jwks === 'string' || jwks instanceof URL
+    return getOrInsert(this.#keySets, provider, () =>
+      typeof jwks === 'string' || jwks instanceof URL
         ? new KeySet(new URL(jwks), issuer, this.#parts.clock, (text) => this.#log(provider, 'outage', text)).keyOf
-        : jose.createLocalJWKSet(jwks as jose.JSONWebKeySet));
-    this.#keySets.set(provider, keys);
-    return keys;
+        : jose.createLocalJWKSet(jwks as jose.JSONWebKeySet),
+    );
   }
 
   #expired(provider: Trusted): QuorateError {

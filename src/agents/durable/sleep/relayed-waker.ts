@@ -2,6 +2,7 @@
 
 import * as v from 'valibot';
 import { ignoring, isOneOf } from '../../../base/catching.ts';
+import { getOrInsert } from '../../../base/collections/maps.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { printable } from '../../../base/reporting/printable.ts';
@@ -75,9 +76,7 @@ export class RelayedWaker implements Waker {
     const kind = kindOfId(id);
     const spot = this.addressOf(id);
     if (kind === '' || this.#kinds.has(kind) || (spot !== undefined && spot.claim === undefined)) return undefined;
-    const learning = this.#learning.get(kind) ?? this.#learn(kind).finally(() => this.#learning.delete(kind));
-    this.#learning.set(kind, learning);
-    return learning;
+    return getOrInsert(this.#learning, kind, () => this.#learn(kind).finally(() => this.#learning.delete(kind)));
   }
 
   async #learn(kind: string): Promise<void> {

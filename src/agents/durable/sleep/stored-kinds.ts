@@ -3,6 +3,7 @@
  * sleeps, so durable work can tell an agent whose hosts are away from a mistaken id.
  */
 import { reportUnless } from '../../../base/catching.ts';
+import { getOrInsert } from '../../../base/collections/maps.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { kindOfId } from '../../../crdt/registry/record.ts';
 import type { UnheardKinds } from '../../../protocols/messaging/local.ts';
@@ -36,14 +37,12 @@ export class StoredKinds implements UnheardKinds {
     const kind = kindOfId(id);
     if (kind === '' || this.#isHeard(kind) || registry.lookup(id) !== undefined || supervised.runs(id))
       return undefined;
-    const asking =
-      this.#asking.get(kind) ??
+    return getOrInsert(this.#asking, kind, () =>
       this.#parts.client
         .retry((options) => this.#ask(kind, options), resendForever)
         .catch(reportUnless(onError, `looking up the kind '${kind}'`))
-        .finally(() => this.#asking.delete(kind));
-    this.#asking.set(kind, asking);
-    return asking;
+        .finally(() => this.#asking.delete(kind)),
+    );
   }
 
   learnInRun(id: AgentId): Promise<void> | undefined {

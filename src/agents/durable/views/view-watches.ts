@@ -2,6 +2,7 @@
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
 import { checkCall } from '../../../base/checks/arguments.ts';
+import { getOrInsert } from '../../../base/collections/maps.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import { closable, endsNormally } from '../../../base/runtime/closable.ts';
@@ -76,8 +77,7 @@ export class ViewWatches {
     if (over.aborted) return;
     const name = kindOfId(id);
     const kinds = this.#kinds.at(home);
-    const kind = kinds.get(name) ?? new KindWatch(this.#parts, home, name, () => kinds.delete(name));
-    kinds.set(name, kind);
+    const kind = getOrInsert(kinds, name, () => new KindWatch(this.#parts, home, name, () => kinds.delete(name)));
     let news = Promise.withResolvers<void>();
     const tell = (): void => news.resolve();
     const agent = kind.join(id, tell);
@@ -144,16 +144,15 @@ class KindWatch {
 
   join(id: AgentId, tell: () => void): Watched {
     const since = this.#parts.clock.now();
-    const agent = this.#agents.get(id) ?? {
+    const agent = getOrInsert(this.#agents, id, () => ({
       id,
       since,
-      watchers: new Set(),
+      watchers: new Set<() => void>(),
       asked: 0,
       answered: 0,
       isReading: false,
       turn: 0,
-    };
-    this.#agents.set(id, agent);
+    }));
     agent.watchers.add(tell);
     this.#refresh(agent);
     return agent;

@@ -2,7 +2,9 @@
  * A process that hosts indexing agents. It joins through the coordinator's address, and the mesh decides which agents
  * run here. It exits when its parent exits.
  */
-import { type AgentContext, createMesh, isQuorateError } from '../../../index.ts';
+
+import { ignoring } from '../../../base/catching.ts';
+import { type AgentContext, createMesh } from '../../../index.ts';
 import type { Started } from '../processes.ts';
 import { capability, type IndexerSettings, kind, library } from './contract.ts';
 import { Shards } from './shards.ts';
@@ -33,12 +35,8 @@ leave = async () => {
 /** Starts an indexing agent. It saves only its batch numbers, and indexes those batches again after a restart. */
 async function startIndexer({ state = [], save }: AgentContext<readonly number[]>) {
   const { add, index, search } = new Shards(settings.paceMs, async (batches) => {
-    try {
-      await save(batches);
-    } catch (error) {
-      // The agent has moved to another process without this batch. The coordinator detects that.
-      if (!isQuorateError(error, 'NOT_REGISTERED')) throw error;
-    }
+    // The agent has moved to another process without this batch. The coordinator detects that.
+    await save(batches).catch(ignoring('NOT_REGISTERED'));
   });
   for (const batch of state) add(batch, await mesh.call<readonly TextFile[]>(library, batch));
   return { index, search };

@@ -6,6 +6,7 @@
 
 import * as v from 'valibot';
 import { invalid } from '../../../base/checks/arguments.ts';
+import { getOrInsert } from '../../../base/collections/maps.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
 import { maxLargeValueBytes, valueBytes } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../../base/errors.ts';
@@ -175,9 +176,7 @@ export class OpenRound {
     return Promise.all(
       stored.map((participant, index) => {
         if (participant.value === undefined) return { participant, correction: undefined };
-        const checking = this.#checked.get(index) ?? this.#check(participant, index, schema);
-        this.#checked.set(index, checking);
-        return checking;
+        return getOrInsert(this.#checked, index, () => this.#check(participant, index, schema));
       }),
     );
   }
