@@ -1,8 +1,7 @@
 /** Answers the SDK's question whether a tool may run, and asks a person through `flow.approve` where it would stop. */
 import { asSchema, type ToolApprovalConfiguration, type ToolApprovalStatus, type ToolSet } from 'ai';
 import { isQuorateError } from '../../index.ts';
-import type { Steps } from './steps.ts';
-import { pack } from './steps.ts';
+import { pack, type Steps } from './steps.ts';
 import type { Turns } from './tool-steps.ts';
 
 export type Policy = ToolApprovalConfiguration<ToolSet, unknown>;

@@ -1,7 +1,6 @@
 /** The sources of a node's built-in metrics. Each is measured only while a monitor needs it. */
 import type { Clock } from '../../base/runtime/clock.ts';
-import type { MetricSources } from '../../protocols/infrastructure/monitor/metric-sources.ts';
-import { processMetrics } from '../../protocols/infrastructure/monitor/metric-sources.ts';
+import { type MetricSources, processMetrics } from '../../protocols/infrastructure/monitor/metric-sources.ts';
 import type { MailboxStatus } from '../../protocols/messaging/messaging.ts';
 
 export interface MetricParts {

@@ -17,8 +17,7 @@ import { invitesRetry, unknownOutcome } from '../../protocols/messaging/outcome.
 import { maxFormer, ticketText } from '../../protocols/messaging/receipts.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import type { Sent, Store } from '../../protocols/store/store.ts';
-import { givenName, isRetryable } from '../../protocols/store/store.ts';
+import { givenName, isRetryable, type Sent, type Store } from '../../protocols/store/store.ts';
 import type { DeliveryNotes } from './delivery-notes.ts';
 import { type OutboxStore, ownerOfOutbox, type StoredMessage } from './outbox-store.ts';
 import { overtakenText } from './shared-receipts.ts';

@@ -14,8 +14,7 @@ import type { Coordination } from '../../protocols/coordination/coordination.ts'
 import type { Lock } from '../../protocols/coordination/primitives/locks/locks.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import type { Store } from '../../protocols/store/store.ts';
-import { isExpected } from '../../protocols/store/store.ts';
+import { isExpected, type Store } from '../../protocols/store/store.ts';
 import { awayMs, type MeshOutbox } from './mesh-outbox.ts';
 import { outboxOf, ownerOfOutbox } from './outbox-store.ts';
 

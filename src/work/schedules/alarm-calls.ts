@@ -4,8 +4,7 @@
  */
 
 import { numbers } from '../../protocols/coordination/primitives/tasks/task.ts';
-import type { RowCommandContext, RowContext } from '../../protocols/store/declare.ts';
-import { type RowReader, table } from '../../protocols/store/declare.ts';
+import { type RowCommandContext, type RowContext, type RowReader, table } from '../../protocols/store/declare.ts';
 import { alarmsQueue, alarmsTopic } from './commands.ts';
 import { forgetFailure, noteFailure, type StartedCall, stateOfCall } from './failed-alarms.ts';
 import { backoffAfter, payerOf, type Schedule } from './store.ts';

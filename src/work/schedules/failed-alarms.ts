@@ -1,6 +1,5 @@
 /** The alarms whose latest call has failed for good. Health shows them until a call succeeds, or they are deleted. */
-import type { RowContext } from '../../protocols/store/declare.ts';
-import { type RowReader, table } from '../../protocols/store/declare.ts';
+import { type RowContext, type RowReader, table } from '../../protocols/store/declare.ts';
 import { entryAt } from '../workflows/journal/rows/entries.ts';
 import { findRun } from '../workflows/journal/rows/run.ts';
 import { alarmsQueue, alarmsTopic, type FailedAlarms } from './commands.ts';

@@ -1,7 +1,6 @@
 /** What becomes of ticks: they are missed, skipped, queued or started. It only compares times that a node computed. */
 
-import type { RowCommandContext } from '../../protocols/store/declare.ts';
-import { type Answer, done } from '../../protocols/store/declare.ts';
+import { type Answer, done, type RowCommandContext } from '../../protocols/store/declare.ts';
 import { hasOpenRun, noteCall } from './alarm-calls.ts';
 import { isAlarm } from './alarm-names.ts';
 import { noteRing } from './alarm-subjects.ts';

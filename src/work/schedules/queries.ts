@@ -2,8 +2,7 @@
 
 import { encodeValue } from '../../base/encoding/codec.ts';
 import type { Value } from '../../base/value.ts';
-import type { RowReader, Table } from '../../protocols/store/declare.ts';
-import { dateAt } from '../../protocols/store/declare.ts';
+import { dateAt, type RowReader, type Table } from '../../protocols/store/declare.ts';
 import { behindAlarms, isAlarm } from './alarm-names.ts';
 import type { Due, ScheduleQuery, Shown, ShownTick } from './commands.ts';
 import { failedAlarms } from './failed-alarms.ts';

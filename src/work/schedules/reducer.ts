@@ -12,15 +12,16 @@
 
 import { encodeValue } from '../../base/encoding/codec.ts';
 import { isSameStored } from '../../base/encoding/same-value.ts';
-import type {
-  QuotaClass,
-  RowCommandContext,
-  RowContext,
-  RowDeadline,
-  RowReader,
-  RowReducer,
+import {
+  type Answer,
+  done,
+  type QuotaClass,
+  type RowCommandContext,
+  type RowContext,
+  type RowDeadline,
+  type RowReader,
+  type RowReducer,
 } from '../../protocols/store/declare.ts';
-import { type Answer, done } from '../../protocols/store/declare.ts';
 import { holderToken } from '../holds.ts';
 import { checkCall, follow, recallAll, recallUnrung, ring, withdrawAll, withdrawWaiting } from './alarm-calls.ts';
 import { isAlarm } from './alarm-names.ts';

@@ -4,8 +4,7 @@
  */
 import * as v from 'valibot';
 import type { AgentId } from '../../base/value.ts';
-import type { CommandClient } from '../../protocols/store/store.ts';
-import { parseReply } from '../../protocols/store/store.ts';
+import { type CommandClient, parseReply } from '../../protocols/store/store.ts';
 import type { Homes } from '../homes/homes.ts';
 import { accepted } from './commands.ts';
 

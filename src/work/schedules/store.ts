@@ -1,8 +1,7 @@
 /** The rows of schedules. Each schedule has a deadline, or a place in the queue of those that are due, or neither. */
 
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { RowContext } from '../../protocols/store/declare.ts';
-import { type Payer, type RowReader, table, timeOfDate } from '../../protocols/store/declare.ts';
+import { type Payer, type RowContext, type RowReader, table, timeOfDate } from '../../protocols/store/declare.ts';
 import { alarmsPrefix, isAlarm } from './alarm-names.ts';
 import { type Blocker, blockedTopic, dueTopic, maxOverlapMs, maxScheduleName, type Span } from './commands.ts';
 import { dueDate, followDate, startedUntil } from './corrections.ts';

@@ -9,8 +9,7 @@ import * as v from 'valibot';
 import { stopped } from '../../base/errors.ts';
 import { every, pause } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
-import type { Store } from '../../protocols/store/store.ts';
-import { isRetryable, parseReply } from '../../protocols/store/store.ts';
+import { isRetryable, parseReply, type Store } from '../../protocols/store/store.ts';
 import { accepted, allStreamsTopic, maxStreamParts, type Page, pages, topicOf, updates } from './commands.ts';
 import type { Cursor } from './cursor.ts';
 

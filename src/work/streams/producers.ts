@@ -3,8 +3,7 @@
  * Its streams are interrupted when its lease ends, which its session and each of its commands renew.
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { RowCommandContext, RowContext } from '../../protocols/store/declare.ts';
-import { type Answer, done, table } from '../../protocols/store/declare.ts';
+import { type Answer, done, type RowCommandContext, type RowContext, table } from '../../protocols/store/declare.ts';
 import { type NumberedCommand, type Outcome, refused, writerLeaseMs } from './commands.ts';
 import { save } from './retention.ts';
 import { type Changes, type Head, heads, held } from './store.ts';

@@ -2,8 +2,7 @@
 
 import { encodeValue } from '../../base/encoding/codec.ts';
 import type { Value } from '../../base/value.ts';
-import type { RowReader } from '../../protocols/store/declare.ts';
-import { dateAt } from '../../protocols/store/declare.ts';
+import { dateAt, type RowReader } from '../../protocols/store/declare.ts';
 import type { Batch, Depth, Page, ReadRequest, Shown, StreamQuery } from './commands.ts';
 import { batches, errorOf, type Head, hasEnded, heads, headsIn, idOf, positions, stampAt } from './store.ts';
 import { gaps, inStream, subscribers } from './subscribers.ts';

@@ -2,8 +2,7 @@
 import { referenceIn } from '../../base/encoding/value-reference.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import { Condition } from '../../base/runtime/condition.ts';
-import type { Store } from '../../protocols/store/store.ts';
-import { decodeStored, isReleased } from '../../protocols/store/store.ts';
+import { decodeStored, isReleased, type Store } from '../../protocols/store/store.ts';
 import type { Mark } from './commands.ts';
 import { Cursor, type Fetched } from './cursor.ts';
 import { failure, removed, silent } from './errors.ts';

@@ -9,15 +9,16 @@
  * - A part that is refused changes nothing, except that a writer whose items are missing has its stream interrupted.
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type {
-  QuotaClass,
-  RowCommandContext,
-  RowContext,
-  RowDeadline,
-  RowReader,
-  RowReducer,
+import {
+  type Answer,
+  done,
+  type QuotaClass,
+  type RowCommandContext,
+  type RowContext,
+  type RowDeadline,
+  type RowReader,
+  type RowReducer,
 } from '../../protocols/store/declare.ts';
-import { type Answer, done } from '../../protocols/store/declare.ts';
 import { holderToken } from '../holds.ts';
 import { answerOne, type Move, movePrefix, moveSome, onRequest } from './answering.ts';
 import {

@@ -5,8 +5,7 @@
 
 import { isLimitReached } from '../../base/access/limit-reached.ts';
 import { isQuorateError, stopped } from '../../base/errors.ts';
-import type { Sent, Store } from '../../protocols/store/store.ts';
-import { parseReply } from '../../protocols/store/store.ts';
+import { parseReply, type Sent, type Store } from '../../protocols/store/store.ts';
 import { kindAbove } from '../host-rules.ts';
 import { accepted, maxStreamParts, type Outcome, outcomes, type Part, type Verb, writerLeaseMs } from './commands.ts';
 

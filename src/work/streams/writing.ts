@@ -1,7 +1,6 @@
 /** The writers and topics of one node, and the lease that they share. */
 import { stopped } from '../../base/errors.ts';
-import type { Store } from '../../protocols/store/store.ts';
-import { type KeptLease, type Lease, leaseFromNow, longLease } from '../../protocols/store/store.ts';
+import { type KeptLease, type Lease, leaseFromNow, longLease, type Store } from '../../protocols/store/store.ts';
 import type { Part, Stored } from './commands.ts';
 import { ItemQueue } from './item-queue.ts';
 import { formatOffset } from './offsets.ts';

@@ -7,13 +7,13 @@ import { during, type Work } from '../../base/reporting/telemetry.ts';
 import { currentDependent } from '../../base/run-scope.ts';
 import type { Value } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
-import type { RetryOptions } from '../../protocols/store/store.ts';
 import {
   encodeInput,
   givenName,
   newId,
   orderingArguments,
   orderingOptions,
+  type RetryOptions,
   startFields,
   subjectField,
 } from '../../protocols/store/store.ts';

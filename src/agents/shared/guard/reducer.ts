@@ -7,15 +7,18 @@
  * - A node that a rule does not name holds no record of that kind, or a deadline is due that takes it away.
  */
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import type {
-  QuotaClass,
-  RowCommandContext,
-  RowContext,
-  RowDeadline,
-  RowReader,
-  RowReducer,
+import {
+  type Answer,
+  done,
+  type QuotaClass,
+  type RowCommandContext,
+  type RowContext,
+  type RowDeadline,
+  type RowReader,
+  type RowReducer,
+  since,
+  table,
 } from '../../../protocols/store/declare.ts';
-import { type Answer, done, since, table } from '../../../protocols/store/declare.ts';
 import { evict } from '../../../work/holds.ts';
 import { hostRules, hostsOf, hostsOfKind } from '../../../work/host-rules.ts';
 import { homeRules } from '../homes/rows.ts';

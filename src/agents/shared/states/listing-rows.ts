@@ -11,8 +11,7 @@
  * or lies beyond the cursor of a sweep.
  */
 
-import type { RowCommandContext, RowReader } from '../../../protocols/store/declare.ts';
-import { table } from '../../../protocols/store/declare.ts';
+import { type RowCommandContext, type RowReader, table } from '../../../protocols/store/declare.ts';
 import { type Listing, staleTopic } from './commands.ts';
 import { decodeMetadata, defaultZone, type Metadata, termsOf } from './terms.ts';
 

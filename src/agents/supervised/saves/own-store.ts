@@ -9,8 +9,7 @@ import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, stopped } from '../../../base/errors.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { maxValueBytes } from '../../../protocols/store/declare.ts';
-import type { FetchChunks } from '../../../protocols/store/store.ts';
-import { ValueStore } from '../../../protocols/store/store.ts';
+import { type FetchChunks, ValueStore } from '../../../protocols/store/store.ts';
 import { type ChunkStore, type Hash, hashOf, isDamage } from '../../../storage/chunk-store.ts';
 
 /** The file in the data directory. */

@@ -23,8 +23,7 @@ import { Ledger, type Reply, type Win } from '../planning/ledger.ts';
 import { plan } from '../planning/plan.ts';
 import { reasonFor } from '../planning/reason.ts';
 import { solverFor } from '../solver/solver.ts';
-import type { Tender } from './allocate-arguments.ts';
-import { checkAllocate, refuseOwnBid } from './allocate-arguments.ts';
+import { checkAllocate, refuseOwnBid, type Tender } from './allocate-arguments.ts';
 
 /**
  * A winner gets so many awards at a time. They share a round trip, and a winner that is full wastes few calls. Open

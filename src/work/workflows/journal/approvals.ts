@@ -1,7 +1,6 @@
 /** Answers to approvals. An answer must never reach a question that its sender cannot have seen. */
 
-import type { RowReader } from '../../../protocols/store/declare.ts';
-import { type Answer, done } from '../../../protocols/store/declare.ts';
+import { type Answer, done, type RowReader } from '../../../protocols/store/declare.ts';
 import { maxWaitsShown } from './commands.ts';
 import { refused } from './refusals.ts';
 import type { Change } from './rows/change.ts';

@@ -4,8 +4,7 @@
  */
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import type { RowDeadline, RowReader } from '../../../protocols/store/declare.ts';
-import { type Answer, done } from '../../../protocols/store/declare.ts';
+import { type Answer, done, type RowDeadline, type RowReader } from '../../../protocols/store/declare.ts';
 import { type JournalCommand, runTopic } from './commands.ts';
 import { assign, giveToWorker, type Loss, lose } from './owners.ts';
 import { refused } from './refusals.ts';

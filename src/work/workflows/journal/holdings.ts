@@ -8,8 +8,7 @@
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import { type NodeId, noNode } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
-import type { Answer } from '../../../protocols/store/declare.ts';
-import { done } from '../../../protocols/store/declare.ts';
+import { type Answer, done } from '../../../protocols/store/declare.ts';
 import { type JournalCommand, runTopic } from './commands.ts';
 import type { Change } from './rows/change.ts';
 import { add, isStale, watchTimeouts } from './rows/entries.ts';

@@ -13,8 +13,7 @@
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
-import type { RowDeadline, RowReader } from '../../../protocols/store/declare.ts';
-import { timeOfDate } from '../../../protocols/store/declare.ts';
+import { type RowDeadline, type RowReader, timeOfDate } from '../../../protocols/store/declare.ts';
 import { holderToken, setDue, validHoldOf } from '../../holds.ts';
 import {
   entryRow,

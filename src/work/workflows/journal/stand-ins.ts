@@ -7,17 +7,19 @@
  */
 import { noNode } from '../../../base/identity/node-id.ts';
 import { displaced, grace } from '../../../protocols/coordination/primitives/locks/grace.ts';
-import type {
-  Answer,
-  QuotaClass,
-  RowCommandContext,
-  RowContext,
-  RowDeadline,
-  RowReader,
-  RowReducer,
-  RunCall,
+import {
+  type Answer,
+  done,
+  type QuotaClass,
+  type RowCommandContext,
+  type RowContext,
+  type RowDeadline,
+  type RowReader,
+  type RowReducer,
+  type RunCall,
+  since,
+  table,
 } from '../../../protocols/store/declare.ts';
-import { done, since, table } from '../../../protocols/store/declare.ts';
 import {
   advanceGrace,
   beginGrace,

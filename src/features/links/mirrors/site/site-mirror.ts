@@ -10,8 +10,7 @@ import type { SharedEntries } from '../../../../protocols/sharing/shared-entries
 import type { VariableMirror } from '../../../../protocols/variables/mirror.ts';
 import type { Home } from '../../../../work/homes/homes.ts';
 import type { Links } from '../../wire/links.ts';
-import type { VariableCopy } from '../variables/edition.ts';
-import { readEdition } from '../variables/edition.ts';
+import { readEdition, type VariableCopy } from '../variables/edition.ts';
 import { FleetTrials } from '../variables/fleet-trials.ts';
 import { HubValue } from '../variables/hub-value.ts';
 import { SiteClock } from '../variables/site-clock.ts';

@@ -9,8 +9,7 @@ import type { AgreedValue } from '../../../../protocols/variables/decision.ts';
 import type { Definition } from '../../../../protocols/variables/definition.ts';
 import { readContribution } from '../../../../protocols/variables/entries.ts';
 import type { MirroredValue } from '../../../../protocols/variables/mirror.ts';
-import type { VariableCopy } from './edition.ts';
-import { type Edition, labelOf } from './edition.ts';
+import { type Edition, labelOf, type VariableCopy } from './edition.ts';
 import type { SiteClock } from './site-clock.ts';
 
 export class HubValue<T> implements MirroredValue<T> {
