@@ -31,9 +31,10 @@ export const mainTests: Readonly<Record<string, MainTest>> = {
 
   'a replay neither repeats it': ['simulation/agents/teamwork', 'at any point changes no outcome'],
   'its locks are freed': contract,
+  'wait for each other in a cycle': ['simulation/waits/every-wait', 'a cycle is'],
   'takes one answer from each': ['simulation/rounds/endurance', 'its hosts are killed at any point'],
   'shows none before its end': ['simulation/rounds/reading', 'nobody is shown an answer before the end'],
-  'never count a failure as a vote': ['work/workflows/rounds/rules', 'count a failure for neither side'],
+  'never count a failure as a vote': ['features/rounds/rules', 'count a failure for neither side'],
   'it awards none twice': ['simulation/operations/allocations', 'no lot is awarded twice'],
 
   'An agent behaves the same': contract,

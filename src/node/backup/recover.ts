@@ -3,7 +3,6 @@
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
-import { createReducers } from '../reducers.ts';
 import { homesInWords } from '../../base/absent-homes.ts';
 import { ignoring } from '../../base/catching.ts';
 import { checkCall } from '../../base/checks/arguments.ts';
@@ -32,6 +31,7 @@ import { recode } from '../files/recode.ts';
 import { hasIdentity, nodesIn } from '../files/stored-nodes.ts';
 import { memoryFile, storeFile, validatorFiles } from '../files/validator-files.ts';
 import type { DefinedStateMachine } from '../options.ts';
+import { createReducers } from '../reducers.ts';
 import { verifyWith } from '../wiring/store.ts';
 import type { RestoredNode } from './backup.ts';
 import { openBackup } from './backup-file.ts';

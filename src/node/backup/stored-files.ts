@@ -2,7 +2,6 @@
 import { constants } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { createReducers } from '../reducers.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import type { Identity } from '../../base/identity/identity.ts';
 import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
@@ -25,6 +24,7 @@ import { openLogFiles } from '../../storage/log-files.ts';
 import { RowTree } from '../../storage/tree/row-tree.ts';
 import { unusable } from '../../storage/whole-file.ts';
 import { groupMemory, memoryFile } from '../files/validator-files.ts';
+import { createReducers } from '../reducers.ts';
 import { verifyWith } from '../wiring/store.ts';
 import { folderOf } from './node-data.ts';
 import {

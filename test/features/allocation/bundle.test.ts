@@ -8,9 +8,9 @@ import { builtSolver } from '../../../scripts/build.ts';
 /** The greedy plan gives the first lot to the first bidder, and has nobody for the second. */
 const contents = `import { roomOf } from './assignment.ts';
 import { plan } from './plan.ts';
-import { solverFor } from './solver/solver.ts';
-const offers = [{ lot: 0, bidder: 0, price: 1 }, { lot: 0, bidder: 1, price: 2 }, { lot: 1, bidder: 0, price: 3 }];
-const market = { goal: 'lowestCost', supply: [1, 1], rooms: [roomOf(1, 9), roomOf(1, 9)], offers };
+import { solverFor } from '../solver/solver.ts';
+const quotes = [{ lot: 0, bidder: 0, price: 1 }, { lot: 0, bidder: 1, price: 2 }, { lot: 1, bidder: 0, price: 3 }];
+const market = { goal: 'lowestCost', supply: [1, 1], rooms: [roomOf(1, 9), roomOf(1, 9)], quotes };
 plan(market, { solve: solverFor({}), solveMs: 60000 }).then(({ wins, unproven }) => console.log(wins.length + ' ' + unproven));`;
 
 test('the solver runs in a minified bundle without packages, or says why it cannot', async () => {

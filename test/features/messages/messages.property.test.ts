@@ -1,9 +1,9 @@
 /** Three agents that call and send to each other, in any order of ends, cancellations, deletions, moves and repeats. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { createReducers } from '../../../src/node/reducers.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../src/base/value.ts';
+import { createReducers } from '../../../src/node/reducers.ts';
 import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
 import { decoded } from '../../../src/work/workflows/failures.ts';
 import { runs } from '../../simulation/seeds.ts';

@@ -1,10 +1,10 @@
 /** Messages that carry a subject: revocation, bans, export and erasure, and the kinds that name their hosts. */
 import { expect, it } from 'vitest';
-import { createReducers } from '../../../src/node/reducers.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { beginning } from '../../../src/features/messages/channels/history.ts';
 import { defineAgent, type Mesh } from '../../../src/index.ts';
+import { createReducers } from '../../../src/node/reducers.ts';
 import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { messageIdOf } from '../../../src/work/workflows/journal/rows/message.ts';

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { parentPort, workerData } from 'node:worker_threads';
 import { fileLock, fs, fsPromises, ownership } from './machine/files.ts';
-import { loadSourcesFrom, substitute } from './machine/hooks.ts';
+import { loadSourcesFrom, namesOf, substitute } from './machine/hooks.ts';
 import { crypto, dns, os, replaceGlobals, zlib } from './machine/system.ts';
 import type { Job } from './simulator.ts';
 
@@ -16,7 +16,7 @@ substitute('node:zlib', zlib);
 substitute('src/storage/file-lock.ts', fileLock);
 loadSourcesFrom(workerData.checkout);
 /** The sources of an earlier commit lack some files. */
-const has = (file: string): boolean => existsSync(join(workerData.checkout, file));
+const has = (file: string): boolean => namesOf(file).some((name) => existsSync(join(workerData.checkout, name)));
 if (has('src/storage/ownership.ts'))
   substitute('src/storage/ownership.ts', { ...(await import('../../../src/storage/ownership.ts')), ...ownership });
 if (has('src/storage/chunk-file.ts')) {
@@ -47,6 +47,6 @@ parentPort!.on('message', async (job: Job) => {
   // The thread keeps the fault, so such a job needs a simulator of its own.
   if (job.skipsRebuild)
     (await import('../../../src/agents/shared/homes/reducer.ts')).HomesReducer.prototype.recovered = () => {};
-  if (job.scenario?.startsWith('books')) await (await import('./books/operator.ts')).loadLazyParts();
+  if (job.scenario?.startsWith('books')) await (await import('./books/operator.ts')).loadLazyParts(has);
   parentPort!.postMessage(await simulate(job));
 });

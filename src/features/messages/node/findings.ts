@@ -10,8 +10,8 @@ import {
 } from '../../../base/reporting/channel-status.ts';
 import { type Finding, warn } from '../../../base/reporting/finding.ts';
 import { printable } from '../../../base/reporting/printable.ts';
-import { rootName } from '../../../work/homes/names.ts';
 import { asWord } from '../../../node/health/storage.ts';
+import { rootName } from '../../../work/homes/names.ts';
 
 const andMore = (count: number): string => (count > 1 ? `; 'quorate channels' shows ${count - 1} more` : '');
 

@@ -1,12 +1,12 @@
 /** Commands to every part of the coordination machine, over few names, nodes and values, so that they meet; some of them odd. */
 import fc from 'fast-check';
-import { createReducers } from '../../../../src/node/reducers.ts';
 import { fencedAfter } from '../../../../src/agents/shared/states/version-vector.ts';
 import { decodeValue, encodePayload, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { loadMigrations } from '../../../../src/migrate/reducers.ts';
+import { createReducers } from '../../../../src/node/reducers.ts';
 import { sealedBytes } from '../../../../src/protocols/coordination/primitives/auctions/commands.ts';
 import { commitmentOf } from '../../../../src/protocols/coordination/primitives/auctions/sealing.ts';
 import { tagOf } from '../../../../src/protocols/coordination/primitives/barrier/commands.ts';

@@ -5,11 +5,20 @@ import { pick } from '../draws.ts';
 
 let operations: typeof import('../../../../src/control/operations.ts');
 
+/** The functions that load the code of links: today's, and those of 0.4.0. */
+const linkLoaders = [
+  ['src/features/links/node/lazy-code.ts', 'loadLinks'],
+  ['src/node/links/load-side.ts', 'loadLinks'],
+  ['src/node/wiring/link-calls.ts', 'loadLinkCalls'],
+  ['src/node/wiring/mirrors.ts', 'loadHubMirrors'],
+  ['src/node/wiring/mirrors.ts', 'loadSiteMirror'],
+] as const;
+
 /** Reading files would take real time in the middle of a run. */
-export async function loadLazyParts(): Promise<void> {
+export async function loadLazyParts(has: (file: string) => boolean): Promise<void> {
   operations = await import('../../../../src/control/operations.ts');
   await import('../../../../src/node/access/authority.ts');
-  await (await import('../../../../src/features/links/node/lazy-code.ts')).loadLinks();
+  for (const [file, load] of linkLoaders) if (has(file)) await (await import(`../../../../${file}`))[load]();
 }
 
 export function on<T>({ programs: [program] }: Host, work: (mesh: Mesh) => Promise<T>): Promise<T> {

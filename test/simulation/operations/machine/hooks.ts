@@ -11,6 +11,8 @@ const substitutes = new Map<string, object>();
 /** Where earlier commits have the files that the simulation names. */
 const formerNames: readonly (readonly [name: string, former: string])[] = [
   ['src/base/runtime/clock.ts', 'src/clock.ts'],
+  ['src/features/allocation/solver/solver.ts', 'src/work/workflows/allocation/solver/solver.ts'],
+  ['src/features/links/node/transport.ts', 'src/node/links/transport.ts'],
   ['src/migrate/format-machine.ts', 'src/protocols/coordination/primitives/state-machines/format-machine.ts'],
   ['src/node/neighbours/on-machine.ts', 'src/composition/on-site.ts'],
   ['src/node/neighbours/on-machine.ts', 'src/node/site/on-site.ts'],
@@ -20,8 +22,14 @@ const formerNames: readonly (readonly [name: string, former: string])[] = [
 
 /** Sources that import `name`, a built-in module or a file such as `src/storage/file-lock.ts`, get `exports` instead. */
 export function substitute(name: string, exports: object): void {
-  substitutes.set(name, exports);
+  for (const one of namesOf(name)) substitutes.set(one, exports);
 }
+
+/** Returns the name of a file, and those that earlier commits have for it. */
+export const namesOf = (file: string): string[] => [
+  file,
+  ...formerNames.flatMap(([name, former]) => (name === file ? former : [])),
+];
 
 /** From now on, imports of this checkout's `src` load the one in `checkout`. Its packages come from this checkout. */
 export function loadSourcesFrom(checkout: string): void {
@@ -30,7 +38,6 @@ export function loadSourcesFrom(checkout: string): void {
   Object.assign(globalThis, { [table]: substitutes });
   const has = (name: string): boolean => existsSync(join(checkout, name));
   const moved = new Map(formerNames.filter(([name, former]) => !has(name) && has(former)));
-  for (const [name, former] of moved) if (substitutes.has(name)) substitutes.set(former, substitutes.get(name)!);
   const substituted = (name: string) => ({ url: scheme + name, shortCircuit: true });
   registerHooks({
     resolve(specifier, context, next) {

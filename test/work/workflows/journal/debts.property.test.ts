@@ -1,10 +1,10 @@
 /** One-way messages of two agents, in any order of delays, failures, endings, reruns and deletions. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { createReducers } from '../../../../src/node/reducers.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { inFormat } from '../../../../src/migrate/reducers.ts';
+import { createReducers } from '../../../../src/node/reducers.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
 import { decoded } from '../../../../src/work/workflows/failures.ts';
 import { runs } from '../../../simulation/seeds.ts';
