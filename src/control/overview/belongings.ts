@@ -1,3 +1,4 @@
+import { takeFirst } from '../../base/collections/take-first.ts';
 import { explainThrown } from '../../base/thrown.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { act } from './actions.ts';
@@ -21,8 +22,8 @@ export async function readBelongings(
   const ofAlarms = `quorate/alarms/${agent.replace(/[%#]/g, encodeURIComponent)}#`;
   const ofStreams = `${agent}/`;
   const [alarms, streams, runs] = await Promise.all([
-    firstOf(mesh.schedules.list({ prefix: ofAlarms, ...waitOptions })),
-    firstOf(mesh.streams.list({ prefix: ofStreams, ...waitOptions })),
+    takeFirst(mesh.schedules.list({ prefix: ofAlarms, ...waitOptions }), maxNames),
+    takeFirst(mesh.streams.list({ prefix: ofStreams, ...waitOptions }), maxNames),
     mesh.workflows.list({ agent, limit: maxRuns, ...waitOptions }),
   ]);
   return {
@@ -41,12 +42,6 @@ export async function readBelongings(
       ...(streams.length === maxNames && { streams: act('List', 'streams list', { prefix: ofStreams }).command }),
     },
   };
-}
-
-async function firstOf<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
-  const first: Item[] = [];
-  for await (const item of items) if (first.push(item) === maxNames) break;
-  return first;
 }
 
 function alarmRow(

@@ -1,3 +1,4 @@
+import { takeFirst } from '../../base/collections/take-first.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { act } from './actions.ts';
@@ -11,13 +12,8 @@ const maxSchedules = 100;
 
 /** Reads the first schedules by name, and the stalled ones behind them. */
 export async function readSchedules(mesh: Mesh, waitOptions: Options): Promise<ScheduleRow[]> {
-  const read = async (options: Options): Promise<ScheduleRow[]> => {
-    const rows: ScheduleRow[] = [];
-    for await (const status of mesh.schedules.list({ ...waitOptions, ...options })) {
-      if (rows.push(scheduleRow(status)) === maxSchedules) break;
-    }
-    return rows;
-  };
+  const read = async (options: Options): Promise<ScheduleRow[]> =>
+    (await takeFirst(mesh.schedules.list({ ...waitOptions, ...options }), maxSchedules)).map(scheduleRow);
   const first = await read({});
   if (first.length < maxSchedules) return first;
   return [...first, ...(await read({ stalled: true, after: first.at(-1)?.name }))];

@@ -2,6 +2,7 @@
 
 import { checkCall } from '../../base/checks/arguments.ts';
 import { type CleanupOptions, type CleanupReport, cleanup } from '../../base/cleanup.ts';
+import { takeFirst } from '../../base/collections/take-first.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { storedRunId } from '../../base/reporting/run-names.ts';
@@ -147,11 +148,8 @@ export class HomeWorkflows implements Workflows {
     const runsOf = async function* (home: Home): AsyncGenerator<WorkflowStatus, void> {
       yield* await all.at(home).list(wanted);
     };
-    const newest: WorkflowStatus[] = [];
-    for await (const run of merged(homes, runsOf, ({ startedAt }) => -startedAt, onAbsent)) {
-      if (newest.push(run) === wanted.limit) break;
-    }
-    return newest;
+    const newestFirst = merged(homes, runsOf, ({ startedAt }) => -startedAt, onAbsent);
+    return takeFirst(newestFirst, wanted.limit);
   }
 
   readonly [cleanup] = async (options: CleanupOptions): Promise<CleanupReport> => {

@@ -3,6 +3,7 @@
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
 import { checkCall, invalid, oneOf, wholeFrom } from '../../../base/checks/arguments.ts';
+import { takeFirst } from '../../../base/collections/take-first.ts';
 import { valueBytes } from '../../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { maxValueBytes } from '../../../protocols/store/declare.ts';
@@ -65,11 +66,8 @@ export class HomeRounds implements Rounds {
       for await (const { rounds } of store.client.pages(query, roundsSchema, ({ next }) => next, within)) yield* rounds;
     };
     const homes = run === undefined ? this.#homes.all() : [await this.#homes.find(run, within)];
-    const newest: RoundSummary[] = [];
-    for await (const round of merged(homes, roundsOf, ({ openedAt }) => -openedAt, onAbsent)) {
-      if (newest.push(summaryOf(round)) === limit) break;
-    }
-    return newest;
+    const newestFirst = merged(homes, roundsOf, ({ openedAt }) => -openedAt, onAbsent);
+    return (await takeFirst(newestFirst, limit)).map(summaryOf);
   }
 
   async answer(id: string, given: unknown, options: AnswerRoundOptions): Promise<void> {
