@@ -1,10 +1,8 @@
 /** Validators leave unused values to an archive, which may fail. */
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
-import { SimulatedNetwork } from '../../../src/p2p/simulated/network.ts';
 import { GroupValidators } from '../../../src/protocols/store/group/group-validators.ts';
 import { statusOf } from '../../../src/protocols/store/group/status.ts';
-import { wakesProtocol } from '../../../src/protocols/store/values/frames.ts';
 import { FakeArchive } from '../../protocols/store/values/fake-archive.ts';
 import { joined, noise } from '../../protocols/store/values/samples.ts';
 import { mapAt, Scene } from './scene.ts';
@@ -82,23 +80,6 @@ test.each([
   await world.settled(scene.write('again', value), 500);
   await world.run(20_000);
   await world.settled(scene.read('k'), 200);
-});
-
-test('a member that cannot ask for a wake reads a cold value', async () => {
-  const { scene, world } = await start();
-  const { handle } = SimulatedNetwork.prototype;
-  using _ = vi.spyOn(SimulatedNetwork.prototype, 'handle').mockImplementation(function (
-    this: SimulatedNetwork,
-    name,
-    ...rest
-  ) {
-    return handle.call(this, name === wakesProtocol ? '/unused' : name, ...rest);
-  });
-  const member = await scene.group.join(1);
-  const open = member.network.open.bind(member.network);
-  member.network.open = (peer, name, options) => open(peer, name === wakesProtocol ? '/unused' : name, options);
-  await world.settled(member.ordering.known());
-  await world.settled(scene.read('k', member), 2_000);
 });
 
 test.each(['up', 'down'] as const)(

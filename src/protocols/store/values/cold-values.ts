@@ -106,12 +106,6 @@ export class ColdValues {
     return { [Symbol.dispose]: end };
   }
 
-  /** Returns the cold value whose top list this is. */
-  withTop(hash: Hash): ValueReference | undefined {
-    if (this.#parts.signal.aborted) return undefined;
-    return this.#parts.marks.after({ hash, bytes: 0 }, 1).find((value) => value.hash === hash);
-  }
-
   /** Returns how the fetch of a value is doing, if there is one. */
   progressOf(value: ValueReference): 'waking' | 'unavailable' | undefined {
     const wake = this.#wakes.get(keyOf(value));

@@ -65,11 +65,7 @@ export class GroupValues implements ValueCarrier {
     this.#chunks = new ChunkExchange({
       ...common,
       source: 'values',
-      read: (hash, peer) => {
-        const chunk = this.#uploaded(hash, peer) ?? parts.replicator()?.chunk(hash);
-        if (chunk === undefined) this.#wakes.server.onMiss(peer, hash);
-        return chunk;
-      },
+      read: (hash, peer) => this.#uploaded(hash, peer) ?? parts.replicator()?.chunk(hash),
       onError,
     });
     const framing = {

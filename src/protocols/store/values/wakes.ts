@@ -18,7 +18,7 @@ const mostQuestions = ({ bytes }: ValueReference): number => 120 + (bytes >> 16)
 type Listener = (from: NodeId, type: WakeFrame['type'], value?: ValueReference) => void;
 
 export class Wakes {
-  readonly server: WakeServer;
+  readonly #server: WakeServer;
   readonly #clock: Clock;
   readonly #channels: PeerChannels;
   readonly #listeners = new Set<Listener>();
@@ -30,16 +30,14 @@ export class Wakes {
       onFrame: (from, bytes) => {
         const frame = decodeWakeFrame(bytes);
         if (frame === undefined) onMalformed(from);
-        else if (frame.type === 'wake') void this.server.onWake(from, frame.value);
+        else if (frame.type === 'wake') void this.#server.onWake(from, frame.value);
         else for (const listener of this.#listeners) listener(from, frame.type, frame.value);
       },
-      onClosed: (peer) => this.server.onEnded(peer, false),
       onUnreachable: (peer) => {
-        this.server.onEnded(peer, options.network.isConnected(peer));
         for (const listener of this.#listeners) listener(peer, 'unknown');
       },
     });
-    this.server = new WakeServer(this.#channels, replicator);
+    this.#server = new WakeServer(this.#channels, replicator);
   }
 
   async ask(peer: NodeId, { value, onProgress }: Loading, signal: AbortSignal): Promise<Woken> {

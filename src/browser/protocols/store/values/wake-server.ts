@@ -6,8 +6,6 @@ import { encodeWakeFrame } from '../../../../protocols/store/values/frames.ts';
 
 export class WakeServer {
   readonly onWake: (peer: NodeId, value: ValueReference) => void;
-  readonly onMiss = (): void => undefined;
-  readonly onEnded = (): void => undefined;
 
   constructor(channels: PeerChannels) {
     this.onWake = (peer, value) => void channels.send(peer, encodeWakeFrame({ type: 'unknown', value }));
