@@ -27,8 +27,8 @@ export interface Channel {
    * The frame is still queued, but the caller should wait for `drained` before sending more.
    */
   send(frame: Uint8Array): boolean;
-  /** Resolves when the buffer is below its mark again; rejects when the channel closes or `signal` aborts. */
-  drained(signal?: AbortSignal): Promise<void>;
+  /** Resolves when the buffer is below its mark again; rejects when the channel closes. */
+  drained(): Promise<void>;
   /**
    * Delivers all frames to `receiver`, including those that have already arrived. Call it once, immediately after
    * `open` or inside the handler. A frame may be a view of a larger buffer, so copy any frame that you keep for long.

@@ -241,16 +241,12 @@ export function networkContract(name: string, makeHarness: () => NetworkHarness)
       await harness.until(() => received === sent);
     });
 
-    it('rejects drained when the signal aborts or the channel closes', async () => {
+    it('rejects drained when the channel closes', async () => {
       const [a, b] = [await start(), await start({}, (channel) => channel.pause())];
       await connect(a, b);
       const channel = await harness.settled(a.network.open(b.network.self, echo));
       channel.listen({ onFrame: () => undefined, onClose: () => undefined });
       while (channel.send(new Uint8Array(64_000)));
-      const abort = new AbortController();
-      const byAbort = channel.drained(abort.signal).catch((error: unknown) => error);
-      abort.abort(new Error('no patience'));
-      expect(await harness.settled(byAbort)).toMatchObject({ message: 'no patience' });
       const byClose = channel.drained().catch((error: unknown) => error);
       channel.abort(new Error('closed meanwhile'));
       expect(await harness.settled(byClose)).toBeInstanceOf(Error);

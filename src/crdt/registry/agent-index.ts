@@ -115,10 +115,6 @@ export class AgentIndex {
     this.#find = find;
   }
 
-  get size(): number {
-    return this.#all.size;
-  }
-
   /** Updates the indexes for a slot that changes from `before` to `after`. The caller sets the slot's record. */
   move(slot: Slot, before: AgentRecord | undefined, after: AgentRecord | undefined): void {
     if (before === undefined) this.#all.add(slot);

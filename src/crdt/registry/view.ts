@@ -57,10 +57,6 @@ export class RegistryView {
     this.#events = new Emitter(onListenerError);
   }
 
-  get size(): number {
-    return this.#index.size;
-  }
-
   get(id: AgentId): AgentRecord | undefined {
     return this.#slots.get(id)?.record;
   }

@@ -47,7 +47,6 @@ export function linkedGroup<Custom>(
   };
   const reject = async (): Promise<never> => refuse();
   const ordering: Ordering = {
-    self: host.identity.id,
     values: { upload: reject, fetcher: () => reject, epoch: 0 },
     submit: reject,
     query: reject,

@@ -1,5 +1,3 @@
-/** Callers that wait for a channel's buffer to fall below its high-water mark. Used by every kind of `Channel`. */
-import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { Channel } from '../network.ts';
 
 /** `send` returns false above this many queued bytes. An estimate: a few round trips of data on a fast network. */
@@ -17,10 +15,9 @@ export function whenDrained(channel: Pick<Channel, 'drained'>): Promise<boolean>
 export class DrainWaiters {
   #drained: PromiseWithResolvers<void> | undefined;
 
-  /** Rejects with the signal's reason when it aborts first. */
-  wait(signal: AbortSignal | undefined): Promise<void> {
+  wait(): Promise<void> {
     this.#drained ??= Promise.withResolvers();
-    return untilAborted(this.#drained.promise, signal);
+    return this.#drained.promise;
   }
 
   resolveAll(): void {

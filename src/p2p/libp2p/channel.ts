@@ -124,11 +124,10 @@ export class Libp2pChannel implements Channel {
     return this.#bytesInFlight() < highWaterBytes || this.#abortWhenFlooded();
   }
 
-  drained(signal?: AbortSignal): Promise<void> {
+  drained(): Promise<void> {
     if (this.closed) return Promise.reject(this.#closedError());
-    if (signal?.aborted === true) return Promise.reject(signal.reason);
     if (this.#bytesInFlight() < highWaterBytes) return Promise.resolve();
-    return this.#waiters.wait(signal);
+    return this.#waiters.wait();
   }
 
   listen(receiver: ChannelReceiver): void {

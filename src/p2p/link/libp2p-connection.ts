@@ -32,7 +32,6 @@ export interface Secured {
 
 export class Libp2pLinkConnection implements LinkConnection {
   readonly binding: Uint8Array;
-  readonly address: string;
   readonly isOutbound: boolean;
   readonly admit: () => void;
   readonly #clock: Clock;
@@ -44,7 +43,6 @@ export class Libp2pLinkConnection implements LinkConnection {
 
   constructor({ below, stream, binding }: Secured, clock: Clock, admit: () => void) {
     this.binding = binding;
-    this.address = below.remoteAddr.toString();
     this.isOutbound = below.direction === 'outbound';
     this.admit = admit;
     this.#clock = clock;

@@ -74,7 +74,6 @@ const addressOf = ({ host }: SimulatedNetwork): string => `/memory/${host}`;
 
 class SimulatedConnection implements LinkConnection {
   readonly binding: Uint8Array;
-  readonly address: string;
   readonly isOutbound: boolean;
   readonly close: () => void;
   other!: SimulatedConnection;
@@ -89,7 +88,6 @@ class SimulatedConnection implements LinkConnection {
     open: Set<LinkConnection>,
   ) {
     this.binding = binding;
-    this.address = addressOf(endpoint.other.network);
     this.isOutbound = endpoint.outbound;
     this.close = endpoint.network.carryLink(endpoint);
     this.#endpoint = endpoint;

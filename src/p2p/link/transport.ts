@@ -9,8 +9,6 @@ export const maxWindowBytes = 1_048_576;
 export interface LinkConnection {
   /** Equal at both ends, and unique to this connection. A signature over it is useless on any other connection. */
   readonly binding: Uint8Array;
-  /** The multiaddr of the other end. */
-  readonly address: string;
   readonly isOutbound: boolean;
   /** Call it once, before the next turn of the event loop. `onClose` is called at most once. */
   listen(receiver: ChannelReceiver): void;

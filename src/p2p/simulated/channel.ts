@@ -60,11 +60,10 @@ export class SimulatedChannel implements Channel {
     return this.#bytesInFlight < highWaterBytes;
   }
 
-  drained(signal?: AbortSignal): Promise<void> {
+  drained(): Promise<void> {
     if (this.closed) return Promise.reject(this.#closedError());
-    if (signal?.aborted === true) return Promise.reject(signal.reason);
     if (this.#bytesInFlight < highWaterBytes) return Promise.resolve();
-    return this.#waiters.wait(signal);
+    return this.#waiters.wait();
   }
 
   listen(receiver: ChannelReceiver): void {

@@ -190,9 +190,9 @@ class Lane implements Channel {
     return this.#shared.send(this, type, frame);
   }
 
-  drained(signal?: AbortSignal): Promise<void> {
+  drained(): Promise<void> {
     if (this.closed) return Promise.reject(this.#closedError());
-    return this.waiting === 0 ? Promise.resolve() : this.#waiters.wait(signal);
+    return this.waiting === 0 ? Promise.resolve() : this.#waiters.wait();
   }
 
   onSent(): void {

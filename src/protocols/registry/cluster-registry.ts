@@ -60,8 +60,6 @@ export interface RefusedEntries {
   readonly malformed: number;
   /** The number of claims that are currently postponed until the local clock catches up. */
   readonly premature: number;
-  /** The most recent such entry, for diagnostics. */
-  readonly last: { readonly author: NodeId; readonly id: string; readonly reason: string } | undefined;
 }
 
 export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegistry<Custom> {
@@ -74,7 +72,6 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
   readonly #expected: ExpectedEntries;
   readonly #unlisted = new Set<AgentId>();
   #malformed = 0;
-  #last: RefusedEntries['last'];
   #stopping: Promise<void> | undefined;
 
   constructor(dependencies: ClusterRegistryDependencies<Custom>) {
@@ -101,7 +98,7 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
   }
 
   get refused(): RefusedEntries {
-    return { malformed: this.#malformed, premature: this.#premature.size, last: this.#last };
+    return { malformed: this.#malformed, premature: this.#premature.size };
   }
 
   /** The number of changes that were delayed since the start because their author exceeded its rate limit. */
@@ -227,14 +224,15 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
     const none = { author, id, record: undefined };
     if (entry === undefined) return none;
     const read = recordOfEntry(id, author, entry);
-    if (!read.ok) return this.#refuse(none, read.reason);
-    const record = this.#verified(read.record, proofs);
-    if (record === undefined) return this.#refuse(none, 'claims a grant that its proof does not show');
+    const record = read.ok ? this.#verified(read.record, proofs) : undefined;
+    if (record === undefined) {
+      this.#malformed += 1;
+      return none;
+    }
     if (!this.#admits(record)) return none;
     if (this.#on.hlc.observe(record.claimedAt)) return { record };
     if (this.#premature.size === 0) this.#on.onPremature?.(author, stampToMs(record.claimedAt));
     this.#premature.add(author, id, record.claimedAt);
-    this.#last = { author, id, reason: 'claimed by a clock too far ahead' };
     return none;
   }
 
@@ -250,12 +248,6 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
     };
     if (only === undefined) this.#living.review(isStale);
     else if (isStale(only.node, only.id)) this.#living.read(only.node, [only.id]);
-  }
-
-  #refuse(none: Claim & { readonly author: NodeId; readonly id: AgentId }, reason: string): Claim {
-    this.#malformed += 1;
-    this.#last = { author: none.author, id: none.id, reason };
-    return none;
   }
 
   /**

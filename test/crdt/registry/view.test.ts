@@ -74,7 +74,7 @@ describe('RegistryView', () => {
             perform(view, one);
             model.perform(one);
             const visible = model.winners();
-            expect(view.size).toBe(visible.length);
+            expect(view.count([])).toBe(visible.length);
             // Not after each action, so that changes wait in buckets for different times.
             const tests = compileCriteria(questions[at % questions.length]);
             const expected = visible.filter((agent) => tests.every((test) => test.holds(agent)));
@@ -211,6 +211,6 @@ describe('RegistryView', () => {
     view.show(authors[0] as NodeId);
     for (let at = 0; at < 1000; at += 2) expected.add(`agent-${at}`);
     check();
-    expect(view.size).toBe(expected.size);
+    expect(view.count([])).toBe(expected.size);
   });
 });

@@ -328,7 +328,7 @@ describe('ClusterRegistry and hostile or broken authors', () => {
     evil.feeds.set('registry', 'good', { ...good, extension: 'of a later version' });
     converge(a, evil);
     expect(ids(a)).toEqual(['good']);
-    expect(a.registry.refused).toMatchObject({ malformed: bad.length + 1, premature: 0, last: { author: evil.id } });
+    expect(a.registry.refused).toMatchObject({ malformed: bad.length + 1, premature: 0 });
   });
 
   it('treats an entry that turned bad as deleted, as a later joiner would', () => {

@@ -73,7 +73,6 @@ export class Relay {
       // The mesh has authenticated and admitted the other node.
       binding: new Uint8Array(),
       admit() {},
-      address: `/p2p/${channel.peer}`,
       isOutbound,
       listen: (receiver) => channel.listen(receiver),
       send: (frame) => void channel.send(frame),

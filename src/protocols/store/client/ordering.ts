@@ -1,6 +1,5 @@
 /** The interface for ordering commands, within one process (`LocalOrdering`) or by validators (`GroupOrdering`). */
 
-import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Emitter } from '../../../base/runtime/emitter.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { GroupTrust, LocalTrust } from '../certificates/verify.ts';
@@ -44,8 +43,6 @@ export type Subscriber = (payload: Uint8Array | undefined) => void;
 export type Topics = Emitter<Record<string, Uint8Array | undefined>>;
 
 export interface Ordering {
-  /** The node that submits the commands; reducers see it as `client`. */
-  readonly self: NodeId;
   readonly values: ValueCarrier;
   /**
    * Runs a command once, and returns the machine's answer. Rejects with `NO_VALIDATORS`, `NO_QUORUM` (it has certainly

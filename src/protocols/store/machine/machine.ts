@@ -165,11 +165,6 @@ export class CoordinationMachine implements Application {
     return this.#memory.apply(reducer, checked, sender, encodeValue(command).length);
   };
 
-  /** The sum of the reducers' shares of a snapshot. */
-  get maxStateBytes(): number {
-    return this.#memory.reducers.reduce((sum, { maxStateBytes }) => sum + maxStateBytes, 0);
-  }
-
   get work(): number {
     return this.#sequencer.worked * workBytes;
   }

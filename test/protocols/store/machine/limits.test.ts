@@ -4,8 +4,8 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { decodePayload, encodePayload, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { MapReducer } from '../../../../src/migrate/format-5/maps.ts';
-import { loadMigrations } from '../../../../src/migrate/reducers.ts';
-import { createMachine } from '../../../../src/node/reducers.ts';
+import { inFormat, loadMigrations } from '../../../../src/migrate/reducers.ts';
+import { createReducers } from '../../../../src/node/reducers.ts';
 import { defaultParameters } from '../../../../src/protocols/pbft/group.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
 import type { AnyReducer } from '../../../../src/protocols/store/machine/reducer.ts';
@@ -25,7 +25,9 @@ const long = (n: number): string => `${n} ${'x'.repeat(200)}`;
 
 it('has room for the shares of all parts and for what is kept of clients', () => {
   const { maxStateBytes, maxSessions, sessionWindow, maxSessionBytes } = defaultParameters;
-  const parts = createMachine(() => true, []).maxStateBytes;
+  // Format 5 has the most reducers in memory.
+  const today = createReducers(() => true, []);
+  const parts = (inFormat(5, today) as AnyReducer[]).reduce((sum, reducer) => sum + reducer.maxStateBytes, 0);
   const replies = maxStateBytes / 4 + maxSessionBytes;
   const sessions = maxSessions * (128 + 2 * sessionWindow * 12);
   expect(parts + replies + sessions).toBeLessThan(maxStateBytes - (1 << 20));

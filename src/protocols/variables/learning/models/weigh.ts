@@ -9,7 +9,7 @@ import type { Cell, Point, Problem, Sums } from '../evidence.ts';
 import { borrow, exceptionsOf } from './borrow.ts';
 import { type History, type Periods, periodsOf, periodsSinceChange, suspicionsOf } from './changes.ts';
 import { type Discounts, discountsOf, type Report } from './lanes.ts';
-import { join, joinAll, keyOf, type Moments, none, pooledVariance, type Suspicion, withWeight } from './moments.ts';
+import { join, joinAll, keyOf, type Moments, none, type Suspicion, withWeight } from './moments.ts';
 import { overdueCounter } from './overdue.ts';
 import { scaleOf, withoutWildScores } from './rewards.ts';
 import { visitAll } from './visit.ts';
@@ -33,8 +33,6 @@ export interface Observation extends Moments {
 export interface Weighed {
   /** One for each point, in the order of their keys. */
   readonly observations: readonly Observation[];
-  /** The variance of one trial's reward. Undefined until a point has been tried twice. */
-  readonly noise: number | undefined;
   /** Converts a reward to the user's units. */
   toScore(reward: number): number;
 }
@@ -73,13 +71,11 @@ export function* weigh(problem: Problem, cells: readonly Cell[], context: string
   const isOwn = (name: string): boolean => context === '' || name === context;
 
   const observations: Observation[] = [];
-  const samples: Moments[] = [];
   yield* visitAll(tried, ({ point, cells: all, series }) => {
     let own: History = periods.sizes.map(() => none);
     const others: Moments[] = [];
     for (const [name, reports] of series) {
       const history = historyOf(reports, periods, discounts);
-      samples.push(joinAll(history.slice(0, current)));
       if (isOwn(name)) own = own.map((period, at) => join(period, history[at] as Moments));
       else others.push(presentOf(history, current));
     }
@@ -100,7 +96,7 @@ export function* weigh(problem: Problem, cells: readonly Cell[], context: string
       suspicions: [...suspicionsOf(own.slice(0, current), shares), ...exceptionsOf(present, others)],
     });
   });
-  return { observations, noise: pooledVariance(samples), toScore };
+  return { observations, toScore };
 }
 
 /** Returns how many periods followed the last change, and the discounts of loud lanes in those. */
