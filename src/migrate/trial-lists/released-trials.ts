@@ -6,19 +6,20 @@
 
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
+import type { Runtime } from '../../base/runtime/runtime.ts';
 import type { Value } from '../../base/value.ts';
 import { isPlainObject } from '../../crdt/registry/record.ts';
 import type { StrongMap } from '../../protocols/coordination/primitives/atoms/atoms.ts';
 import { entryKeys, type KeyFamily } from '../../protocols/sharing/entry-keys.ts';
 import { SharedFold, type SharedFoldTools } from '../../protocols/sharing/shared-fold.ts';
 import type { ImportedTrials } from '../../protocols/variables/learning/imported-trials.ts';
-import { type StorageTools, StoredEntries } from '../../protocols/variables/learning/replication/stored-entries.ts';
+import { StoredEntries } from '../../protocols/variables/learning/replication/stored-entries.ts';
 import { TrialList } from './trial-list.ts';
 import { mergeTrials, readTrials, type Trial, writeTrials } from './trials.ts';
 
 export const trialsKey: KeyFamily = entryKeys.trials;
 
-export interface ReleasedTools extends SharedFoldTools, StorageTools {
+export interface ReleasedTools extends SharedFoldTools, Runtime {
   readonly hlc: HybridClock;
   readonly map: StrongMap<Value>;
 }

@@ -52,9 +52,7 @@ const maxRetryMs = 10_000;
 /** The longest retry delay while a hybrid node has no connection. */
 const eagerRetryMs = 1_000;
 
-interface Target {
-  readonly address: string;
-  readonly isNeighbour: boolean;
+interface Target extends BootstrapStatus {
   readonly backoff: Backoff;
   peer: NodeId | undefined;
   error: QuorateError | undefined;

@@ -4,6 +4,7 @@
  */
 
 import type { HybridClock } from '../../../base/runtime/hlc.ts';
+import type { Runtime } from '../../../base/runtime/runtime.ts';
 import type { Sliced } from '../../../base/runtime/slices.ts';
 import type { Value } from '../../../base/value.ts';
 import type { StrongMap } from '../../coordination/primitives/atoms/atoms.ts';
@@ -13,12 +14,12 @@ import type { Cell, Dimension } from './evidence.ts';
 import type { ImportedTrials } from './imported-trials.ts';
 import { BaseCopy } from './replication/base-copy.ts';
 import { SegmentRelay } from './replication/segment-relay.ts';
-import { type StorageTools, StoredEntries, type Write } from './replication/stored-entries.ts';
+import { StoredEntries, type Write } from './replication/stored-entries.ts';
 import { type Rating, randomId, type Trial } from './sums/events.ts';
 import { Ledger } from './sums/ledger.ts';
 import { pageSlots } from './sums/receipts.ts';
 
-export interface TrialLogTools extends SharedFoldTools, StorageTools {
+export interface TrialLogTools extends SharedFoldTools, Runtime {
   readonly hlc: HybridClock;
   readonly imported: { of(variable: string): ImportedTrials };
   readonly map: StrongMap<Value>;

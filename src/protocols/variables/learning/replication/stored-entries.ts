@@ -4,7 +4,7 @@
  */
 
 import { Alarm } from '../../../../base/runtime/alarm.ts';
-import type { Clock, Rng } from '../../../../base/runtime/clock.ts';
+import type { Runtime } from '../../../../base/runtime/runtime.ts';
 import { inSlices, type Sliced } from '../../../../base/runtime/slices.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { MapChange, StrongMap } from '../../../coordination/primitives/atoms/atoms.ts';
@@ -16,12 +16,6 @@ export const validatorsWaitMs = 2_000;
 const saveMs = 3_000;
 /** Nodes that stop together get in each other's way. */
 const savesAtStop = 3;
-
-export interface StorageTools {
-  readonly clock: Clock;
-  readonly rng: Rng;
-  readonly onError: (error: unknown, where: string) => void;
-}
 
 export type Write = readonly [key: string, value: Value];
 
@@ -44,7 +38,7 @@ export interface StoredState {
 export class StoredEntries {
   /** Resolves when the entries are read, or the validators have not answered. The read is then repeated. */
   readonly loaded: Promise<void>;
-  readonly #tools: StorageTools;
+  readonly #tools: Runtime;
   readonly #state: StoredState;
   readonly #versions = new Map<string, number>();
   readonly #saving: Alarm;
@@ -54,7 +48,7 @@ export class StoredEntries {
   #hasReportedFailure = false;
   #hasStopped = false;
 
-  constructor(tools: StorageTools, state: StoredState) {
+  constructor(tools: Runtime, state: StoredState) {
     this.#tools = tools;
     this.#state = state;
     this.#saving = new Alarm(tools.clock, () => this.#save());
