@@ -75,19 +75,15 @@ const sealedKey = /^encrypted key of node (\w+)\n(\S+)\n$/;
 export const sealedIdIn = (text = ''): NodeId | undefined => sealedKey.exec(text)?.[1] as NodeId | undefined;
 
 async function readKey(file: string): Promise<Buffer | undefined> {
-  const handle = await ifThere(openFile(file, 'r'));
+  await using handle = await ifThere(openFile(file, 'r'));
   if (handle === undefined) return undefined;
-  try {
-    const { mode, uid, size } = await handle.stat();
-    if (isKeyExposed({ mode, uid })) {
-      const text = `The key file ${file} can be read or written by other users (mode ${(mode & 0o777).toString(8)}). Run: chmod 600 ${file}. If others may have read it, delete it instead: the node then gets a new key and id.`;
-      throw new QuorateError('KEY_INVALID', text, { file, mode: mode & 0o777 });
-    }
-    if (size > maxKeyFileBytes) throw damaged(file);
-    return await handle.readFile();
-  } finally {
-    await handle.close();
+  const { mode, uid, size } = await handle.stat();
+  if (isKeyExposed({ mode, uid })) {
+    const text = `The key file ${file} can be read or written by other users (mode ${(mode & 0o777).toString(8)}). Run: chmod 600 ${file}. If others may have read it, delete it instead: the node then gets a new key and id.`;
+    throw new QuorateError('KEY_INVALID', text, { file, mode: mode & 0o777 });
   }
+  if (size > maxKeyFileBytes) throw damaged(file);
+  return await handle.readFile();
 }
 
 export function keyFileOf({ id, seed }: Identity, cipher: Cipher | undefined): string {

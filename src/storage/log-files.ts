@@ -98,21 +98,17 @@ export async function makeDirectory(path: string): Promise<void> {
 
 /** Reads a whole file. `readFile` is not used because it rejects files of 2 GiB or more. */
 async function readWhole(file: string): Promise<Uint8Array | undefined> {
-  const handle = await ifThere(openFile(file, 'r'));
+  await using handle = await ifThere(openFile(file, 'r'));
   if (handle === undefined) return undefined;
-  try {
-    const { size } = await handle.stat();
-    const content = Buffer.allocUnsafeSlow(size);
-    let at = 0;
-    while (at < size) {
-      const { bytesRead } = await handle.read(content, at, Math.min(readChunkBytes, size - at), at);
-      if (bytesRead === 0) break;
-      at += bytesRead;
-    }
-    return content.subarray(0, at);
-  } finally {
-    await handle.close();
+  const { size } = await handle.stat();
+  const content = Buffer.allocUnsafeSlow(size);
+  let at = 0;
+  while (at < size) {
+    const { bytesRead } = await handle.read(content, at, Math.min(readChunkBytes, size - at), at);
+    if (bytesRead === 0) break;
+    at += bytesRead;
   }
+  return content.subarray(0, at);
 }
 
 const sampleBytes = 32;

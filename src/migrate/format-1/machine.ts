@@ -6,6 +6,7 @@
  * all that may have been decided. So the command that ends format 1 comes after them, at one place for all validators.
  */
 
+import { reportUnless } from '../../base/catching.ts';
 import { sameBytes } from '../../base/encoding/byte-fields.ts';
 import { decodeValue, encodePayload, encodeValue } from '../../base/encoding/codec.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -97,9 +98,7 @@ export interface MachineParts {
 /** Returns the machine for this node's validator, and ends format 1 as soon as there is a quorum. */
 export function startMigration(parts: MachineParts): MigratingMachine {
   const machine = new MigratingMachine(parts.freshReducers, { tree: parts.tree });
-  endFormat1(machine, parts).catch((error: unknown) => {
-    if (!isExpected(error)) parts.store.onError(error, 'migrating the agreed state');
-  });
+  endFormat1(machine, parts).catch(reportUnless(parts.store.onError, 'migrating the agreed state', isExpected));
   return machine;
 }
 

@@ -10,7 +10,7 @@ export async function bounded<T>(
   work: (ended: AbortSignal) => Promise<T>,
 ): Promise<T> {
   signal?.throwIfAborted();
-  const deadline = new Deadline(realClock, ms, late);
+  using deadline = new Deadline(realClock, ms, late);
   const abort = (): void => deadline.abort(signal?.reason);
   if (signal) setMaxListeners(0, signal);
   signal?.addEventListener('abort', abort);
@@ -18,6 +18,5 @@ export async function bounded<T>(
     return await untilAborted(work(deadline.signal), deadline.signal);
   } finally {
     signal?.removeEventListener('abort', abort);
-    deadline[Symbol.dispose]();
   }
 }

@@ -1,5 +1,6 @@
 /** This node's view of a barrier: its config and its next generation. A stale view only costs a round trip. */
 
+import { reportUnless } from '../../../../base/catching.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { Backoff } from '../../../../base/runtime/backoff.ts';
@@ -65,9 +66,7 @@ export class BarrierView {
     const { clock, onError } = this.#store;
     if (clock.now() < this.#nextTimeCheck) return;
     this.#nextTimeCheck = clock.now() + this.renewMs;
-    this.reopen({}).catch((error: unknown) => {
-      if (!(error instanceof QuorateError)) onError(error, 'asking for the agreed time at a barrier');
-    });
+    this.reopen({}).catch(reportUnless(onError, 'asking for the agreed time at a barrier', QuorateError));
   }
 
   /** Creates the barrier unless it exists, and refreshes this view. */

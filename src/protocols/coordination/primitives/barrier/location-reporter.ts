@@ -1,5 +1,6 @@
 /** A validator's part in disputes about the locations of participants (`locations.ts`). */
 import * as v from 'valibot';
+import { reportUnless } from '../../../../base/catching.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Store } from '../../../store/store.ts';
 import { isExpected } from '../../../store/store.ts';
@@ -20,9 +21,7 @@ export function reportLocations({ client, locate, onError }: Store): () => void 
       answering.add(dispute.by);
       client
         .submit({ kind: 'barrier.witness', at: dispute.at, time: dispute.time, homes: locations })
-        .catch((error: unknown) => {
-          if (!isExpected(error)) onError(error, 'reporting where the participants of a barrier live');
-        })
+        .catch(reportUnless(onError, 'reporting where the participants of a barrier live', isExpected))
         .finally(() => answering.delete(dispute.by));
     },
     onGap: () => undefined, // A node repeats its dispute until it is settled.
