@@ -1,7 +1,7 @@
 /** Conformance suite for `Atoms`. */
 import assert from 'node:assert/strict';
 import type { Atoms, MapChange } from '../protocols/coordination/primitives/atoms/atoms.ts';
-import { failure, type MeshSubject, nodeAt, numbers, suite, three } from './suite.ts';
+import { failure, nodeAt, numbers, suiteWith, three } from './suite.ts';
 
 async function take(changes: AsyncIterator<MapChange<number>>): Promise<string> {
   const { done, value } = await changes.next();
@@ -9,8 +9,8 @@ async function take(changes: AsyncIterator<MapChange<number>>): Promise<string> 
   return value.deleted ? `-${value.key}` : `${value.key}=${value.value}`;
 }
 
-export const atomsConformance = suite<MeshSubject<Atoms>>({
-  'a sequence has no duplicates and no gaps': async (subject) => {
+export const atomsConformance = suiteWith(three<Atoms>, {
+  'a sequence has no duplicates and no gaps': async ([one], subject) => {
     const ranges = await Promise.all(
       numbers(40).map(async (index) => {
         const count = (index % 3) + 1;
@@ -20,23 +20,20 @@ export const atomsConformance = suite<MeshSubject<Atoms>>({
     );
     const given = ranges.flat().sort((a, b) => a - b);
     assert.deepEqual([0, ...given], numbers(given.length + 1));
-    const [one] = subject.nodes;
     assert.equal(await one.sequence('others').next(), 1);
     await failure('INVALID_ARGUMENT', () => one.sequence('ids').next({ count: 0 }));
   },
 
-  'a counter holds the sum of all additions, and returns each intermediate sum once': async (subject) => {
+  'a counter holds the sum of all additions, and returns each intermediate sum once': async ([one, two], subject) => {
     const sums = await Promise.all(numbers(30).map((index) => nodeAt(subject, index).counter('n').add(2)));
     const expected = numbers(30).map((index) => 2 * index + 2);
     assert.deepEqual(new Set(sums), new Set(expected));
-    const [one, two] = three(subject);
     assert.equal(await two.counter('n').get(), 60);
     await failure('LIMIT_EXCEEDED', () => one.counter('n').add(Number.MAX_SAFE_INTEGER));
     assert.equal(await two.counter('n').get(), 60);
   },
 
-  'a written value is readable on every node, with its version': async (subject) => {
-    const [one, two] = three(subject);
+  'a written value is readable on every node, with its version': async ([one, two]) => {
     const written = { text: 'x', big: 12n, bytes: Uint8Array.of(1), when: new Date(0), none: undefined };
     const { version } = await one.map('m').set('key', written);
     assert.deepEqual(await two.map('m').get('key'), { value: written, version });
@@ -45,8 +42,8 @@ export const atomsConformance = suite<MeshSubject<Atoms>>({
     assert.equal(await one.map('m').get('key'), undefined);
   },
 
-  'a conditional write succeeds only at the expected version': async (subject) => {
-    const [one, two] = [nodeAt(subject, 0).map<number>('m'), nodeAt(subject, 1).map<number>('m')];
+  'a conditional write succeeds only at the expected version': async ([a, b]) => {
+    const [one, two] = [a.map<number>('m'), b.map<number>('m')];
     const { version } = await one.set('k', 1, { ifVersion: 0 });
     await failure('CONFLICT', () => two.set('k', 2, { ifVersion: 0 }), { key: 'k', expected: 0, actual: version });
     const swap = await two.compareAndSet('k', version, 2);
@@ -58,7 +55,7 @@ export const atomsConformance = suite<MeshSubject<Atoms>>({
     assert.ok((await two.set('k', 4)).version > swap.version);
   },
 
-  'compare-and-set increments are never lost': async (subject) => {
+  'compare-and-set increments are never lost': async ([one], subject) => {
     const increment = async (index: number): Promise<void> => {
       const map = nodeAt(subject, index).map<number>('m');
       for (let done = 0; done < 5; ) {
@@ -67,11 +64,10 @@ export const atomsConformance = suite<MeshSubject<Atoms>>({
       }
     };
     await Promise.all(numbers(4).map(increment));
-    assert.equal((await subject.nodes[0].map('m').get('n'))?.value, 20);
+    assert.equal((await one.map('m').get('n'))?.value, 20);
   },
 
-  'entries lists all matching keys in order': async (subject) => {
-    const [one, two] = three(subject);
+  'entries lists all matching keys in order': async ([one, two]) => {
     for (const key of ['b/2', 'a', 'b/3', 'b/1', 'c']) await one.map('m').set(key, 0);
     const read = await Array.fromAsync(two.map('m').entries({ prefix: 'b/' }));
     assert.deepEqual(
@@ -80,8 +76,7 @@ export const atomsConformance = suite<MeshSubject<Atoms>>({
     );
   },
 
-  'a watch yields the existing entries, then each change in order': async (subject) => {
-    const [one, two] = three(subject);
+  'a watch yields the existing entries, then each change in order': async ([one, two]) => {
     const map = one.map<number>('m');
     await map.set('x/a', 1);
     const watch = two.map<number>('m').watch({ prefix: 'x/' })[Symbol.asyncIterator]();
@@ -95,8 +90,7 @@ export const atomsConformance = suite<MeshSubject<Atoms>>({
     assert.deepEqual(await watch.next(), { done: true, value: undefined });
   },
 
-  'a large value is read, listed, watched and compared like a small one': async (subject) => {
-    const [one, two] = three(subject);
+  'a large value is read, listed, watched and compared like a small one': async ([one, two]) => {
     const [writer, reader] = [one.map<string>('m'), two.map<string>('m')];
     const first = numbers(40_000).join();
     const second = `${first}, and more`;
@@ -111,13 +105,13 @@ export const atomsConformance = suite<MeshSubject<Atoms>>({
     await watch.return?.();
   },
 
-  'writes of one key keep their order, although the first is large': async ({ nodes: [node] }) => {
+  'writes of one key keep their order, although the first is large': async ([node]) => {
     const map = node.map<string>('m');
     await Promise.all([map.set('k', numbers(40_000).join()), map.set('k', 'small')]);
     assert.equal((await map.get('k'))?.value, 'small');
   },
 
-  'unsupported values, oversized values and invalid names are rejected': async ({ nodes: [node] }) => {
+  'unsupported values, oversized values and invalid names are rejected': async ([node]) => {
     const map = node.map<unknown>('m');
     await failure('UNSUPPORTED_VALUE', () => map.set('k', () => 1));
     await failure('PAYLOAD_TOO_LARGE', () => map.set('k', 'x'.repeat(70_000_000)));
