@@ -1,6 +1,6 @@
 /** The HTTP routes, from the table of operations and the OpenAPI document that a node serves for it. */
 import * as v from 'valibot';
-import type { AccessRule, Fields, Input, Operation } from '../../src/control/operation.ts';
+import type { AccessCheck, Fields, Input, Operation } from '../../src/control/operation.ts';
 import { fieldsOf, typeOf } from '../../src/control/schema-text.ts';
 import { openApiDocument } from '../../src/integrations/http/openapi.ts';
 import { statuses } from '../../src/integrations/http/problems.ts';
@@ -23,7 +23,7 @@ function fields(schema: Record<string, unknown>): string {
 }
 
 /** Asks the rule what it needs for a request in which each field has its own name as its value. */
-function grantOf({ name: route, input }: Operation, rule: AccessRule<Input<Fields>>): string {
+function grantOf({ name: route, input }: Operation, rule: AccessCheck<Input<Fields>>): string {
   if (rule.help !== undefined) return rule.help;
   const all = Object.entries(input);
   const ask = (given: typeof all) =>

@@ -43,7 +43,7 @@ export async function deleteAgent(parts: DeletionParts, id: AgentId, given: Opti
   if (mayOwn && !keepDocuments && (wasRunning || (await namesAgent(parts, id, options))))
     had.push(await documents.delete(id, options));
   const { replicator } = supervised.supervisor;
-  const sleeps = durable.kinds.mayWake(id) || parts.homes.ruleOf(kindOfId(id)) !== undefined;
+  const sleeps = durable.kinds.mayWake(id) || parts.homes.schemeOf(kindOfId(id)) !== undefined;
   if (!sleeps || supervised.knows(id)) had.push(await untilAborted(replicator.erase(id), options.signal));
   if (sleeps) had.push(await durable.delete(id, options));
   durable.sleep.lastErrors.forget(kindOfId(id), { id, isPrefix: false });
@@ -72,7 +72,7 @@ export async function deleteAgents(
   parts.policies.require(prefix);
   const isUnder = (site: string): boolean => `${kind}/${site}`.startsWith(prefix);
   const link = homes.linksOf(kind).find((peer) => isUnder(peer) && peer !== hubName) ?? homes.linkOf(prefix);
-  if (link !== undefined && (link !== hubName || homes.ruleOf(kind) === undefined)) throw acrossLink(link);
+  if (link !== undefined && (link !== hubName || homes.schemeOf(kind) === undefined)) throw acrossLink(link);
   const { keepDocuments, ...wait } = given;
   const isMeant = (agent: { readonly id: AgentId; readonly kind?: string | undefined }): boolean =>
     agent.kind === kind && agent.id.startsWith(prefix);
@@ -85,7 +85,7 @@ export async function deleteAgents(
     });
   const deleteOne = ({ id }: { readonly id: AgentId }) => deleteAgent(parts, id, given);
   // An absent home must fail the deletion now, before the agents of other homes have lost their alarms.
-  if (homes.ruleOf(kind) !== undefined) await records.requireAll(kind, prefix, wait);
+  if (homes.schemeOf(kind) !== undefined) await records.requireAll(kind, prefix, wait);
   await Promise.all(features.resources.filter(canWake).map((owned) => owned.deleteAll(prefix, wait)));
   let count = await inBatches(supervised.list().filter(isMeant), deleteOne);
   await stopAwake(true);

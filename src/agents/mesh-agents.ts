@@ -13,7 +13,7 @@ import type { Criteria } from '../crdt/registry/criteria.ts';
 import { checkAgentId, kindOfId } from '../crdt/registry/record.ts';
 import type { FindOptions, FoundAgents } from '../crdt/registry/search.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
-import type { KindRules } from '../protocols/messaging/limits.ts';
+import type { KindLimits } from '../protocols/messaging/limits.ts';
 import type { AgentManager } from '../protocols/messaging/managed-agents.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { NamedValue } from '../protocols/replication/feed-journal.ts';
@@ -149,7 +149,7 @@ export class MeshAgents implements Agents {
     this.sleepingKinds = durable.kinds;
     this[deploys] = durable.deploys;
     this.manager = {
-      rulesOf: (id) => this.#rulesOf(id),
+      limitsOf: (id) => this.#limitsOf(id),
       keeps: (id) => supervised.keeps(id),
       replicasOf: (kind) => supervised.replicasOf(kind),
       awaited: (criteria, exclude) => supervised.awaited(criteria, exclude),
@@ -218,7 +218,8 @@ export class MeshAgents implements Agents {
     const { supervisor } = this.#supervised;
     const { sleep } = this.#durable;
     const { name, idleMs } = config;
-    if (!homes.hasRoot && idleMs !== undefined && (config.home ?? homes.ruleOf(name)) !== 'zone') throw needsRoot(name);
+    if (!homes.hasRoot && idleMs !== undefined && (config.home ?? homes.schemeOf(name)) !== 'zone')
+      throw needsRoot(name);
     const sleeping = idleMs === undefined ? undefined : sleep.kindOf(config, idleMs, factory);
     const kind: HostedKind = sleeping ?? { config, factory };
     const former = this.#hosted.byName.get(name);
@@ -233,7 +234,7 @@ export class MeshAgents implements Agents {
     };
   }
 
-  #rulesOf(id: AgentId): KindRules | undefined {
+  #limitsOf(id: AgentId): KindLimits | undefined {
     const config = this.#hosted.byName.get(this.#parts.registry.lookup(id)?.kind ?? '')?.config;
     if (config === undefined) return undefined;
     const { concurrency, mailboxSize, idleMs } = config;
@@ -297,7 +298,7 @@ export class MeshAgents implements Agents {
     const counts = await this.#durable.countByKind(checkCall('kinds', kindsArguments, options));
     const { homes } = this.#parts;
     // The agents of peers are not counted, and a count of 0 would be wrong.
-    return counts.filter(({ kind }) => homes.ruleOf(kind) !== undefined || homes.linksOf(kind).length === 0);
+    return counts.filter(({ kind }) => homes.schemeOf(kind) !== undefined || homes.linksOf(kind).length === 0);
   }
 
   async deleteAll(kind: string, options: KeyRange & DeleteAgentOptions = {}): Promise<number> {

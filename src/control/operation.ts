@@ -73,7 +73,7 @@ export interface Operation<Of extends Fields = Fields, Answer = unknown> extends
    * What a client's grant must allow: a verb on a resource (see `needs`). No grant allows `administration`, which is
    * for the API's own token. An operation that touches the node's files or process is `local`, and is never served.
    */
-  readonly access: AccessRule<NoInfer<Input<Of>>> | 'administration' | 'local';
+  readonly access: AccessCheck<NoInfer<Input<Of>>> | 'administration' | 'local';
   /** The fields that the peer of a link may send. Without this list, the operation does not cross links (`for-peers.ts`). */
   readonly acrossLinks?: readonly string[] | undefined;
   /** The shape of each reply, for the OpenAPI document. An operation for applications must have it. */
@@ -147,8 +147,8 @@ export function given<T extends object>(fields: T): { [K in keyof T]?: Exclude<T
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as never;
 }
 
-/** An access rule says what an operation asks of a client's grant. `access/guard.ts` applies it. */
-export interface AccessRule<Input> {
+/** An access check says what an operation asks of a client's grant. `access/guard.ts` applies it. */
+export interface AccessCheck<Input> {
   /** Returns the input as this client may use it, such as with a key of its own. It comes before `needs`. */
   confine?(input: Input, client: Principal): Input;
   /** Returns the permissions that this input needs. The client must have all of them. */

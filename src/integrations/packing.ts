@@ -5,14 +5,14 @@ import { describeThrown, reviveThrown, type Thrown } from '../base/thrown.ts';
 /** The field that marks a packed value. An object that has such a field of its own is packed as its entries. */
 const tag = '$packed';
 
-export interface ErrorRules {
+export interface ErrorCodec {
   /** The fields of errors that are not stored. */
   readonly omittedFields: readonly string[];
   /** Gives a stored error its class back. */
   readonly restore: (error: Error) => Error;
 }
 
-export interface Packing extends Pick<ErrorRules, 'restore'> {
+export interface Packing extends Pick<ErrorCodec, 'restore'> {
   /**
    * Returns a value that a step can store. Bytes, dates, URLs, maps, sets and errors are kept. Any other object becomes
    * what `JSON.stringify` reads of it, because that is what a model is shown.
@@ -23,7 +23,7 @@ export interface Packing extends Pick<ErrorRules, 'restore'> {
   readonly storable: (error: unknown) => Error;
 }
 
-export function packing({ omittedFields, restore }: ErrorRules): Packing {
+export function packing({ omittedFields, restore }: ErrorCodec): Packing {
   function pack(value: unknown, above: readonly object[] = []): unknown {
     if (typeof value === 'function' || typeof value === 'symbol') return undefined;
     // The step refuses a value that contains itself, and names the field.

@@ -10,9 +10,9 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   type CoordinationMachine,
+  FormatNotLoadedError,
   type MachineStorage,
   type Reducers,
-  RulesNotLoadedError,
 } from '../protocols/store/machine/machine.ts';
 import { openFile } from '../storage/file-system.ts';
 import { ifThere, unusable } from '../storage/whole-file.ts';
@@ -51,7 +51,7 @@ async function isVersion1(log: string): Promise<boolean> {
 /** Returns a machine for a validator that replays its group's log from the start, or has met a state without rows. */
 export async function loadMachine(
   parts: MachineParts,
-  met: RulesNotLoadedError | undefined,
+  met: FormatNotLoadedError | undefined,
 ): Promise<CoordinationMachine> {
   await loadMigrations();
   if (met?.format === 1) return (await import('./format-1/machine.ts')).startMigration(parts);
@@ -68,7 +68,7 @@ export async function withMachineForLog<T>(
   try {
     return replay(new UpgradingMachine(freshReducers, storage));
   } catch (error) {
-    if (!(error instanceof RulesNotLoadedError)) throw error;
+    if (!(error instanceof FormatNotLoadedError)) throw error;
     return replay(new (await import('./format-1/machine.ts')).MigratingMachine(freshReducers, storage));
   }
 }

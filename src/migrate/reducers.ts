@@ -5,7 +5,7 @@ import type { Value } from '../base/value.ts';
 import { CounterReducer, SequenceReducer } from '../protocols/coordination/primitives/atoms/number-reducers.ts';
 import { BarrierReducer } from '../protocols/coordination/primitives/barrier/reducer.ts';
 import { StateMachinesReducer } from '../protocols/coordination/primitives/state-machines/reducer.ts';
-import { isOnRows, type Reducers, RulesNotLoadedError } from '../protocols/store/machine/machine.ts';
+import { FormatNotLoadedError, isOnRows, type Reducers } from '../protocols/store/machine/machine.ts';
 import type { AnyReducer } from '../protocols/store/machine/reducer.ts';
 import type { Converter } from '../protocols/store/machine/row-reducer.ts';
 import type * as Format5 from './format-5/reducers.ts';
@@ -36,7 +36,7 @@ export async function loadMigrations(): Promise<void> {
 /** Replaces a reducer of format 5 in the founding state, of which every node takes a snapshot. */
 function notLoaded(name: string, empty?: Value): AnyReducer {
   const fail = (): never => {
-    throw new RulesNotLoadedError(5);
+    throw new FormatNotLoadedError(5);
   };
   const any = v.looseObject({ kind: v.string() });
   const methods = { apply: fail, query: fail, restore: fail, snapshot: () => empty };

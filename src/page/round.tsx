@@ -1,6 +1,6 @@
 /** The page of one round: its outcomes with their reasons, and a table of the answers. */
 import { useEffect, useState } from 'preact/hooks';
-import type { OutcomeRow, RoundPage, SeatRow } from '../control/overview/round-table.ts';
+import type { OutcomeRow, ParticipantRow, RoundPage } from '../control/overview/round-table.ts';
 import { roundInWords, type Tone, toneOfRound } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
 import { Unfolding, Values } from './excerpts.tsx';
@@ -8,7 +8,7 @@ import { askForFile, withTrueIds } from './link.ts';
 import { count, Dot, Facts, firstRows, linkTo, Problem, plural, Table, Title, timeOf, useMesh } from './pieces.tsx';
 import { useAnswer } from './polling.ts';
 
-const tones: Readonly<Record<SeatRow['state'], Tone>> = {
+const tones: Readonly<Record<ParticipantRow['state'], Tone>> = {
   missing: 'doubtful',
   sealed: 'good',
   answered: 'good',
@@ -43,7 +43,7 @@ export function RoundSheet({ id }: { readonly id: string }) {
           {round.outcomes.map((outcome, index) => (
             <Outcome key={`${index} ${outcome.rule}`} {...outcome} />
           ))}
-          <Seats {...round} />
+          <Participants {...round} />
           {round.end !== undefined && <Export {...round} />}
         </>
       )}
@@ -71,15 +71,17 @@ function Outcome({ rule, reason, facts, grids }: OutcomeRow) {
   );
 }
 
-function Seats({ id, seats }: RoundPage) {
-  const [chosen, setChosen] = useState<SeatRow['state']>();
+function Participants({ id, seats }: RoundPage) {
+  const [chosen, setChosen] = useState<ParticipantRow['state']>();
   const [sought, setSought] = useState('');
   const byState = Map.groupBy(seats, ({ state }) => state);
   // The end of the round changes every state.
   const only = chosen && byState.has(chosen) ? chosen : undefined;
-  const isSought = ({ agent, subject, said }: SeatRow): boolean =>
+  const isSought = ({ agent, subject, said }: ParticipantRow): boolean =>
     `${agent ?? subject} ${said}`.toLowerCase().includes(sought.trim().toLowerCase());
-  const shown = seats.filter((seat) => seat.state === (only ?? seat.state) && isSought(seat));
+  const shown = seats.filter(
+    (participant) => participant.state === (only ?? participant.state) && isSought(participant),
+  );
   return (
     <>
       <h3>{plural(seats.length, 'participant')}</h3>
@@ -108,14 +110,14 @@ function Seats({ id, seats }: RoundPage) {
         )}
       </div>
       <Table title="Answers" headings={['Participant', 'Weight', 'State', 'Answer or cause']} rows={shown}>
-        {(seat) => <Seat key={seat.number} round={id} {...seat} />}
+        {(participant) => <Participant key={participant.number} round={id} {...participant} />}
       </Table>
     </>
   );
 }
 
-function Seat(seat: SeatRow & { readonly round: string }) {
-  const { round, number, agent, subject, weight, state, said, hasMore, acts } = seat;
+function Participant(participant: ParticipantRow & { readonly round: string }) {
+  const { round, number, agent, subject, weight, state, said, hasMore, acts } = participant;
   return (
     <>
       <td>

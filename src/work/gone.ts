@@ -12,7 +12,7 @@
 import { hash } from 'node:crypto';
 import type { RowCommandContext, RowContext, RowDeadline, RowReader } from '../protocols/store/declare.ts';
 import { dateAt, table } from '../protocols/store/declare.ts';
-import { hostRules, kindAbove } from './host-rules.ts';
+import { hostLists, kindAbove } from './host-lists.ts';
 
 /** How long a deleted agent counts as gone, unless space runs short. Milliseconds. */
 const tombstoneMs = 90 * 86_400_000;
@@ -45,7 +45,7 @@ export function isDeletedAfter(rows: RowReader, agent: string, date = Number.NEG
 export const isGuest = (rows: RowReader, agent: string): boolean => rows.get(newcomers, [agent]) === true;
 
 export const isOfKnownKind = (rows: RowReader, agent: string): boolean =>
-  rows.has(descriptions, [kindAbove(agent)]) || rows.has(hostRules, [kindAbove(agent)]);
+  rows.has(descriptions, [kindAbove(agent)]) || rows.has(hostLists, [kindAbove(agent)]);
 
 /** For the reducer `states`, which passes the tombstone's deadline to `expireTombstone`. */
 export function putTombstone(agent: string, context: RowCommandContext): void {

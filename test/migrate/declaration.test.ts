@@ -50,7 +50,7 @@ test('the founding state is the same without the code of format 5, which its sna
     try { machine.restore(machine.snapshot()); } catch (error) { console.log(error.name); }`;
   const printed = execFileSync(process.execPath, ['--input-type=module', '-e', program], { encoding: 'utf8' });
   const founding = group().machine.snapshot();
-  expect(printed.split('\n')).toEqual([Buffer.from(founding).toString('hex'), 'RulesNotLoadedError', '']);
+  expect(printed.split('\n')).toEqual([Buffer.from(founding).toString('hex'), 'FormatNotLoadedError', '']);
   group().machine.restore(founding);
 });
 

@@ -150,7 +150,7 @@ export class DurableAgents {
   /** Returns the hosts that may have unlisted agents of a home. */
   #unlisting(kind: string, home: string): readonly KindHost[] {
     const { homes, hosts } = this.#parts;
-    return homes.ruleOf(kind) === undefined ? [] : hosts.serving(kind, home);
+    return homes.schemeOf(kind) === undefined ? [] : hosts.serving(kind, home);
   }
 
   async #askForUnlisted(request: v.InferOutput<typeof awakeRequest>, options: OrderingOptions) {

@@ -51,7 +51,7 @@ export type MoveOptions = NonNullable<Parameters<Agents['move']>[1]>;
 const defaultTimeoutMs = 60_000;
 const momentMs = 1_000;
 
-export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeable'> {
+export class SupervisedAgents implements Omit<AgentManager, 'limitsOf' | 'wakeable'> {
   readonly supervisor: Supervisor;
   readonly #parts: SupervisedAgentsParts;
   readonly #specs: SpecStore;

@@ -109,7 +109,7 @@ export const grantEntries = {
   ...(Object.fromEntries(resources.map((of) => [of, permissionsOf(of)])) as Record<Resource, v.GenericSchema>),
 };
 
-interface Rule {
+interface GrantEntry {
   readonly name?: string | undefined;
   readonly prefix?: string | undefined;
   readonly can?: readonly string[] | undefined;
@@ -117,14 +117,14 @@ interface Rule {
 }
 
 /** Returns the rules that give a verb on a name. `written` turns an exact name into the form that `wanted` has. */
-function rulesFor(
+function entriesFor(
   permissions: readonly Permission[] = [],
   verb: string,
   wanted: string | undefined,
   written: (name: string) => string = String,
-): Rule[] {
+): GrantEntry[] {
   return permissions
-    .map((given): Rule => (typeof given === 'string' ? { name: given } : given))
+    .map((given): GrantEntry => (typeof given === 'string' ? { name: given } : given))
     .filter(({ name: exact = '', prefix, can = usualVerbs }) => {
       if (!includesVerb(can, verb)) return false;
       return wanted === undefined || (prefix === undefined ? wanted === written(exact) : wanted.startsWith(prefix));
@@ -133,7 +133,7 @@ function rulesFor(
 
 /** Returns whether a grant has `call` for an agent, whatever methods it lists. */
 export const namesAgent = ({ agents }: AccessGrant, agent: string): boolean =>
-  rulesFor(agents, 'call', agent).length > 0;
+  entriesFor(agents, 'call', agent).length > 0;
 
 /** What the definition of a kind says about its methods. */
 export type KindMethods = Readonly<Record<'clients' | 'serverOnly' | 'sharedCalls', readonly string[]>>;
@@ -160,27 +160,27 @@ export function allows(
 ): boolean {
   // A2A keeps the messages of all its clients in this queue and these streams.
   if (resource === 'tasks' ? wanted === 'a2a' : resource === 'streams' && wanted?.startsWith('a2a/')) return false;
-  const rules = rulesFor(grant[resource], verb, wanted);
+  const entries = entriesFor(grant[resource], verb, wanted);
   if (verb === 'call') {
     const method = part.replace(/\.start$/, '');
-    const eligible = mustBeNamed ? rules.filter(({ methods }) => methods !== undefined) : rules;
+    const eligible = mustBeNamed ? entries.filter(({ methods }) => methods !== undefined) : entries;
     return eligible.some(({ methods }) => isMethodOpen('call', method, methodsOf?.(wanted ?? ''), methods));
   }
   if (resource === 'tasks' && verb !== 'add' && verb !== 'work' && !part.startsWith(prefixOfSubject(grant.subject)))
-    return rules.some(({ can }) => can?.includes('manage'));
-  if (rules.length > 0 || wanted === undefined || verb === 'start') return rules.length > 0;
+    return entries.some(({ can }) => can?.includes('manage'));
+  if (entries.length > 0 || wanted === undefined || verb === 'start') return entries.length > 0;
 
   const onOwner = (of: Resource, owner: string | undefined): boolean =>
-    Boolean(owner) && rulesFor(grant[of], verb, owner).length > 0;
+    Boolean(owner) && entriesFor(grant[of], verb, owner).length > 0;
   if (resource === 'runs') {
     const owner = agentOfRun(wanted);
-    const reaches = ({ can = usualVerbs, methods }: Rule): boolean => {
+    const reaches = ({ can = usualVerbs, methods }: GrantEntry): boolean => {
       // An approver must read the question of a call that somebody else has made.
       const approves = can.includes('approve') && (verb === 'approve' || verb === 'read');
       if (caller === undefined || approves || can.includes('manage')) return true;
       return caller === 'server' && isMethodOpen(caller, part, methodsOf?.(owner ?? ''), methods);
     };
-    const isOfAgent = Boolean(owner) && rulesFor(grant.agents, verb, owner, agentInIds).some(reaches);
+    const isOfAgent = Boolean(owner) && entriesFor(grant.agents, verb, owner, agentInIds).some(reaches);
     return isOfAgent || onOwner('workflows', workflowOfRun(grant.subject, wanted));
   }
   // Only an id with a key counts: an agent 'answers' that all users call must not open each stream 'answers/…'.

@@ -2,7 +2,7 @@
 import type { Gate, Need, Principal } from '../../base/access/access.ts';
 import { agentOfRun, runIdOf } from '../../base/access/owned-ids.ts';
 import { QuorateError } from '../../base/errors.ts';
-import type { AccessRule, Fields, Input, Operation } from '../operation.ts';
+import type { AccessCheck, Fields, Input, Operation } from '../operation.ts';
 
 export const notGranted = (text: string, need?: Need): QuorateError =>
   new QuorateError('NOT_PERMITTED', text, { reason: 'not-granted', ...(need && { need: { ...need } }) });
@@ -22,18 +22,18 @@ export function demand(client: Principal, need: Need): void {
   );
 }
 
-function ruleOf({ name, route = name, access }: Operation): AccessRule<Input<Fields>> {
+function accessOf({ name, route = name, access }: Operation): AccessCheck<Input<Fields>> {
   if (typeof access === 'object') return access;
   throw notGranted(`'${route}' is for administration, which no grant allows.`);
 }
 
 /** Returns the input that the operation gets for this client, or throws `NOT_PERMITTED`. */
 export function admit(operation: Operation, given: Input<Fields>, client: Principal): Input<Fields> {
-  const rule = ruleOf(operation);
+  const accessCheck = accessOf(operation);
   if (given['scope'] === 'home' || given['scope'] === 'zone')
     throw notGranted("A client with a grant cannot set scope. Use the full name, 'zone/HOME/NAME'.");
-  const input = rule.confine?.(given, client) ?? given;
-  for (const need of rule.needs(input)) demand(client, need);
+  const input = accessCheck.confine?.(given, client) ?? given;
+  for (const need of accessCheck.needs(input)) demand(client, need);
   return input;
 }
 
@@ -45,7 +45,7 @@ export function guarded(operation: Operation): Operation {
       const { client } = context;
       if (client === undefined) return operation.run(mesh, given, context);
       const input = admit(operation, given, client);
-      const { needsFor, hidden = [] } = ruleOf(operation);
+      const { needsFor, hidden = [] } = accessOf(operation);
       const checks = checksOf(mesh.access.gate, operation, input, client);
       const run = (asked: Input<Fields>): Answers => {
         const start = (): Answers => operation.run(mesh, asked, context);
@@ -74,7 +74,7 @@ export const hasStoreLimits = ({ limits }: Principal): boolean => (limits.stored
 
 /** Returns what a request needs from the validators before it runs. Most need nothing. */
 function checksOf(gate: Gate, operation: Operation, input: Input<Fields>, client: Principal): Check[] {
-  const needs = ruleOf(operation).needs(input);
+  const needs = accessOf(operation).needs(input);
   const checks = needs.flatMap((need) => (dependsOnCaller(client, need) ? [() => demandCall(gate, client, need)] : []));
   return operation.isReading || !hasStoreLimits(client)
     ? checks

@@ -6,9 +6,9 @@ import { fairnessOf } from '../access/fairness.ts';
 import { guarded } from '../access/guard.ts';
 import { argument, json, oneOf, text, wholeFrom } from '../field.ts';
 import { withoutInternals } from '../internal-names.ts';
-import { type AccessRule, checkInput, type Fields, type Input, type Operation, operation } from '../operation.ts';
+import { type AccessCheck, checkInput, type Fields, type Input, type Operation, operation } from '../operation.ts';
 
-type Rule = AccessRule<Input<Fields>>;
+type Check = AccessCheck<Input<Fields>>;
 type Table = (name: string) => Operation;
 
 const token = argument('<token>', 'of the client', json);
@@ -21,7 +21,7 @@ function forClients(name: string, named: Table): Operation {
   const under = (access: Operation['access']): Operation => ({ ...named(name), access });
   const only = (need: Need): Operation => under({ needs: () => [need] });
   if (name === 'agents') return under(named('agents list').access);
-  if (name === 'claim') return under({ needs: (named('claims acquire').access as Rule).needs });
+  if (name === 'claim') return under({ needs: (named('claims acquire').access as Check).needs });
   if (name === 'lock release') return only({ verb: 'hold', resource: 'locks', name: undefined });
   if (name === 'tasks take') return under(named('tasks lease').access);
   if (name === 'tasks update') return only({ verb: 'work', resource: 'tasks', name: undefined });

@@ -5,7 +5,7 @@ import type { Principal } from '../../base/access/access.ts';
 import { reporterOf } from '../../base/access/owned-ids.ts';
 import { argument, type Kind, names, option, parseJson, text } from '../field.ts';
 import { plainValue } from '../json.ts';
-import { type AccessRule, needs, type Operation, operation } from '../operation.ts';
+import { type AccessCheck, needs, type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
 import { context, name, parsedFor, valueOrWord } from './variable-fields.ts';
 import { describeRating } from './variable-text.ts';
@@ -38,7 +38,7 @@ interface Named {
 }
 
 /** A client acts as its own subject. Naming a subject needs `manage`. */
-const forSubject = (verb: 'try' | 'rate'): Pick<AccessRule<Named>, 'needs' | 'help'> => ({
+const forSubject = (verb: 'try' | 'rate'): Pick<AccessCheck<Named>, 'needs' | 'help'> => ({
   needs: (input) => needs(input.subject === undefined ? verb : 'manage', 'variables', 'name').needs(input),
   help: `\`${verb}\` on \`variables\` for \`name\`, or \`manage\` if \`subject\` is given`,
 });

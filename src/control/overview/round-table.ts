@@ -4,11 +4,11 @@ import type { Action, RoundRow } from './overview.ts';
 export interface RoundTable extends RoundRow {
   /** Its beginning, if it was read. */
   readonly question: string | undefined;
-  readonly seats: readonly SeatRow[];
+  readonly seats: readonly ParticipantRow[];
   readonly outcomes: readonly OutcomeRow[];
 }
 
-export interface SeatRow {
+export interface ParticipantRow {
   /** Counts from 1, in the order of the participants. */
   readonly number: number;
   readonly agent: string | undefined;

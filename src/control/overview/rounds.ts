@@ -5,11 +5,11 @@ import type { Mesh } from '../../node/mesh.ts';
 import { preview } from '../json.ts';
 import { act } from './actions.ts';
 import type { Action, RoundRow } from './overview.ts';
-import type { Grid, OutcomeRow, RoundTable, SeatRow } from './round-table.ts';
+import type { Grid, OutcomeRow, ParticipantRow, RoundTable } from './round-table.ts';
 
 type Rounds = Mesh['rounds'];
 export type RoundStatus = NonNullable<Awaited<ReturnType<Rounds['get']>>>;
-type Seat = RoundStatus['participants'][number];
+type Participant = RoundStatus['participants'][number];
 type Answer = NonNullable<RoundStatus['answers']>[number];
 
 const maxRounds = 50;
@@ -57,16 +57,23 @@ export function tableOf(round: RoundStatus): RoundTable {
   };
 }
 
-function seatRow({ agent, subject, weight }: Seat, index: number, state: SeatRow['state']): SeatRow {
+function participantRow(
+  { agent, subject, weight }: Participant,
+  index: number,
+  state: ParticipantRow['state'],
+): ParticipantRow {
   return { number: index + 1, agent, subject, weight, state, said: '', hasMore: false, acts: [] };
 }
 
-function sealedRows({ id, participants, missing }: RoundStatus): SeatRow[] {
-  const keyOf = ({ agent, subject }: Seat): string => JSON.stringify([agent, subject]);
+function sealedRows({ id, participants, missing }: RoundStatus): ParticipantRow[] {
+  const keyOf = ({ agent, subject }: Participant): string => JSON.stringify([agent, subject]);
   const awaited = new Set(missing.map(keyOf));
-  return participants.map((seat, index) => {
-    if (!awaited.has(keyOf(seat))) return seatRow(seat, index, 'sealed');
-    return { ...seatRow(seat, index, 'missing'), acts: seat.subject === undefined ? [] : actsFor(id, seat.subject) };
+  return participants.map((participant, index) => {
+    if (!awaited.has(keyOf(participant))) return participantRow(participant, index, 'sealed');
+    return {
+      ...participantRow(participant, index, 'missing'),
+      acts: participant.subject === undefined ? [] : actsFor(id, participant.subject),
+    };
   });
 }
 
@@ -78,9 +85,13 @@ function actsFor(id: string, as: string): Action[] {
   ];
 }
 
-function answerRow(answer: Answer, index: number): SeatRow {
+function answerRow(answer: Answer, index: number): ParticipantRow {
   const said = cell(answer.state === 'answered' ? answer.value : 'cause' in answer ? answer.cause : '');
-  return { ...seatRow(answer, index, answer.state), said, hasMore: said.length === maxCell || 'refused' in answer };
+  return {
+    ...participantRow(answer, index, answer.state),
+    said,
+    hasMore: said.length === maxCell || 'refused' in answer,
+  };
 }
 
 function outcomeRow({ rule, options, outcome }: RoundStatus['decisions'][number], lots: readonly string[]): OutcomeRow {

@@ -10,7 +10,7 @@ import { bytes } from '../../protocols/store/declare.ts';
 import { unwrap } from '../../protocols/store/store.ts';
 import { EndingsReducer } from '../../work/endings/reducer.ts';
 import { servedBy } from '../../work/homes/homes.ts';
-import { kindAbove } from '../../work/host-rules.ts';
+import { kindAbove } from '../../work/host-lists.ts';
 import { isFromHome, message } from '../../work/workflows/journal/rows/message.ts';
 import { hasSentToItself } from './channels/by-agent.ts';
 import type { ChannelCommand } from './channels/commands.ts';

@@ -6,7 +6,7 @@ import { abortCode } from '../../work/workflows/failures.ts';
 import { delay, timeOf } from '../../work/workflows/handles/delays.ts';
 import { noteHas } from '../../work/workflows/journal/activity.ts';
 import { maxToldBytes } from '../../work/workflows/journal/commands.ts';
-import { gatheringOf } from '../../work/workflows/journal/rows/wait-rules.ts';
+import { gatheringOf } from '../../work/workflows/journal/rows/waits.ts';
 import {
   type Delay,
   type OpenWait,

@@ -27,9 +27,9 @@ export function approvals({ steps, turns, policy, timeoutMs, endsToAsk, isSigned
     const { toolCall, tools, messages } = asked;
     const execute = toolCall.providerExecuted === true ? undefined : tools?.[toolCall.toolName]?.execute;
     const context = await contextOf(asked);
-    const rule = ruleOf(policy, asked, context);
+    const setting = approvalSettingOf(policy, asked, context);
     // A function may read a clock or a database, so its answer is stored.
-    const given = typeof rule === 'function' ? await steps.run(`policy ${toolCall.toolName}`, rule) : rule;
+    const given = typeof setting === 'function' ? await steps.run(`policy ${toolCall.toolName}`, setting) : setting;
     let status = (typeof given === 'object' ? given : { type: given ?? 'not-applicable' }) as Status;
     // A tool that the client or the provider runs ends the loop, and is approved there.
     if (execute === undefined) return status;
@@ -75,8 +75,8 @@ async function contextOf({ toolCall: { toolName }, tools, toolsContext }: Asked)
   throw checked.error;
 }
 
-/** Returns the rule that the SDK would follow: that of the call, or else that of the tool. */
-function ruleOf(
+/** Returns the setting that the SDK would follow: that of the call, or else that of the tool. */
+function approvalSettingOf(
   policy: Policy | undefined,
   asked: Asked,
   context: unknown,
@@ -84,11 +84,11 @@ function ruleOf(
   if (typeof policy === 'function') return () => policy(asked);
   const { toolCall, tools, messages, runtimeContext } = asked;
   const { toolName, toolCallId, input } = toolCall;
-  const rule = own(policy, toolName);
-  if (typeof rule === 'function') {
-    return () => rule(input as never, { toolCallId, messages, toolContext: context as never, runtimeContext });
+  const setting = own(policy, toolName);
+  if (typeof setting === 'function') {
+    return () => setting(input as never, { toolCallId, messages, toolContext: context as never, runtimeContext });
   }
-  if (rule !== undefined && rule !== null) return rule;
+  if (setting !== undefined && setting !== null) return setting;
   const needs = tools?.[toolName]?.needsApproval;
   if (typeof needs !== 'function') return needs === true ? 'user-approval' : undefined;
   return async () => ((await needs(input as never, { toolCallId, messages, context })) ? 'user-approval' : undefined);

@@ -114,7 +114,7 @@ export async function answerHook(call: HookCall, body: unknown, sessions: Sessio
     for (const name of [use, call.agent]) if (name) sessions.announce(name, session);
     return {};
   }
-  const pathRules = { decodes: call.agent === 'gemini', searches: call.agent === 'gemini' && tool === 'replace' };
+  const pathLookup = { decodes: call.agent === 'gemini', searches: call.agent === 'gemini' && tool === 'replace' };
   const files = editedFiles(parsed.output);
   const notChecked = (why: string): object => {
     known.unchecked = why;
@@ -122,7 +122,7 @@ export async function answerHook(call: HookCall, body: unknown, sessions: Sessio
   };
   if (files.length === 0 && editingTools.test(tool)) return notChecked(`this call of ${tool} names no file`);
   try {
-    const named = [...new Set(files.flatMap((file) => checkout.namesOfFile(file, cwd, pathRules)))];
+    const named = [...new Set(files.flatMap((file) => checkout.namesOfFile(file, cwd, pathLookup)))];
     const lost = await soon(known.edits.add(named, editor));
     return lost.length === 0
       ? {}

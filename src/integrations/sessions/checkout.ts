@@ -24,7 +24,7 @@ const maxLinks = 40;
 export const repositoriesIn = (state: string): string => join(state, '@repositories');
 
 /** How a host finds the file for a path, beyond what `readingsOf` allows for all. */
-export interface PathRules {
+export interface PathLookup {
   /** It decodes escapes such as `%20`. */
   readonly decodes?: boolean;
   /** It searches the folders below for a path that leads nowhere. */
@@ -103,7 +103,7 @@ export class Checkout {
   }
 
   /** Returns the claim names of all files that a host in `folder` may write for `text`, which is never a pattern. */
-  namesOfFile(text: string, folder: string, { decodes = false, searches = false }: PathRules = {}): readonly string[] {
+  namesOfFile(text: string, folder: string, { decodes = false, searches = false }: PathLookup = {}): readonly string[] {
     const disk = this.#disk;
     if (text.length > maxPathLength) return [];
     const readings = readingsOf(text, folder, disk);

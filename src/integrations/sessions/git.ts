@@ -40,7 +40,7 @@ export const worktrees = (root: string): readonly string[] =>
   [...git(root, 'worktree', 'list', '--porcelain').out.matchAll(/^worktree (.+)$/gm)].map(([, path]) => path as string);
 
 /** Returns the rule that decides whether git ignores a path. One that begins with `!` says that it does not. */
-export function ignoreRule(
+export function ignorePattern(
   root: string,
   path: string,
 ): { readonly source: string; readonly pattern: string } | undefined {

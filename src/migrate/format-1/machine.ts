@@ -18,7 +18,7 @@ import type { Store } from '../../protocols/store/store.ts';
 import type { RowTree } from '../../storage/tree/row-tree.ts';
 import { UpgradingMachine } from '../machine.ts';
 import { inFormat } from '../reducers.ts';
-import { withOldRules } from './rules.ts';
+import { withOldBehaviour } from './behaviour.ts';
 import { fromFormat1, toFormat1 } from './state.ts';
 
 /** A plain tick for every other machine. Release d54ad5b0 never sent a tick with this field. */
@@ -26,7 +26,7 @@ export const endOfFormat1 = { kind: 'tick', format: 5 } as const;
 const endBytes = encodePayload(endOfFormat1, 64);
 
 const inFormat1 = (today: Reducers): Reducers =>
-  inFormat(5, today).map((reducer) => (isOnRows(reducer) ? reducer : withOldRules(reducer)));
+  inFormat(5, today).map((reducer) => (isOnRows(reducer) ? reducer : withOldBehaviour(reducer)));
 
 export class MigratingMachine extends UpgradingMachine {
   readonly #freshReducers: () => Reducers;

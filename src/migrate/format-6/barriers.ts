@@ -8,19 +8,19 @@ import {
   type Outcome,
   querySchema,
 } from '../../protocols/coordination/primitives/barrier/commands.ts';
-import type { Arrival, Entries } from '../../protocols/coordination/primitives/barrier/generations.ts';
-import { tooMany } from '../../protocols/coordination/primitives/barrier/refusals.ts';
-import { RowBarrier } from '../../protocols/coordination/primitives/barrier/row-barrier.ts';
 import {
   answerQuery,
-  BarrierRules,
+  BarrierCore,
   type CommandOf,
   finalResult,
   type Timer,
   timerKey,
   timers,
   type VerifySignature,
-} from '../../protocols/coordination/primitives/barrier/rules.ts';
+} from '../../protocols/coordination/primitives/barrier/core.ts';
+import type { Arrival, Entries } from '../../protocols/coordination/primitives/barrier/generations.ts';
+import { tooMany } from '../../protocols/coordination/primitives/barrier/refusals.ts';
+import { RowBarrier } from '../../protocols/coordination/primitives/barrier/row-barrier.ts';
 import type { Answer, CommandContext, Context } from '../../protocols/store/machine/context.ts';
 import type { Reducer } from '../../protocols/store/machine/reducer.ts';
 import type { Converter } from '../../protocols/store/machine/row-reducer.ts';
@@ -51,7 +51,7 @@ export class MemoryBarriers implements Reducer<BarrierCommand, BarrierQuery> {
   }
 
   apply(command: BarrierCommand, context: CommandContext): Answer {
-    return new RulesInMemory(this.#verify, this.#state, context).apply(command, context.client);
+    return new CoreInMemory(this.#verify, this.#state, context).apply(command, context.client);
   }
 
   query(query: BarrierQuery): Answer {
@@ -63,7 +63,7 @@ export class MemoryBarriers implements Reducer<BarrierCommand, BarrierQuery> {
   }
 
   expire(key: string, context: Context): void {
-    new RulesInMemory(this.#verify, this.#state, context).expire(key);
+    new CoreInMemory(this.#verify, this.#state, context).expire(key);
   }
 
   snapshot(): Value {
@@ -77,7 +77,7 @@ export class MemoryBarriers implements Reducer<BarrierCommand, BarrierQuery> {
   }
 }
 
-class RulesInMemory extends BarrierRules<MemoryBarrier> {
+class CoreInMemory extends BarrierCore<MemoryBarrier> {
   protected readonly context: Context;
   protected readonly isFull: boolean;
   readonly #state: State;

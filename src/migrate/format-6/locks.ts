@@ -14,12 +14,12 @@ import {
   lockQueries,
   lockSorts,
 } from '../../protocols/coordination/primitives/locks/commands.ts';
+import { LockCore, type LockHost, unconfirmedLeaseMs } from '../../protocols/coordination/primitives/locks/core.ts';
 import { addEnding, maxEndingsPerNode, rememberMs } from '../../protocols/coordination/primitives/locks/endings.ts';
 import { pathSetOf } from '../../protocols/coordination/primitives/locks/path-set.ts';
 import { LockQueries } from '../../protocols/coordination/primitives/locks/queries.ts';
 import { setDeadline } from '../../protocols/coordination/primitives/locks/reducer.ts';
 import { tooMany } from '../../protocols/coordination/primitives/locks/refusals.ts';
-import { type LockHost, LockRules, unconfirmedLeaseMs } from '../../protocols/coordination/primitives/locks/rules.ts';
 import {
   keyOf,
   type LockEntry,
@@ -69,7 +69,7 @@ export class MemoryLockReducer implements Reducer<LockCommand, LockQuery> {
 
   apply(command: LockCommand, context: CommandContext): Answer {
     this.#endings.forgetOld(context.time);
-    return this.#run(context, (rules) => rules.apply(command, context.client));
+    return this.#run(context, (core) => core.apply(command, context.client));
   }
 
   query(query: LockQuery): Answer {
@@ -77,11 +77,11 @@ export class MemoryLockReducer implements Reducer<LockCommand, LockQuery> {
   }
 
   expire(key: string, context: Context): void {
-    this.#run(context, (rules) => rules.expire(key));
+    this.#run(context, (core) => core.expire(key));
   }
 
   lost(node: NodeId, epoch: number, context: Context): void {
-    this.#run(context, (rules) => rules.lost(node, epoch));
+    this.#run(context, (core) => core.lost(node, epoch));
   }
 
   snapshot(): Value {
@@ -107,7 +107,7 @@ export class MemoryLockReducer implements Reducer<LockCommand, LockQuery> {
     for (const ending of state.ended) this.#endings.add(...ending);
   }
 
-  #run<T>(context: Context, work: (rules: LockRules) => T): T {
+  #run<T>(context: Context, work: (core: LockCore) => T): T {
     return this.#write((store) => {
       const host: LockHost = {
         unconfirmedLeaseMs: this.unconfirmedLeaseMs,
@@ -125,7 +125,7 @@ export class MemoryLockReducer implements Reducer<LockCommand, LockQuery> {
         },
         admit: (name) => (context.isFull ? tooMany('grant-bytes', context.maxBytes, { name }) : undefined),
       };
-      return work(new LockRules(store, host, context));
+      return work(new LockCore(store, host, context));
     });
   }
 

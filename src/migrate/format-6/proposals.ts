@@ -17,9 +17,9 @@ import {
   queries,
   recordSchema,
 } from '../../protocols/coordination/primitives/proposals/commands.ts';
+import { ProposalCore, type ProposalStore } from '../../protocols/coordination/primitives/proposals/core.ts';
 import { ProposalRows } from '../../protocols/coordination/primitives/proposals/reducer.ts';
 import { refused, tooMany } from '../../protocols/coordination/primitives/proposals/refusals.ts';
-import { ProposalRules, type ProposalStore } from '../../protocols/coordination/primitives/proposals/rules.ts';
 import { countVote, type RunningTally, runningTally } from '../../protocols/coordination/primitives/proposals/tally.ts';
 import { type Answer, type CommandContext, type Context, done } from '../../protocols/store/machine/context.ts';
 import type { Reducer } from '../../protocols/store/machine/reducer.ts';
@@ -68,7 +68,7 @@ export class MemoryProposals implements Reducer<Command, Query> {
   #opened = 0;
 
   apply(command: Command, context: CommandContext): Answer {
-    return this.#rules(context).apply(command, context.client);
+    return this.#core(context).apply(command, context.client);
   }
 
   query(query: Query): Answer {
@@ -84,7 +84,7 @@ export class MemoryProposals implements Reducer<Command, Query> {
   expire(key: string, context: Context): void {
     const entry = this.#open.get(key.slice(deadlineKey('').length));
     if (key === forgetKey) this.#forget(context);
-    else if (entry !== undefined) this.#rules(context).expire(entry);
+    else if (entry !== undefined) this.#core(context).expire(entry);
   }
 
   snapshot(): Value {
@@ -103,7 +103,7 @@ export class MemoryProposals implements Reducer<Command, Query> {
     this.#bytes = bytesOfAll([...this.#open.values(), ...this.#decided.values()]);
   }
 
-  #rules(context: Context): ProposalRules<Entry> {
+  #core(context: Context): ProposalCore<Entry> {
     const store: ProposalStore<Entry> = {
       find: (id) => this.#find(id),
       participant: ({ byAgent }, agent) => byAgent.get(agent),
@@ -117,7 +117,7 @@ export class MemoryProposals implements Reducer<Command, Query> {
       },
       close: (entry) => this.#close(entry, context),
     };
-    return new ProposalRules(store, context);
+    return new ProposalCore(store, context);
   }
 
   #find(id: string): Entry | undefined {

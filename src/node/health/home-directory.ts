@@ -209,7 +209,7 @@ export class HomeDirectory implements MeshHomes {
       getOrInsert(kinds, kind, () => []).push(node);
     };
     for (const kind of hosts?.kinds() ?? []) {
-      const isInRoot = groups.isAlone || homes.ruleOf(kind) !== 'zone';
+      const isInRoot = groups.isAlone || homes.schemeOf(kind) !== 'zone';
       for (const { node, servesHome } of hosts?.of(kind) ?? []) {
         if (isInRoot) add(rootName, kind, node);
         if (servesHome) add(servesHome, kind, node);

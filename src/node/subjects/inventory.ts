@@ -136,7 +136,7 @@ export class Inventory {
 
   /** Returns what comes before the subject in the id of one of its agents: the kind, and the home if keys name it. */
   #stemOf(agent: string): string {
-    return agent.split('/', this.parts.homes.ruleOf(kindOf(agent)) === 'zone' ? 2 : 1).join('/');
+    return agent.split('/', this.parts.homes.schemeOf(kindOf(agent)) === 'zone' ? 2 : 1).join('/');
   }
 
   #isNamesake(agent: string): boolean {

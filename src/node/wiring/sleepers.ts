@@ -74,7 +74,7 @@ export function sleepersOver<Custom>(
     async isHostOf(agent, within) {
       const kind = kindOfId(agent);
       if (entries.own(kindKey(kind)) === undefined) return false;
-      const isInKey = homes().ruleOf(kind) === 'zone' && !homes().isAlone;
+      const isInKey = homes().schemeOf(kind) === 'zone' && !homes().isAlone;
       const livesIn = isInKey ? zoneIn(agent) : (await homes().find(agent, within)).name;
       return servedBy(homes()).some(({ name }) => name === livesIn) && homes().dissolutionOf(agent) === undefined;
     },

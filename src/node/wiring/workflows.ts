@@ -2,7 +2,7 @@
 
 import { byAgent, byRun, ofAdoption, ofName, ofRun, open, unlessValidator } from '../../agents/shared/guard/checks.ts';
 import { guardsOf, unguarded } from '../../agents/shared/guard/guard.ts';
-import { homeRules, listings } from '../../agents/shared/homes/rows.ts';
+import { homeSchemes, listings } from '../../agents/shared/homes/rows.ts';
 import { refused } from '../../agents/shared/policy/host-commands.ts';
 import { warnOnce } from '../../base/reporting/warn-once.ts';
 import { createJournal } from '../../features/journal.ts';
@@ -111,7 +111,7 @@ export const workersService = defineService({
 const homesIn: HomesIn = (rows, after) =>
   rows
     .range(listings, [], { after: after === undefined ? undefined : [after] })
-    .flatMap(([[home], { isForgotten }]) => (isForgotten || rows.first(homeRules, []) === undefined ? [] : [home]));
+    .flatMap(([[home], { isForgotten }]) => (isForgotten || rows.first(homeSchemes, []) === undefined ? [] : [home]));
 
 export const standInsService = defineService({
   name: 'stand-ins',

@@ -27,7 +27,7 @@ import { checkEncryptionChoice } from './protocol-choice.ts';
 
 export type TransportFactory = NonNullable<Libp2pInit['transports']>[number];
 
-export interface TransportRules {
+export interface TransportTraits {
   /** Dials without pnet, and accepts peers with or without it. The hello proves the key (handshake.ts). */
   readonly isPnetOptional?: boolean;
   /** How long a dial may take until the transport has a connection. Default: as long as the whole dial. */
@@ -73,13 +73,13 @@ export class TransportGuard {
     this.#hooks = hooks;
   }
 
-  guarded(create: TransportFactory, rules: TransportRules = {}): TransportFactory {
+  guarded(create: TransportFactory, traits: TransportTraits = {}): TransportFactory {
     return (components) => {
-      const inner = create(overriding(components, { upgrader: this.#upgrader(components.upgrader, rules) }));
+      const inner = create(overriding(components, { upgrader: this.#upgrader(components.upgrader, traits) }));
       const transport = overriding(inner, {
-        dial: (address, options) => this.#dial(inner, address, options, rules),
+        dial: (address, options) => this.#dial(inner, address, options, traits),
         createListener: (options) =>
-          this.#listener(inner.createListener({ ...options, upgrader: this.#upgrader(options.upgrader, rules) })),
+          this.#listener(inner.createListener({ ...options, upgrader: this.#upgrader(options.upgrader, traits) })),
       });
       this.#transports.push({ transport, upgrader: components.upgrader });
       return transport;
@@ -117,9 +117,9 @@ export class TransportGuard {
     transport: Transport,
     address: Multiaddr,
     options: DialTransportOptions,
-    rules: TransportRules,
+    traits: TransportTraits,
   ): Promise<Connection> {
-    const { connectTimeoutMs: ms } = rules;
+    const { connectTimeoutMs: ms } = traits;
     options.signal.throwIfAborted();
     // The transport gets a signal that ends with the dial. TCP would destroy a healthy socket if it aborted later.
     const dialling = new AbortController();
@@ -128,7 +128,7 @@ export class TransportGuard {
     const onLate = (): void => dialling.abort(new Error(`no answer within ${ms} ms`));
     const timer = ms === undefined ? undefined : realClock.after(ms, onLate);
     const stopTimer = (): void => timer?.cancel();
-    const guarded = { ...options, signal: dialling.signal, upgrader: this.#upgrader(options.upgrader, rules) };
+    const guarded = { ...options, signal: dialling.signal, upgrader: this.#upgrader(options.upgrader, traits) };
     try {
       return await transport.dial(address, beforeUpgrade(guarded, stopTimer));
     } catch (error) {
@@ -139,12 +139,12 @@ export class TransportGuard {
     }
   }
 
-  #upgrader(upgrader: Upgrader, rules: TransportRules): Upgrader {
+  #upgrader(upgrader: Upgrader, traits: TransportTraits): Upgrader {
     return overriding(upgrader, {
       upgradeInbound: (raw: MultiaddrConnection, options: UpgraderOptions) =>
-        this.#upgradeInbound(upgrader, raw, options, rules),
+        this.#upgradeInbound(upgrader, raw, options, traits),
       upgradeOutbound: async (raw: MultiaddrConnection, options: UpgraderOptions) => {
-        const opening = this.#openingFor(options, rules) ?? 'header';
+        const opening = this.#openingFor(options, traits) ?? 'header';
         const connection = this.#guard(raw, options, opening);
         try {
           const skipProtection = connection === undefined || opening === 'header';
@@ -161,14 +161,14 @@ export class TransportGuard {
     upgrader: Upgrader,
     raw: MultiaddrConnection,
     options: UpgraderOptions,
-    rules: TransportRules,
+    traits: TransportTraits,
   ): Promise<void> {
     const signal = upgrader.createInboundAbortSignal(options.signal);
     let connection: GuardedConnection | undefined;
     let leave: (() => void) | undefined;
     try {
       leave = this.#hooks.onInbound(raw.remoteAddr, (reason) => (connection ?? raw).abort(reason));
-      const expected = this.#openingFor(options, rules);
+      const expected = this.#openingFor(options, traits);
       connection = this.#guard(raw, options, expected);
       const opening = connection && (expected ?? (await untilAborted(connection.opening, signal)));
       if (opening === 'header') connection?.inspect(untilEncryption());
@@ -193,7 +193,7 @@ export class TransportGuard {
   }
 
   /** Returns how both sides must open a connection, or undefined if the dialler may choose. */
-  #openingFor({ skipProtection }: UpgraderOptions, { isPnetOptional }: TransportRules): Opening | undefined {
+  #openingFor({ skipProtection }: UpgraderOptions, { isPnetOptional }: TransportTraits): Opening | undefined {
     if (!this.#hooks.keyed || skipProtection === true) return 'header';
     return isPnetOptional === true ? undefined : 'nonce';
   }

@@ -37,7 +37,7 @@ export interface PartitionOptions {
   readonly direction?: 'both' | 'leftToRight' | 'rightToLeft';
 }
 
-interface PartitionRule {
+interface Partition {
   /** Nodes are identified by id, so a restarted node stays on its side. */
   readonly left: ReadonlySet<NodeId>;
   /** Undefined means all nodes that are not on the left, including nodes created later. */
@@ -74,7 +74,7 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
   readonly #delay: NonNullable<SimulatedWorldOptions['delay']>;
   readonly #events = new Sorted<ScheduledEvent>((a, b) => a.at - b.at || a.order - b.order);
   readonly #networks: SimulatedNetwork[] = [];
-  readonly #partitions = new Set<PartitionRule>();
+  readonly #partitions = new Set<Partition>();
   #now = 0;
   #eventsScheduled = 0;
   #eventsRun = 0;
@@ -230,17 +230,17 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
     right?: readonly SimulatedNetwork[],
     options: PartitionOptions = {},
   ): () => void {
-    const rule: PartitionRule = {
+    const partition: Partition = {
       left: new Set(left.map(({ self }) => self)),
       right: right && new Set(right.map(({ self }) => self)),
       direction: options.direction ?? 'both',
     };
-    this.#partitions.add(rule);
+    this.#partitions.add(partition);
     this.schedule(this.options.partitionBreaksMs, undefined, () => {
-      if (!this.#partitions.has(rule)) return;
-      for (const network of this.#networks) network.breakConnections((peer) => this.#crosses(rule, network, peer));
+      if (!this.#partitions.has(partition)) return;
+      for (const network of this.#networks) network.breakConnections((peer) => this.#crosses(partition, network, peer));
     });
-    return () => this.#lift([rule]);
+    return () => this.#lift([partition]);
   }
 
   /** Ends all partitions. */
@@ -248,18 +248,18 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
     this.#lift([...this.#partitions]);
   }
 
-  #lift(rules: readonly PartitionRule[]): void {
-    for (const rule of rules) this.#partitions.delete(rule);
+  #lift(partitions: readonly Partition[]): void {
+    for (const partition of partitions) this.#partitions.delete(partition);
     for (const network of this.#networks) network.releaseStalled();
   }
 
   blocked(from: SimulatedNetwork, to: SimulatedNetwork): boolean {
-    for (const rule of this.#partitions) if (blocks(rule, from, to)) return true;
+    for (const partition of this.#partitions) if (blocks(partition, from, to)) return true;
     return false;
   }
 
-  #crosses(rule: PartitionRule, a: SimulatedNetwork, b: SimulatedNetwork): boolean {
-    return blocks(rule, a, b) || blocks(rule, b, a);
+  #crosses(partition: Partition, a: SimulatedNetwork, b: SimulatedNetwork): boolean {
+    return blocks(partition, a, b) || blocks(partition, b, a);
   }
 
   /**
@@ -302,13 +302,13 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
   }
 }
 
-function blocks(rule: PartitionRule, from: SimulatedNetwork, to: SimulatedNetwork): boolean {
-  const fromLeft = rule.left.has(from.self);
-  const toLeft = rule.left.has(to.self);
-  const fromRight = rule.right === undefined ? !fromLeft : rule.right.has(from.self);
-  const toRight = rule.right === undefined ? !toLeft : rule.right.has(to.self);
-  if (rule.direction !== 'rightToLeft' && fromLeft && toRight) return true;
-  return rule.direction !== 'leftToRight' && fromRight && toLeft;
+function blocks(partition: Partition, from: SimulatedNetwork, to: SimulatedNetwork): boolean {
+  const fromLeft = partition.left.has(from.self);
+  const toLeft = partition.left.has(to.self);
+  const fromRight = partition.right === undefined ? !fromLeft : partition.right.has(from.self);
+  const toRight = partition.right === undefined ? !toLeft : partition.right.has(to.self);
+  if (partition.direction !== 'rightToLeft' && fromLeft && toRight) return true;
+  return partition.direction !== 'leftToRight' && fromRight && toLeft;
 }
 
 /** Resolves when no promise job or tick is pending. A tick runs after all of them, and a second covers follow-ups. */

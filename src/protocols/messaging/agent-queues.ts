@@ -7,7 +7,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import { type AgentQueue, type Invocation, senderOf } from './invocation.ts';
-import type { AgentLimits, KindRules, MessagingLimits } from './limits.ts';
+import type { AgentLimits, KindLimits, MessagingLimits } from './limits.ts';
 import { Mailbox } from './mailbox.ts';
 import type { LocalHandlers, MailboxStatus } from './messaging.ts';
 import type { Quota } from './peer-quotas.ts';
@@ -23,7 +23,7 @@ export interface AgentQueuesOptions {
   readonly handlers: LocalHandlers;
   readonly limits: MessagingLimits;
   readonly clock: Clock;
-  readonly rulesOfKind: (agent: AgentId) => KindRules | undefined;
+  readonly limitsOfKind: (agent: AgentId) => KindLimits | undefined;
 }
 
 /**
@@ -176,13 +176,13 @@ export class AgentQueues {
     return bytes;
   }
 
-  #limitOf(agent: AgentId, name: 'concurrency' | 'mailboxSize', ofKind = this.#options.rulesOfKind(agent)): number {
+  #limitOf(agent: AgentId, name: 'concurrency' | 'mailboxSize', ofKind = this.#options.limitsOfKind(agent)): number {
     const own = this.#agentLimits.get(agent);
     return (own?.[name] ?? ofKind?.[name] ?? this.#options.limits[name]) * (own?.[copies] ?? 1);
   }
 
   #newQueue(agent: AgentId): AgentQueue {
-    const ofKind = this.#options.rulesOfKind(agent);
+    const ofKind = this.#options.limitsOfKind(agent);
     const queue: AgentQueue = {
       mailbox: new Mailbox(this.#limitOf(agent, 'concurrency', ofKind), this.#limitOf(agent, 'mailboxSize', ofKind)),
       admits: ofKind?.admits,

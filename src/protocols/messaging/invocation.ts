@@ -16,7 +16,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Activity, TraceContext } from '../../base/reporting/telemetry.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { AgentId, Value } from '../../base/value.ts';
-import type { KindRules } from './limits.ts';
+import type { KindLimits } from './limits.ts';
 import type { Mailbox, MailboxItem } from './mailbox.ts';
 import type { AgentHandler, CallContext, CallerNode, Messaging, MethodHandler } from './messaging.ts';
 import { noAnswer, notDelivered, type UnknownReason, unknownOutcome } from './outcome.ts';
@@ -62,7 +62,7 @@ export interface InvocationHost {
 /** The queued and running invocations of one agent. */
 export interface AgentQueue {
   readonly mailbox: Mailbox<Invocation>;
-  readonly admits: KindRules['admits'];
+  readonly admits: KindLimits['admits'];
   readonly isOfKind: boolean;
   /** Unordered. Each invocation stores its own index in `index`. */
   readonly running: Invocation[];

@@ -136,7 +136,7 @@ export interface AgentLimits {
 }
 
 /** What its kind says about the messages of an agent. Limits of the agent itself take precedence. */
-export interface KindRules {
+export interface KindLimits {
   readonly concurrency?: number | undefined;
   readonly mailboxSize?: number | undefined;
   /** Whether the agent takes a new message with that `claim`. Default: it does. */

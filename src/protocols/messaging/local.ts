@@ -109,7 +109,7 @@ export class LocalMessaging implements Messaging {
       clock: options.clock,
       scoped: (invocation) => this.#scoped(invocation),
       sendOn: (...message) => this.router.sendOn(...message),
-      rulesOfKind: (agent) => this.managed.manager?.rulesOf(agent),
+      limitsOfKind: (agent) => this.managed.manager?.limitsOf(agent),
       receipts: options.receipts,
       onThrown: options.onThrown,
       begin: telemetry && ((invocation) => telemetry.begin(serverSpan(invocation, this.#kindOf))),

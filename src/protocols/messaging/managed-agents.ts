@@ -7,12 +7,12 @@ import { isQuorateError, type QuorateError } from '../../base/errors.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
-import type { KindRules } from './limits.ts';
+import type { KindLimits } from './limits.ts';
 import { givenUp, isUndelivered, notBack, notDelivered } from './outcome.ts';
 import { linkCancellation, type Outgoing } from './outgoing.ts';
 
 export interface AgentManager {
-  rulesOf(agent: AgentId): KindRules | undefined;
+  limitsOf(agent: AgentId): KindLimits | undefined;
   /** Returns the agents that a kind declares with `count`, `perZone` or `onEveryNode`. */
   replicasOf(kind: string): readonly AgentId[];
   /** Reports whether the mesh keeps the agent running. */

@@ -42,7 +42,7 @@ export const entryKeys = {
   kind: family('kind '),
   spec: family('agent '),
   unwakeable: single('unwakeable'),
-  hasHostRules: single('hosts'),
+  hasHostLists: single('hosts'),
   homes: family('homes/'),
   workflows: single('workflows'),
   filterVersion: single('filter'),

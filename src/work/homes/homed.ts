@@ -9,7 +9,7 @@ import { closable, endsNormally } from '../../base/runtime/closable.ts';
 import { firstOf, untilAborted } from '../../base/runtime/waiting.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { orderingOptions } from '../../protocols/store/store.ts';
-import { kindAbove } from '../host-rules.ts';
+import { kindAbove } from '../host-lists.ts';
 import type { Home, Homes } from './homes.ts';
 import { rootName } from './names.ts';
 
@@ -102,7 +102,7 @@ export class Homed<Handle> {
     yield* this.#follow(options, open);
   }
 
-  /** Resolves when the name turns out to have another home than the root. Its kind may even get its rule only later. */
+  /** Resolves when the name turns out to have another home than the root. Its kind may even get its scheme only later. */
   #whenElsewhere(signal: AbortSignal): Promise<void> {
     const [homes, name] = [this.#homes, this.#name];
     const { promise, resolve, reject } = Promise.withResolvers<void>();
@@ -153,7 +153,7 @@ export class Homed<Handle> {
   }
 
   get #isOfZone(): boolean {
-    return this.#homes.ruleOf(kindAbove(this.#name)) === 'zone';
+    return this.#homes.schemeOf(kindAbove(this.#name)) === 'zone';
   }
 
   #at(home: Home): Handle {

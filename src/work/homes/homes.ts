@@ -6,7 +6,7 @@ import type { Coordination } from '../../protocols/coordination/coordination.ts'
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import type { Store } from '../../protocols/store/store.ts';
-import type { HomeRule } from './names.ts';
+import type { HomeScheme } from './names.ts';
 
 export interface Home {
   readonly name: string;
@@ -61,10 +61,10 @@ export interface Homes extends Pick<Groups, 'root' | 'own' | 'at' | 'isAlone'> {
   /** Resolves when `linkOf` goes by the stored links, a moment after the start. Rejects as queries do. */
   whenRouted(options?: OrderingOptions): Promise<void>;
   /** Returns undefined for a kind that lives in the root. */
-  ruleOf(kind: string): HomeRule | undefined;
-  /** Returns false while a kind has neither a rule nor a host. Its first host may then still give it a home. */
+  schemeOf(kind: string): HomeScheme | undefined;
+  /** Returns false while a kind has neither a scheme nor a host. Its first host may then still give it a home. */
   isDeclared(kind: string): boolean;
-  /** Returns the kinds that have a rule. */
+  /** Returns the kinds that have a scheme. */
   kinds(): Iterable<string>;
   /** Returns the home of an agent, or of a name below one, if this node can tell without asking. */
   known(name: string): Home | undefined;
@@ -87,7 +87,7 @@ export interface Homes extends Pick<Groups, 'root' | 'own' | 'at' | 'isAlone'> {
   dissolutionOf(id: string): string | undefined;
   /** Returns why this node may not wake the agents of a kind in a home now. The default is a `zone` kind's own home. */
   obstacle(kind: string, home?: string): string | undefined;
-  /** Returns the homes other than the root, also absent ones, by name. It is empty while no kind has a rule. */
+  /** Returns the homes other than the root, also absent ones, by name. It is empty while no kind has a scheme. */
   listed(): readonly ListedHome[];
   /**
    * Gives up a home that is gone for good, with all its agents. Its spread keys begin anew elsewhere. Rejects with
@@ -106,9 +106,9 @@ export interface Homes extends Pick<Groups, 'root' | 'own' | 'at' | 'isAlone'> {
    * root comes first.
    */
   all(kind?: string): readonly Home[];
-  /** Calls the listener when a rule or a home has become known, or has gone. */
+  /** Calls the listener when a scheme or a home has become known, or has gone. */
   onChange(listener: () => void): () => void;
-  /** Calls the listener once, as soon as any kind has a rule. Until then, nothing of agents touches `own`. */
+  /** Calls the listener once, as soon as any kind has a scheme. Until then, nothing of agents touches `own`. */
   whenUsed(listener: () => void): void;
 }
 

@@ -6,7 +6,7 @@ import { functionOf } from '../../base/checks/arguments.ts';
 
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { isRetryable } from '../../protocols/store/store.ts';
-import { kindAbove } from '../host-rules.ts';
+import { kindAbove } from '../host-lists.ts';
 import type { Home, Homes } from './homes.ts';
 import type { AcrossHomes } from './listing-options.ts';
 import { rootName, unitOf, zoneIn } from './names.ts';
@@ -26,7 +26,7 @@ export async function homesUnder(homes: Homes, prefix: string, options?: Orderin
     const kinds = [...homes.kinds()].filter((one) => one.startsWith(prefix));
     return distinct([...(homes.hasRoot ? [homes.root] : []), ...kinds.flatMap((one) => homes.all(one))]);
   }
-  const isZone = homes.ruleOf(kind) === 'zone';
+  const isZone = homes.schemeOf(kind) === 'zone';
   if (!isZone && !homes.hasRoot) return [homes.root];
   if (unitOf(prefix) === prefix) {
     const matching = homes

@@ -10,12 +10,12 @@
  * - `zone`: in the home that the first segment of the key names, as in `till/shop-7/3`. Users write `byKey`.
  * - `spread`: in the home that was chosen when the first segment of the key was first used.
  */
-export type HomeRule = 'zone' | 'spread';
+export type HomeScheme = 'zone' | 'spread';
 
-export const ruleOfOption = (option: HomeRule | 'byKey'): HomeRule => (option === 'byKey' ? 'zone' : option);
+export const schemeOfOption = (option: HomeScheme | 'byKey'): HomeScheme => (option === 'byKey' ? 'zone' : option);
 
-/** Returns the option that asks for a rule, for messages. */
-export const homeOption = (rule: HomeRule): string => `home: '${rule === 'zone' ? 'byKey' : rule}'`;
+/** Returns the option that asks for a scheme, for messages. */
+export const homeOption = (scheme: HomeScheme): string => `home: '${scheme === 'zone' ? 'byKey' : scheme}'`;
 
 /** The name of the home that has all data without another one: the validators of the whole mesh. */
 export const rootName = '';
@@ -29,5 +29,5 @@ export const unitOf = (name: string): string => name.slice(0, maxRead).split('/'
 /** Returns whether a unit may end in the middle of a segment. */
 export const isCutShort = (unit: string): boolean => unit.length === maxRead;
 
-/** Returns the home that a name has under the rule `zone`. */
+/** Returns the home that a name has under the scheme `zone`. */
 export const zoneIn = (name: string): string => unitOf(name).split('/')[1] ?? '';

@@ -6,7 +6,7 @@
 import { isLimitReached } from '../../base/access/limit-reached.ts';
 import { isQuorateError, stopped } from '../../base/errors.ts';
 import { parseReply, type Sent, type Store } from '../../protocols/store/store.ts';
-import { kindAbove } from '../host-rules.ts';
+import { kindAbove } from '../host-lists.ts';
 import { accepted, maxStreamParts, type Outcome, outcomes, type Part, type Verb, writerLeaseMs } from './commands.ts';
 
 /** Leaves room in a command for what is around its parts. */

@@ -67,7 +67,7 @@ export class ShardWork {
 
   #spreadKinds(): string[] {
     const { homes } = this.#parts;
-    return [...homes.kinds()].filter((kind) => homes.ruleOf(kind) === 'spread');
+    return [...homes.kinds()].filter((kind) => homes.schemeOf(kind) === 'spread');
   }
 
   #announce(): void {

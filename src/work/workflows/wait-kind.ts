@@ -9,11 +9,11 @@ import type { ReadOptions } from '../../protocols/store/options.ts';
 import type { Store } from '../../protocols/store/store.ts';
 import type { Homes } from '../homes/homes.ts';
 import type { Change } from './journal/rows/change.ts';
-import type { Target, WaitRules } from './journal/rows/wait-rules.ts';
+import type { JournalWait, Target } from './journal/rows/waits.ts';
 import type { WorkflowStep } from './step.ts';
 import type { RunDelay, WorkflowWait } from './workflows.ts';
 
-export interface WaitKind extends WaitRules<Change> {
+export interface WaitKind extends JournalWait<Change> {
   /** Set if `waitsFor` returns gatherings. It reads one in its home, and resolves with undefined if that is over. */
   readonly readGathering:
     | ((which: Pick<Target, 'id' | 'lacks'>, store: Store, options: ReadOptions) => Promise<Gathering | undefined>)

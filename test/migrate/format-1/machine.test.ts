@@ -10,7 +10,7 @@ import { foundingGroup } from '../../../src/protocols/pbft/group.ts';
 import { makeBatch, type Request } from '../../../src/protocols/pbft/messages.ts';
 import { createReplicated, executeBatch } from '../../../src/protocols/pbft/replicated.ts';
 import { coordinationParameters } from '../../../src/protocols/store/machine/limits.ts';
-import { RulesNotLoadedError } from '../../../src/protocols/store/machine/machine.ts';
+import { FormatNotLoadedError } from '../../../src/protocols/store/machine/machine.ts';
 import { allReducers, declared, Known, Replica, steps } from '../../protocols/store/machine/everything.ts';
 
 function migrating(): Replica {
@@ -41,7 +41,7 @@ test('validators that restart anywhere, with either machine once format 1 has en
         const snapshot = restarting.machine.snapshot();
         restarting.machine = new UpgradingMachine(allReducers);
         if (index < end % planned.length) {
-          expect(() => restarting.machine.restore(snapshot)).toThrow(RulesNotLoadedError);
+          expect(() => restarting.machine.restore(snapshot)).toThrow(FormatNotLoadedError);
           restarting.machine = new MigratingMachine(allReducers);
         }
         restarting.machine.restore(snapshot);

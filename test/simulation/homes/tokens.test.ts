@@ -160,7 +160,7 @@ it('the key of a site opens no other name, whatever its node signs', async () =>
     expect(await verdicts(mesh, ...tokens)).toEqual(['ada', 'token', 'token', 'token', 'token']);
 });
 
-const rules = { ruleOf: (kind: string) => (({ till: 'zone', chat: 'spread' }) as const)[kind] };
+const rules = { schemeOf: (kind: string) => (({ till: 'zone', chat: 'spread' }) as const)[kind] };
 
 it.each<[Permissions, boolean]>([
   [{ agents: ['till/shop', 'till/shop/3', { prefix: 'till/shop/' }, 'zone/shop/door'] }, true],

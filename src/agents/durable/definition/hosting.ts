@@ -10,7 +10,7 @@ import { QuorateError } from '../../../base/errors.ts';
 import { ofDefinition } from '../../../base/forwarding.ts';
 import type { AgentHandler, CallContext, MethodHandler } from '../../../protocols/messaging/messaging.ts';
 import { callNames } from '../../../protocols/messaging/outgoing.ts';
-import { ruleOfOption } from '../../../work/homes/names.ts';
+import { schemeOfOption } from '../../../work/homes/names.ts';
 import { type AgentDefinition, definitionMark, isAgentDefinition } from '../../../work/workflows/agent-definition.ts';
 import type { Flow } from '../../../work/workflows/calls.ts';
 import type { ActionVerb } from '../../../work/workflows/flow/verb.ts';
@@ -110,7 +110,7 @@ export function hasMethod(definition: AgentDefinition, name: string): boolean {
 export function factsOf(definition: AgentDefinition): DefinedFacts {
   const { actions, home, timeoutMs, methods } = definition[definitionMark] as Defined & Omit<DefinedFacts, 'actions'>;
   return {
-    ...withoutUndefined({ home: home && ruleOfOption(home), timeoutMs }),
+    ...withoutUndefined({ home: home && schemeOfOption(home), timeoutMs }),
     actions: Object.keys(actions),
     methods,
     mayBeDurable: true,

@@ -7,7 +7,7 @@ import { done } from '../../../protocols/store/declare.ts';
 import { isRetryable, parseReply, type StateReader, type Store } from '../../../protocols/store/store.ts';
 import { reportAbsent } from '../../../work/homes/listing.ts';
 import { homeOption, rootName } from '../../../work/homes/names.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import { foundSchema, listSchema } from '../../../work/workflows/journal/replies.ts';
 import { type MessageOf, message as messageSchema } from '../../../work/workflows/journal/rows/message.ts';
 import { standInWorkflow } from '../../../work/workflows/journal/stand-in-commands.ts';
@@ -63,7 +63,7 @@ export async function check(
 
   const skip = (name: string): void => void skipped.set(name, (skipped.get(name) ?? 0) + 1);
 
-  async function checkRules(root: StateReader): Promise<void> {
+  async function checkPolicies(root: StateReader): Promise<void> {
     for (const [name, { config }] of agents.kinds) {
       if (config.home === undefined) continue;
       const answer = await root.query({ kind: 'homes.check', of: name, rule: config.home });
@@ -78,7 +78,7 @@ export async function check(
     const signal = AbortSignal.any([failed.signal, ...(options.signal ? [options.signal] : [])]);
     const reader = paced(source, signal);
     const reading = readingStore(store, reader);
-    if (only === undefined && (source.home ?? rootName) === rootName) await checkRules(reader);
+    if (only === undefined && (source.home ?? rootName) === rootName) await checkPolicies(reader);
     const unlisted = only === undefined ? await possiblyUndoing(reading) : new Set<string>();
     await forEach(openRuns(reading.client, only), failed, signal, async (run) => {
       const { id, workflow: name } = run;

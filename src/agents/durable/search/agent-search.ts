@@ -18,7 +18,7 @@ import { agentsThatAre } from '../../../work/gone-queries.ts';
 import type { Home, Homes } from '../../../work/homes/homes.ts';
 import { askEach } from '../../../work/homes/listing.ts';
 import { rootName, zoneIn } from '../../../work/homes/names.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import { indexerAmong, type KindHosts } from '../../shared/hosts/kind-hosts.ts';
 import { decodeDescription } from '../../shared/kinds/metadata.ts';
 import { candidatesSchema, kindsSchema, maxCandidates, maxFoundIds } from '../../shared/states/commands.ts';
@@ -138,7 +138,7 @@ export class AgentSearch {
 
   /** A single process keeps the agents of all zones in one store, so their ids decide. */
   #homeOf(id: AgentId, keeper: Home | undefined): string | undefined {
-    return this.#parts.homes.ruleOf(kindAbove(id)) === 'zone' ? zoneIn(id) : keeper?.name;
+    return this.#parts.homes.schemeOf(kindAbove(id)) === 'zone' ? zoneIn(id) : keeper?.name;
   }
 
   #homeNamed(name: string): Home {
@@ -202,7 +202,7 @@ export class AgentSearch {
         const fields = description ? decodeDescription(description) : { capabilities: host?.capabilities ?? [] };
         const blank = { id: '', ...completeFields({ ...fields, kind }, defaultZone) };
         // Only its host has an agent of a home in the registry, so its record must tell the node.
-        const hasHome = homes.ruleOf(kind) !== undefined;
+        const hasHome = homes.schemeOf(kind) !== undefined;
         const plan = planOf(hasHome ? tests.filter(({ path }) => path[0] !== 'node') : tests, blank);
         // The newest host may not have begun its sweep yet.
         const isIndexing =

@@ -4,7 +4,7 @@ import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import type { Home, Homes } from '../../../work/homes/homes.ts';
 import { distinct, homesUnder } from '../../../work/homes/listing.ts';
 import { rootName, unitOf } from '../../../work/homes/names.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import type { KindHosts } from '../../shared/hosts/kind-hosts.ts';
 
 export interface HomesParts {
@@ -32,14 +32,14 @@ export async function homesToSearch(
     keysOf('id')?.map((id) => `${unitOf(id)}/`) ??
     (named ?? [...homes.kinds()]).map((kind) => `${kind}/`).concat(named === undefined ? [''] : []);
   const homesFor = async (start: string): Promise<readonly Home[]> => {
-    if (start === '') return homes.ruleOf(kindAbove(prefix)) === undefined ? [homes.root] : [];
+    if (start === '') return homes.schemeOf(kindAbove(prefix)) === undefined ? [homes.root] : [];
     if (!start.startsWith(prefix) && !prefix.startsWith(start)) return [];
     const kind = kindAbove(start);
-    const hosts = homes.ruleOf(kind) === undefined ? [] : kinds.hosts.of(kind);
+    const hosts = homes.schemeOf(kind) === undefined ? [] : kinds.hosts.of(kind);
     if (hosts.length > 0 && !hosts.some(({ capabilities }) => mayMatch(tests, kind, capabilities))) return [];
     const under = await homesUnder(homes, prefix.length > start.length ? prefix : start, wait);
     const isHome = (zone: string): boolean => zone !== rootName && homes.all(kind).some(({ name }) => name === zone);
-    return homes.ruleOf(kind) === 'zone' && zones?.every(isHome)
+    return homes.schemeOf(kind) === 'zone' && zones?.every(isHome)
       ? under.filter(({ name }) => zones.includes(name))
       : under;
   };

@@ -82,8 +82,8 @@ export class Indexer {
 
   async #catchUp(signal: AbortSignal): Promise<void> {
     const { client, entries, hosts, home } = this.#parts;
-    const { name: of, metadataRule } = this.#config;
-    const { edition } = metadataRule;
+    const { name: of, metadataSource } = this.#config;
+    const { edition } = metadataSource;
     const description = this.#description;
     const send = async (command: Sent): Promise<void> =>
       void unwrap(await client.repeat({ ...command, of, edition }, { signal }));
@@ -110,12 +110,12 @@ export class Indexer {
   async #listingOf(id: AgentId, signal: AbortSignal): Promise<readonly [AgentId, version: string, metadata?: string]> {
     const config = this.#config;
     const { version, load } = await this.#parts.records.peek(id, config.name, { merge: config.merge, signal });
-    if (config.metadataRule.edition === 0) return [id, version, ''];
+    if (config.metadataSource.edition === 0) return [id, version, ''];
     const found = await load().then((stored) => ({ stored }), ignoring(isReleased));
     // A later save has replaced the state.
     if (found === undefined) return [id, version];
     try {
-      return [id, version, config.metadataRule.of(openState(config, found.stored).state, `agent '${id}'`)];
+      return [id, version, config.metadataSource.of(openState(config, found.stored).state, `agent '${id}'`)];
     } catch (error) {
       // Only newer code can read this state, and its listing is the best there is.
       if (isNewerState(error)) return [id, version];

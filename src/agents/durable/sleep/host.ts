@@ -47,7 +47,7 @@ export interface HostParts extends InstanceParts, Pick<Store, 'suspects'> {
   readonly self: NodeId;
   readonly registry: Pick<LocalRegistry, 'host' | 'usage' | 'late' | 'unlisted' | 'lookup'>;
   readonly records: Pick<AgentRecords, 'take'>;
-  readonly homes: Pick<Homes, 'root' | 'ruleOf' | 'conflictOf' | 'strandingOf' | 'dissolutionOf'>;
+  readonly homes: Pick<Homes, 'root' | 'schemeOf' | 'conflictOf' | 'strandingOf' | 'dissolutionOf'>;
   readonly placer: WakePlacer;
   /** The kinds with `idleMs` that this node hosts. */
   readonly hosted: ReadonlyMap<string, SleepingKind>;
@@ -274,7 +274,7 @@ export class Host {
     return {
       claim: Math.max(0, firstClaim - record.token),
       needsLease: false, // The record has one holder.
-      listing: this.#parts.homes.ruleOf(kindOfId(record.id)) === undefined ? 'late' : 'none',
+      listing: this.#parts.homes.schemeOf(kindOfId(record.id)) === undefined ? 'late' : 'none',
       staysRegistered: false,
       open: async (_, signal) => {
         const slice = record.store.load?.nextSlice(false, wakeCostMs);
@@ -312,7 +312,7 @@ export class Host {
     const { records } = this.#parts;
     try {
       const maxCrashes = isOrphan ? (config.maxFailures ?? defaultMaxCrashes) : undefined;
-      const metadata = [config.metadataRule.edition, config.metadataRule.initial] as const;
+      const metadata = [config.metadataSource.edition, config.metadataSource.initial] as const;
       const options = { input: input as Value, onlyIfOrphan: isOrphan, merge: config.merge, maxCrashes, metadata };
       const taking = await records.take(id, config.name, { ...options, send: first?.sendTake.bind(first, config) });
       if (taking.outcome === 'taken') return taking.record;
@@ -402,7 +402,7 @@ export class Host {
     if (refusal !== undefined) {
       const { resource = '', needs } = refusal;
       const isInTheWay = (other: AgentId): boolean =>
-        placer.rulesOf(kindOfId(other)).requires?.[resource] !== undefined ||
+        placer.placementOf(kindOfId(other)).requires?.[resource] !== undefined ||
         [other, kindOfId(other)].includes(`${needs}`);
       if (isCrowded(refusal)) this.#makeRoom(1, isInTheWay);
       return refusalInWords(refusal, kind);

@@ -95,7 +95,7 @@ export class SleepingKinds implements KnownSleepers {
     // Only a kind that sleeps can have a rule, so calls wait for one of its hosts.
     else if (hosts.length === 0 && this.#parts.policies.directory.hosts.has(kind))
       this.#kinds.set(kind, this.#kinds.get(kind) ?? {});
-    else if (hosts.length === 0 && this.#parts.homes.ruleOf(kind) !== undefined) this.assume(kind);
+    else if (hosts.length === 0 && this.#parts.homes.schemeOf(kind) !== undefined) this.assume(kind);
     else if (hosts.length > 0 || this.#kinds.size > maxRemembered) this.#kinds.delete(kind);
     if (!this.has(kind)) this.#mayBeDurable.delete(kind);
     else if (hosts.some(({ mayBeDurable }) => mayBeDurable)) this.#mayBeDurable.add(kind);
@@ -114,7 +114,7 @@ export class SleepingKinds implements KnownSleepers {
 
   /** Whether a message to an agent of the kind may have to reach another home. */
   mayCrossHomes(kind: string, facts = this.factsOf(kind)): boolean {
-    return (this.#parts.homes.ruleOf(kind) ?? facts?.home) !== undefined || this.#parts.reach.isOutsideRoot;
+    return (this.#parts.homes.schemeOf(kind) ?? facts?.home) !== undefined || this.#parts.reach.isOutsideRoot;
   }
 
   /** Lets messages to a kind without a live host wait for one, or fail as across a cut. */
@@ -167,7 +167,7 @@ export class SleepingKinds implements KnownSleepers {
     if (homes.strandingOf(id) !== undefined) return undefined;
     const record = registry.lookup(id) ?? this.#told(id);
     // Until this node has read the rules, a registration may be that of a node which may not host the agent.
-    if (record === undefined || this.lacksRules(kindOfId(id))) return undefined;
+    if (record === undefined || this.lacksPolicy(kindOfId(id))) return undefined;
     const { node, claimedAt: claim } = record;
     if (node === entries.self) return admits(id, claim) ? { node, claim } : undefined;
     return { node, claim: this.wakesAt(node, kindOfId(id)) ? claim : undefined };
@@ -194,7 +194,7 @@ export class SleepingKinds implements KnownSleepers {
   }
 
   /** A kind with a home has no list of hosts, so its nodes need not read the root's. */
-  lacksRules(kind: string): boolean {
-    return this.#parts.policies.directory.areHostsUnread && this.#parts.homes.ruleOf(kind) === undefined;
+  lacksPolicy(kind: string): boolean {
+    return this.#parts.policies.directory.areHostsUnread && this.#parts.homes.schemeOf(kind) === undefined;
   }
 }

@@ -51,7 +51,7 @@ export class Reach {
    */
   homeOf(id: AgentId): string | undefined {
     const { homes } = this.#parts;
-    return homes.known(id)?.name ?? (homes.ruleOf(kindOfId(id)) === 'zone' ? zoneIn(id) || undefined : undefined);
+    return homes.known(id)?.name ?? (homes.schemeOf(kindOfId(id)) === 'zone' ? zoneIn(id) || undefined : undefined);
   }
 
   /** Like `homeOf`, but answers with the root if only the root can tell. */

@@ -85,7 +85,7 @@ export class Sleep {
     const hosted = this.#hosted;
     const reach = new Reach(parts);
     this.reach = reach;
-    const placer = new WakePlacer({ ...parts, self, reach, ownRules: (kind) => hosted.get(kind)?.config.rules });
+    const placer = new WakePlacer({ ...parts, self, reach, ownPlacement: (kind) => hosted.get(kind)?.config.rules });
     this.placer = placer;
     const failures = new WakeFailures(parts);
     this.#failures = failures;

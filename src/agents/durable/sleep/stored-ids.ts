@@ -15,7 +15,7 @@ import type { AgentRecord } from '../../../crdt/registry/record.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import type { IdGate } from '../../../protocols/registry/writes.ts';
 import { isExpected } from '../../../protocols/store/store.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import type { AgentRecords, RecordInfo } from '../../shared/states/agent-records.ts';
 
 export interface StoredIdsParts {

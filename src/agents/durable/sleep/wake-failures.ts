@@ -57,7 +57,7 @@ export function unwakeable(entries: Pick<SharedEntries, 'of'>): Unwakeable {
 interface Parts {
   readonly clock: Clock;
   readonly entries: SharedEntries;
-  readonly homes: Pick<Homes, 'ruleOf'>;
+  readonly homes: Pick<Homes, 'schemeOf'>;
   readonly registry: Pick<LocalRegistry, 'forSenders'>;
 }
 
@@ -89,7 +89,7 @@ export class WakeFailures {
     if (this.#hasStopped) return;
     const { clock, homes } = this.#parts;
     // The agent's own error may quote its state, and every node stores the entry.
-    const staysHome = cause === 'failed' && homes.ruleOf(kindOfId(id)) !== undefined;
+    const staysHome = cause === 'failed' && homes.schemeOf(kindOfId(id)) !== undefined;
     const why = staysHome ? "It fails as it starts. Its error stays in its home: 'quorate inspect' shows it." : text;
     const known = this.#noted.get(id);
     const lastAt = clock.now();

@@ -26,9 +26,9 @@ export interface WakePlacerParts {
   readonly membership: Pick<Membership, 'get'>;
   readonly hosts: KindHosts;
   readonly reach: Pick<Reach, 'isEdge' | 'usesHomes'>;
-  readonly homes: Pick<Homes, 'ruleOf'>;
+  readonly homes: Pick<Homes, 'schemeOf'>;
   /** Only a node that hosts a kind has rules with a function. */
-  readonly ownRules: (kind: string) => PlacementRules | undefined;
+  readonly ownPlacement: (kind: string) => PlacementRules | undefined;
 }
 
 /** Whether the node would fit if other agents fell asleep. */
@@ -51,7 +51,7 @@ export class WakePlacer {
     const agent = { ...this.#request(id, kind), ...(avoid.length > 0 && { avoid }) };
     const { hosts, homes, registry } = this.#parts;
     const serving = hosts.serving(kind, home);
-    const isUnlisted = homes.ruleOf(kind) !== undefined;
+    const isUnlisted = homes.schemeOf(kind) !== undefined;
     if (isUnlisted) registry.unlisted?.told.prune();
     const candidates = serving.flatMap((host) => this.#candidateOf(host, kind) ?? []);
     candidates.sort((a, b) => byId(a.node, b.node));
@@ -85,7 +85,7 @@ export class WakePlacer {
    * counts unlisted agents.
    */
   chooseAgain(id: AgentId, kind: string, home: string): NodeId | undefined {
-    if (this.#parts.homes.ruleOf(kind) !== undefined && this.#hasPreference(kind)) return undefined;
+    if (this.#parts.homes.schemeOf(kind) !== undefined && this.#hasPreference(kind)) return undefined;
     const node = this.choose(id, kind, home, []);
     return typeof node === 'string' && this.refusalAt(node, id, kind) === undefined ? node : undefined;
   }
@@ -96,7 +96,7 @@ export class WakePlacer {
   }
 
   #hasPreference(kind: string): boolean {
-    const { strategy, near, spread } = this.rulesOf(kind);
+    const { strategy, near, spread } = this.placementOf(kind);
     return (strategy ?? near ?? spread) !== undefined;
   }
 
@@ -108,7 +108,7 @@ export class WakePlacer {
   #nearestToRoot(kind: string, candidates: readonly Candidate[]): readonly Candidate[] {
     const { hosts, homes, reach } = this.#parts;
     if (candidates.length < 2 || (!reach.usesHomes && hosts.definitionOf(kind) === undefined)) return candidates;
-    const spreading = homes.ruleOf(kind) === undefined ? [] : hosts.of(kind);
+    const spreading = homes.schemeOf(kind) === undefined ? [] : hosts.of(kind);
     const inHomes = new Set(spreading.flatMap(({ node, servesHome }) => (servesHome ? [node] : [])));
     return lowest(candidates, ({ node }) => (reach.isEdge(node.id) ? 2 : Number(inHomes.has(node.id))));
   }
@@ -126,12 +126,12 @@ export class WakePlacer {
     return { [Symbol.dispose]: () => this.#count(node, id, kind, -1) };
   }
 
-  readonly rulesOf = (kind: string): PlacementRules =>
-    this.#parts.ownRules(kind) ?? this.#parts.hosts.of(kind)[0]?.rules ?? {};
+  readonly placementOf = (kind: string): PlacementRules =>
+    this.#parts.ownPlacement(kind) ?? this.#parts.hosts.of(kind)[0]?.rules ?? {};
 
   #request(id: AgentId, kind: string): SupervisedAgent {
     // Nodes that wake an agent at the same moment then ask the same host.
-    return { strategy: 'keyed', ...this.rulesOf(kind), id, kind };
+    return { strategy: 'keyed', ...this.placementOf(kind), id, kind };
   }
 
   #candidateOf({ node, isLeaving, isMeasured }: KindHost, kind: string): Candidate | undefined {
@@ -142,8 +142,15 @@ export class WakePlacer {
     const host = { id, name, zone, roles, capacity, rttMs, kinds: [kind], draining: isLeaving, measured: isMeasured };
     const candidate = new Candidate(host);
     for (const [kind, { ids }] of this.#all().of(node)) {
-      const rules = this.rulesOf(kind);
-      candidate.addGroup({ ...rules, kind, node, ids, starting: 0, describe: (id) => ({ ...rules, id, kind, node }) });
+      const placement = this.placementOf(kind);
+      candidate.addGroup({
+        ...placement,
+        kind,
+        node,
+        ids,
+        starting: 0,
+        describe: (id) => ({ ...placement, id, kind, node }),
+      });
     }
     return candidate;
   }

@@ -179,7 +179,7 @@ export class MeshWaker implements Waker {
       const known = options.isOrphan ? undefined : this.known.addressOf(id);
       if (known !== undefined && !isSame(known, refused)) return known;
       if (retries % triesPerHome === 0) search.home = undefined;
-      const isUnlisted = homes.ruleOf(kindOfId(id)) !== undefined;
+      const isUnlisted = homes.schemeOf(kindOfId(id)) !== undefined;
       // Later tries insist, so an agent also wakes if all its hosts are busy.
       const hasChoice =
         retries === 0 && first === undefined && !isUnlisted && this.#parts.placer.hasChoice(kindOfId(id));
@@ -216,7 +216,7 @@ export class MeshWaker implements Waker {
     const home = known ?? search.home;
     if (home === undefined) return undefined;
     if (reach.isCutOff(kind, home)) return this.#cutOff(id, home, search);
-    if (kinds.lacksRules(kind)) {
+    if (kinds.lacksPolicy(kind)) {
       search.why = 'this node has not yet read which nodes may host it';
       return undefined;
     }
@@ -241,7 +241,7 @@ export class MeshWaker implements Waker {
       return (found === homes.root ? await homes.settle(id, options) : found).name;
     } catch (error) {
       // The key names no home.
-      if (isQuorateError(error, 'NO_VALIDATORS') && homes.ruleOf(kindOfId(id)) === 'zone') throw error;
+      if (isQuorateError(error, 'NO_VALIDATORS') && homes.schemeOf(kindOfId(id)) === 'zone') throw error;
       if (!isRetryable(error) && !isQuorateError(error, 'TIMED_OUT')) throw error;
       search.why = messageOf(error);
       if (isCutOff) search.onCutOff?.(cutOff(id, rootName));
@@ -379,7 +379,7 @@ export class MeshWaker implements Waker {
     const kind = kindOfId(id);
     const home = reach.homeOf(id) ?? found ?? rootName;
     const hosts = kinds.hosts.serving(kind, home).length;
-    const isNamed = homes.ruleOf(kind) !== undefined || reach.isOutsideRoot;
+    const isNamed = homes.schemeOf(kind) !== undefined || reach.isOutsideRoot;
     const isInLine = homes.root.store.load?.searches.backlogOf(this.#lineOf(id)) !== undefined;
     const known =
       why ??

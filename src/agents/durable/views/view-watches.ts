@@ -218,7 +218,7 @@ class KindWatch {
     const node = ownerOf(id, able, turn);
     if (node === undefined) {
       if (hosts.length > 0) throw unpublished(id);
-      if (kinds.has(kind) || homes.ruleOf(kind) !== undefined || clock.now() < since + unknownMs) return undefined;
+      if (kinds.has(kind) || homes.schemeOf(kind) !== undefined || clock.now() < since + unknownMs) return undefined;
       const text = `Agent '${id}' cannot be watched: no node hosts the kind '${kind}'. Check the id, or start a host.`;
       throw new QuorateError('NOT_FOUND', text, { id, kind });
     }

@@ -15,7 +15,7 @@ import { type CommandClient, isExpected, isReleased, parseReply, unwrap } from '
 import { acrossLink } from '../../../work/homes/across-link.ts';
 import { Homed } from '../../../work/homes/homed.ts';
 import { type Home, type Homes, servedBy } from '../../../work/homes/homes.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import { inHomes, type OwnedResources } from '../../../work/owned-resources.ts';
 import { kindKey, specKey } from '../hosts/entries.ts';
 import type { Policies } from '../policy/policies.ts';
@@ -73,7 +73,7 @@ export class OrderedDocuments implements UpdateLog {
   /** Returns the home of a name, or the root if that has to tell the home. */
   #firstAsked(name: string): Home | undefined {
     const homes = this.#parts.homes();
-    return homes.known(name) ?? (homes.ruleOf(kindAbove(name)) === 'zone' ? undefined : homes.root);
+    return homes.known(name) ?? (homes.schemeOf(kindAbove(name)) === 'zone' ? undefined : homes.root);
   }
 
   #isServed({ name }: Home): boolean {
@@ -101,7 +101,7 @@ export class OrderedDocuments implements UpdateLog {
 
   isOfAgent(name: string): boolean {
     const { entries, homes } = this.#parts;
-    if (homes().ruleOf(kindOfId(name)) !== undefined) return true;
+    if (homes().schemeOf(kindOfId(name)) !== undefined) return true;
     return [kindKey(kindOfId(name)), ...idsAbove(name).map(specKey)].some((key) => entries.of(key).size > 0);
   }
 

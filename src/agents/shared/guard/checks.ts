@@ -1,6 +1,6 @@
 /** The checks from which services compose the guards of their commands. Each refuses a node that is not a host. */
 import type { Answer, GuardContext } from '../../../protocols/store/declare.ts';
-import { hostRules, hostsOfKind, kindAbove } from '../../../work/host-rules.ts';
+import { hostLists, hostsOfKind, kindAbove } from '../../../work/host-lists.ts';
 import { agentOf, findRun } from '../../../work/workflows/journal/rows/run.ts';
 import { refused } from '../policy/host-commands.ts';
 
@@ -19,7 +19,7 @@ export const ofName = (name: string | undefined, sender: GuardContext) => ofKind
 /** Checks all names that begin with `prefix`. */
 export function ofPrefix(prefix: string, sender: GuardContext): Answer | undefined {
   if (prefix.includes('/')) return ofName(prefix, sender);
-  for (const [[kind], [nodes]] of sender.rows.range(hostRules, [], { from: [prefix] })) {
+  for (const [[kind], [nodes]] of sender.rows.range(hostLists, [], { from: [prefix] })) {
     if (!kind.startsWith(prefix)) break;
     if (!nodes.includes(sender.client)) return notAHost(kind);
   }

@@ -7,9 +7,9 @@
  */
 
 import { type Answer, type GuardContext, kindsOf, type Reducers } from '../../../protocols/store/declare.ts';
-import { hostRules, kindAbove } from '../../../work/host-rules.ts';
+import { hostLists, kindAbove } from '../../../work/host-lists.ts';
 import type { JournalCommand } from '../../../work/workflows/journal/commands.ts';
-import { dissolved, homeRules, isElsewhere } from '../homes/rows.ts';
+import { dissolved, homeSchemes, isElsewhere } from '../homes/rows.ts';
 import { refused } from '../policy/host-commands.ts';
 import type { Command as StatesCommand } from '../states/commands.ts';
 import { type Check, internal, open } from './checks.ts';
@@ -78,7 +78,7 @@ export function joinGuards(guards: Guards): Check<AnyCommand> {
     if (guard === undefined) return undefined;
     const { hosts, creates, ended } = guard;
     if (hosts === internal) return internal();
-    const isFree = hosts === open || sender.rows.first(hostRules, []) === undefined;
+    const isFree = hosts === open || sender.rows.first(hostLists, []) === undefined;
     return (
       (isFree ? undefined : hosts(command, sender)) ?? ofHome(command, creates, sender) ?? ended?.(command, sender)
     );
@@ -98,7 +98,7 @@ function ofHome(
   creates: Guard<AnyCommand>['creates'],
   { rows }: GuardContext,
 ): Answer | undefined {
-  if (creates === undefined || rows.first(homeRules, []) === undefined) return undefined;
+  if (creates === undefined || rows.first(homeSchemes, []) === undefined) return undefined;
   const stray = creates(command).find((name) => isElsewhere(rows, name));
   return stray === undefined ? undefined : refused('NOT_PERMITTED', { reason: 'other-home', kind: kindAbove(stray) });
 }

@@ -1,10 +1,10 @@
 /**
- * The rules that name the hosts of kinds, and the guard that holds all other reducers to them.
+ * The lists that name the hosts of kinds, and the guard that holds all other reducers to them.
  *
  * Invariants:
- * - A rule changes only by a node that it names before and after the change, or by two thirds of the validators. A node
+ * - A list changes only by a node that it names before and after the change, or by two thirds of the validators. A node
  *   that it names may also remove it.
- * - A node that a rule does not name holds no record of that kind, or a deadline is due that takes it away.
+ * - A node that a list does not name holds no record of that kind, or a deadline is due that takes it away.
  */
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import {
@@ -20,25 +20,25 @@ import {
   table,
 } from '../../../protocols/store/declare.ts';
 import { evict } from '../../../work/holds.ts';
-import { hostRules, hostsOf, hostsOfKind } from '../../../work/host-rules.ts';
-import { homeRules } from '../homes/rows.ts';
+import { hostLists, hostsOf, hostsOfKind } from '../../../work/host-lists.ts';
+import { homeSchemes } from '../homes/rows.ts';
 import {
   type HostsCommand,
   type HostsQuery,
+  hostListsTopic,
   hostsCommands,
   hostsQueries,
   isSameList,
-  maxRules,
-  maxRulesOfNode,
+  maxHostLists,
+  maxHostListsOfNode,
   refused,
-  rulesTopic,
   tooMany,
 } from '../policy/host-commands.ts';
 
 /** How long a vote counts. One that an operator has forgotten must not decide a year later. Milliseconds. */
 const voteMs = 86_400_000;
-/** So many of the longest rules fit into an answer. */
-const pageRules = 25;
+/** So many of the longest lists fit into an answer. */
+const listsPerPage = 25;
 
 const votes = table<[kind: string, validator: NodeId], readonly [nodes: readonly NodeId[], until: number]>(
   'hosts.vote',
@@ -60,15 +60,15 @@ export class HostsReducer implements RowReducer<HostsCommand, HostsQuery> {
   }
 
   apply(command: HostsCommand, context: RowCommandContext): Answer {
-    if (command.nodes.length > 0 && context.rows.has(homeRules, [command.of]))
+    if (command.nodes.length > 0 && context.rows.has(homeSchemes, [command.of]))
       return refused('CONFLICT', { reason: 'has-home' });
     return command.kind === 'hosts.set' ? set(command, context) : vote(command, context);
   }
 
   query({ after }: HostsQuery, rows: RowReader): Answer {
-    const range = rows.range(hostRules, [], { after: after === undefined ? undefined : [after] });
-    const rules = [...range.take(pageRules).map(([[kind], [nodes]]) => [kind, nodes] as const)];
-    return done({ rules, next: rules.length === pageRules ? rules.at(-1)?.[0] : undefined });
+    const range = rows.range(hostLists, [], { after: after === undefined ? undefined : [after] });
+    const lists = [...range.take(listsPerPage).map(([[kind], [nodes]]) => [kind, nodes] as const)];
+    return done({ rules: lists, next: lists.length === listsPerPage ? lists.at(-1)?.[0] : undefined });
   }
 
   /** The key is an id, at which an eviction goes on, or the kind of a vote. */
@@ -79,23 +79,23 @@ export class HostsReducer implements RowReducer<HostsCommand, HostsQuery> {
   }
 
   isBlank(rows: RowReader): boolean {
-    return rows.first(hostRules, []) === undefined;
+    return rows.first(hostLists, []) === undefined;
   }
 }
 
-/** The guard has refused a node that the present rule does not name. */
+/** The guard has refused a node that the present list does not name. */
 function set(command: HostsCommand, context: RowCommandContext): Answer {
   const { of, nodes } = command;
   const { rows, client } = context;
   if (nodes.length > 0 && !nodes.includes(client)) return refused('INVALID_ARGUMENT', { reason: 'locks-out' });
-  if (nodes.length > 0 && !rows.has(hostRules, [of])) {
-    const own = rows.range(hostRules, []).filter(([, [, by]]) => by === client);
-    if ([...own].length >= maxRulesOfNode) return tooMany('host-rules-per-node', maxRulesOfNode);
+  if (nodes.length > 0 && !rows.has(hostLists, [of])) {
+    const own = rows.range(hostLists, []).filter(([, [, by]]) => by === client);
+    if ([...own].length >= maxHostListsOfNode) return tooMany('host-rules-per-node', maxHostListsOfNode);
   }
   return enact(command, context) ?? done();
 }
 
-/** A change of the rule leaves the votes standing, or a squatter could undo each of them. */
+/** A change of the list leaves the votes standing, or a squatter could undo each of them. */
 function vote(command: HostsCommand, context: RowCommandContext): Answer {
   const { of, nodes } = command;
   const { rows, client, validators, time } = context;
@@ -113,16 +113,17 @@ function vote(command: HostsCommand, context: RowCommandContext): Answer {
   return enact(command, context) ?? done(true);
 }
 
-/** Returns a refusal if there is no room for the rule. */
+/** Returns a refusal if there is no room for the list. */
 function enact({ of, nodes }: HostsCommand, context: RowCommandContext): Answer | undefined {
   const { rows, client } = context;
-  const [before = [], by = client] = rows.get(hostRules, [of]) ?? [];
+  const [before = [], by = client] = rows.get(hostLists, [of]) ?? [];
   if (isSameList(before, nodes)) return undefined;
-  if (before.length === 0 && [...rows.range(hostRules, [])].length >= maxRules) return tooMany('host-rules', maxRules);
-  if (nodes.length === 0) rows.delete(hostRules, [of]);
-  else rows.put(hostRules, [of], [nodes, by], { node: by, name: of });
+  if (before.length === 0 && [...rows.range(hostLists, [])].length >= maxHostLists)
+    return tooMany('host-rules', maxHostLists);
+  if (nodes.length === 0) rows.delete(hostLists, [of]);
+  else rows.put(hostLists, [of], [nodes, by], { node: by, name: of });
   evictFrom(`${of}/`, context);
-  context.emit(rulesTopic, of);
+  context.emit(hostListsTopic, of);
   return undefined;
 }
 

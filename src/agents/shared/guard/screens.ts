@@ -8,7 +8,7 @@ import type { Value } from '../../../base/value.ts';
 import { documentOfKey } from '../../../protocols/documents/holders.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import { agentOfKey, isKindKey, kindOfKey } from '../hosts/entries.ts';
 import type { Policies } from '../policy/policies.ts';
 

@@ -32,12 +32,12 @@ function* ofOwnHome({ own, enrolment }: KnownHomes): Generator<Finding> {
 
 function* ofDefinitions(homes: KnownHomes): Generator<Finding> {
   for (const [kind, { home: defined }] of homes.policies.definitions) {
-    const rule = homes.ruleOf(kind);
+    const scheme = homes.schemeOf(kind);
     const conflict = homes.conflictOf(kind);
     if (conflict !== undefined) yield failed(`this node runs no agents of the kind '${kind}'`, conflict);
-    else if (defined === undefined && rule !== undefined) {
-      const advice = `Its agents stay in their homes. Add ${homeOption(rule)} to the definition. If no home has such agents, 'quorate homes unset ${kind}' removes the rule.`;
-      yield warn(check, `the kind '${kind}' has ${homeOption(rule)}, and this node's code says none`, advice);
+    else if (defined === undefined && scheme !== undefined) {
+      const advice = `Its agents stay in their homes. Add ${homeOption(scheme)} to the definition. If no home has such agents, 'quorate homes unset ${kind}' removes the rule.`;
+      yield warn(check, `the kind '${kind}' has ${homeOption(scheme)}, and this node's code says none`, advice);
     }
   }
 }

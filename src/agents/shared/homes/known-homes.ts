@@ -13,8 +13,8 @@ import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { hasQuorum } from '../../../protocols/store/status.ts';
 import { isRetryable } from '../../../protocols/store/store.ts';
 import { type Groups, type Home, type Homes, type ListedHome, servedBy } from '../../../work/homes/homes.ts';
-import { type HomeRule, homeOption, rootName, zoneIn } from '../../../work/homes/names.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import { type HomeScheme, homeOption, rootName, zoneIn } from '../../../work/homes/names.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import { kindKey } from '../hosts/entries.ts';
 import { readKind } from '../hosts/kind-hosts.ts';
 import { type Directory, readMs } from '../policy/directory.ts';
@@ -59,7 +59,7 @@ export class KnownHomes implements Homes {
   readonly #onceHosted = new Set<string>();
   readonly #expected = new Set<string>();
   #routes: NamesAcrossLinks | undefined;
-  #rules: ReadonlyMap<string, HomeRule> = new Map();
+  #schemes: ReadonlyMap<string, HomeScheme> = new Map();
   /** The term and the listings on which the cached pins rest. */
   #cachedFor: Pick<Directory, 'term' | 'homes'> = { term: undefined, homes: new Map() };
   /** What the listeners have last been told of. */
@@ -103,13 +103,13 @@ export class KnownHomes implements Homes {
   }
 
   #update(): void {
-    const rules = new Map<string, HomeRule>();
-    for (const [kind, { home }] of this.policies.byKind) if (home !== undefined) rules.set(kind, home);
+    const schemes = new Map<string, HomeScheme>();
+    for (const [kind, { home }] of this.policies.byKind) if (home !== undefined) schemes.set(kind, home);
     this.#dropStalePins();
     // An agent that is awake when its kind becomes spread lives in the root.
-    const isNew = (kind: string): boolean => rules.get(kind) === 'spread' && !this.#rules.has(kind);
-    if (rules.keys().some(isNew)) this.#cache.keepAwake((id) => (isNew(kindAbove(id)) ? rootName : undefined));
-    this.#rules = rules;
+    const isNew = (kind: string): boolean => schemes.get(kind) === 'spread' && !this.#schemes.has(kind);
+    if (schemes.keys().some(isNew)) this.#cache.keepAwake((id) => (isNew(kindAbove(id)) ? rootName : undefined));
+    this.#schemes = schemes;
     if (!this.isAlone) this.enrolment?.look();
 
     this.#nextUpdate.resolve();
@@ -145,8 +145,8 @@ export class KnownHomes implements Homes {
     return name === rootName ? this.root : this.#parts.groups.at(name);
   }
 
-  ruleOf(kind: string): HomeRule | undefined {
-    return this.#rules.get(kind);
+  schemeOf(kind: string): HomeScheme | undefined {
+    return this.#schemes.get(kind);
   }
 
   isDeclared(kind: string): boolean {
@@ -156,13 +156,13 @@ export class KnownHomes implements Homes {
   #isOfThisMesh(kind: string): boolean {
     const { entries } = this.#parts;
     // A node that replicates only its zone does not see the hosts in others.
-    if (this.isAlone || this.#rules.has(kind) || !entries.knowsAll(entries.self)) return true;
+    if (this.isAlone || this.#schemes.has(kind) || !entries.knowsAll(entries.self)) return true;
     if (entries.of(kindKey(kind)).size > 0) this.#onceHosted.add(kind);
     return this.#onceHosted.has(kind);
   }
 
   kinds(): Iterable<string> {
-    return this.#rules.keys();
+    return this.#schemes.keys();
   }
 
   /** Called once, when this node turns out to belong to a hub or a site. */
@@ -199,12 +199,12 @@ export class KnownHomes implements Homes {
     const link = this.linkOf(name);
     if (link !== undefined) return this.#parts.groups.across(link);
     if (this.#routes?.isExpectedHere(name)) return this.own;
-    if (this.#rules.size === 0 || this.isAlone) return this.root;
+    if (this.#schemes.size === 0 || this.isAlone) return this.root;
     const kind = kindAbove(name);
-    const rule = this.#rules.get(kind);
-    if (rule === undefined) return this.root;
-    const home = rule === 'spread' ? this.#cache.get(name) : zoneIn(name);
-    if (home === undefined || (rule === 'zone' && (this.#isDoubted(kind) || !this.#exists(home)))) return undefined;
+    const scheme = this.#schemes.get(kind);
+    if (scheme === undefined) return this.root;
+    const home = scheme === 'spread' ? this.#cache.get(name) : zoneIn(name);
+    if (home === undefined || (scheme === 'zone' && (this.#isDoubted(kind) || !this.#exists(home)))) return undefined;
     return this.at(home);
   }
 
@@ -234,7 +234,7 @@ export class KnownHomes implements Homes {
       });
       return hasHome ? home : undefined;
     };
-    if (this.ruleOf(kindAbove(name)) !== 'spread') return this.find(name, { signal });
+    if (this.schemeOf(kindAbove(name)) !== 'spread') return this.find(name, { signal });
     const wait = { topic: pinnedTopic, key: hashOfUnit(name), everyMs: readMs, read, signal };
     return this.known(name) ?? this.root.store.client.until(wait);
   }
@@ -255,7 +255,7 @@ export class KnownHomes implements Homes {
       const updated = this.#nextUpdate.promise;
       const options = { signal, timeoutMs: timeoutMs && Math.max(1, Math.ceil(leftMs())) };
       const found =
-        this.ruleOf(kindAbove(name)) === 'zone' ? await this.#searchZone(name, options) : await search(options);
+        this.schemeOf(kindAbove(name)) === 'zone' ? await this.#searchZone(name, options) : await search(options);
       if (typeof found === 'string') return this.at(found);
       await untilAborted(within(clock, Math.max(0, Math.min(againMs, leftMs())), updated), signal);
       if (leftMs() <= 0 && this.known(name) === undefined)
@@ -308,11 +308,11 @@ export class KnownHomes implements Homes {
   }
 
   obstacle(kind: string, home?: string): string | undefined {
-    const rule = this.ruleOf(kind);
+    const scheme = this.schemeOf(kind);
     const conflict = this.conflictOf(kind);
     if (conflict !== undefined) return conflict;
     if (this.#isDoubted(kind)) return 'the root has not confirmed the home of the kind yet';
-    const isOwn = rule !== undefined && (home === undefined ? rule === 'zone' : home === this.own?.name);
+    const isOwn = scheme !== undefined && (home === undefined ? scheme === 'zone' : home === this.own?.name);
     return isOwn ? (this.enrolment?.obstacle ?? this.#doubtOfOwn()) : undefined;
   }
 
@@ -328,22 +328,22 @@ export class KnownHomes implements Homes {
   }
 
   all(kind?: string): readonly Home[] {
-    const rule = kind === undefined ? undefined : this.ruleOf(kind);
-    if (!this.hasRoot) return kind === undefined || rule === 'zone' ? servedBy(this) : [];
-    if ((kind === undefined ? this.#rules.size === 0 : rule === undefined) || this.isAlone) return [this.root];
+    const scheme = kind === undefined ? undefined : this.schemeOf(kind);
+    if (!this.hasRoot) return kind === undefined || scheme === 'zone' ? servedBy(this) : [];
+    if ((kind === undefined ? this.#schemes.size === 0 : scheme === undefined) || this.isAlone) return [this.root];
     const shards = this.#facts.of('shard');
     // A node that has not heard from a root yet cannot tell which homes are shards.
     const isSure = this.directory.term !== undefined || shards.size > 0;
-    const names = [...(rule === 'spread' && isSure ? shards : this.#facts.of('home'))];
+    const names = [...(scheme === 'spread' && isSure ? shards : this.#facts.of('home'))];
     const others = names
       .sort()
       .map((name) => this.at(name))
       .filter(({ link }) => link === undefined);
-    return rule === 'zone' && !this.#isDoubted(kind as string) ? others : [this.root, ...others];
+    return scheme === 'zone' && !this.#isDoubted(kind as string) ? others : [this.root, ...others];
   }
 
   listed(): readonly ListedHome[] {
-    const names = this.#rules.size === 0 || this.isAlone ? [] : [...this.#facts.of('home')].sort();
+    const names = this.#schemes.size === 0 || this.isAlone ? [] : [...this.#facts.of('home')].sort();
     return names
       .filter((name) => !this.isLinked(name))
       .map((name) => ({ name, isEdge: !this.#facts.of('shard').has(name) }));
@@ -361,7 +361,7 @@ export class KnownHomes implements Homes {
 
   /** Whether all homes that could take the new keys of a spread kind are closed. */
   isClosedEverywhere(kind: string): boolean {
-    const candidates = this.ruleOf(kind) === 'spread' ? this.#pins.candidatesOf(kind) : [];
+    const candidates = this.schemeOf(kind) === 'spread' ? this.#pins.candidatesOf(kind) : [];
     return candidates.length > 0 && candidates.every((name) => this.isClosed(name));
   }
 
@@ -407,12 +407,12 @@ export class KnownHomes implements Homes {
   async unset(kind: string, options: OrderingOptions = {}): Promise<boolean> {
     const { entries } = this.#parts;
     await this.directory.loadHomes(options);
-    const rule = this.directory.rules.get(kind);
-    if (rule === undefined) return false;
+    const scheme = this.directory.schemes.get(kind);
+    if (scheme === undefined) return false;
     const stays = (why: string): QuorateError =>
-      new QuorateError('CONFLICT', `The kind '${kind}' keeps ${homeOption(rule)}, because ${why}.`, { kind });
+      new QuorateError('CONFLICT', `The kind '${kind}' keeps ${homeOption(scheme)}, because ${why}.`, { kind });
     for (const home of this.all(kind)) {
-      if (home !== this.root && (await hasUsed(home, kind, rule, options)))
+      if (home !== this.root && (await hasUsed(home, kind, scheme, options)))
         throw stays(`the home '${home.name}' has used it. Give the kind another name`);
     }
     for (const [node, entry] of entries.of(kindKey(kind))) {
@@ -434,7 +434,7 @@ export class KnownHomes implements Homes {
 
   whenUsed(listener: () => void): void {
     const look = (): void => {
-      if (this.#rules.size === 0) return;
+      if (this.#schemes.size === 0) return;
       unsubscribe();
       listener();
     };

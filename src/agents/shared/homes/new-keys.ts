@@ -9,7 +9,7 @@ import type { StorageUsage } from '../../../protocols/store/quota/usage.ts';
 import { isRetryable } from '../../../protocols/store/store.ts';
 import type { Groups } from '../../../work/homes/homes.ts';
 import { rootName, unitOf } from '../../../work/homes/names.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import type { Directory } from '../policy/directory.ts';
 import { originOf } from './enrolment.ts';
 

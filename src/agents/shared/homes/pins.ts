@@ -12,7 +12,7 @@ import { hasQuorum } from '../../../protocols/store/status.ts';
 import { isRetryable, parseReply } from '../../../protocols/store/store.ts';
 import type { Groups } from '../../../work/homes/homes.ts';
 import { rootName, unitOf } from '../../../work/homes/names.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import type { Directory } from '../policy/directory.ts';
 import type { Facts } from '../policy/facts.ts';
 import { accepted, hashOfUnit, location, numberedPin } from '../policy/home-commands.ts';
@@ -142,7 +142,7 @@ export class Pins {
     const { groups, directory, facts } = this.#parts;
     const [unlisted] = directory.unlistedShards();
     if (unlisted !== undefined) return directory.problem ?? `the root does not list the home '${unlisted}' yet`;
-    if (!directory.rules.has(kind)) return 'the root has not confirmed the home of its kind yet';
+    if (!directory.schemes.has(kind)) return 'the root has not confirmed the home of its kind yet';
     // The nodes of a listed shard name the other shards. Without one, the backup may be older than all of them.
     const isRestored = groups.root.coordination.status().origin !== undefined;
     return isRestored && facts.of('shard').size === 0 && directory.termAgeMs < rejoinMs

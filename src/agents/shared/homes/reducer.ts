@@ -1,5 +1,5 @@
 /**
- * Gives each agent one home. The root keeps the rules of kinds, the list of homes and the *pins*, which say where each
+ * Gives each agent one home. The root keeps the schemes of kinds, the list of homes and the *pins*, which say where each
  * unit of a spread kind lives. A pin is made by the root, and then *settled* in its home, which notes the unit. Only
  * then is anything written there. So the homes know all pins that matter, and a restored root can ask them.
  *
@@ -7,7 +7,7 @@
  * earlier pins, and hands the root its units that are later than the backup.
  *
  * Invariants:
- * - A rule never changes, and only a validator removes it. No kind has both a rule and `hosts`.
+ * - A scheme never changes, and only a validator removes it. No kind has both a scheme and `hosts`.
  * - A group that was forgotten is never listed again, and one that is dissolved stays so.
  * - The root pins nothing while a shard owes it units. Otherwise it has a pin for each unit of each listed shard.
  * - So a unit is settled in one home at most.
@@ -28,7 +28,7 @@ import {
 } from '../../../protocols/store/declare.ts';
 import { rootName } from '../../../work/homes/names.ts';
 import type { Keeper } from '../../../work/homes/proof.ts';
-import { hostsOfKind, kindAbove } from '../../../work/host-rules.ts';
+import { hostsOfKind, kindAbove } from '../../../work/host-lists.ts';
 import {
   type CommandOf,
   changedTopic,
@@ -38,7 +38,7 @@ import {
   hashOfUnit,
   homesCommands,
   homesQueries,
-  maxHomeRules,
+  maxHomeSchemes,
   maxHomes,
   numbersPerMs,
   pageSize,
@@ -49,7 +49,7 @@ import {
 import {
   dissolved,
   hasUnit,
-  homeRules,
+  homeSchemes,
   isElsewhere,
   keeperOf,
   keptOfKind,
@@ -57,14 +57,14 @@ import {
   pinOf,
   pins,
   stranded,
-  unsetRules,
+  unsetSchemes,
 } from './rows.ts';
 
 interface Head {
   readonly term: number;
   /** The last number that was given to a term, a pin or a version. */
   readonly last: number;
-  /** Changes with the rules and the list. */
+  /** Changes with the schemes and the list. */
   readonly version: number;
   readonly rules: number;
   readonly homes: number;
@@ -189,23 +189,31 @@ const headOf = (context: RowContext): Head =>
 /** Announces a change, and counts what it has added. Returns a refusal if that is too much. */
 function changed(context: RowContext, added: Partial<Pick<Head, 'rules' | 'homes'>> = {}): Answer | undefined {
   const before = headOf(context);
-  const rules = before.rules + (added.rules ?? 0);
+  const schemes = before.rules + (added.rules ?? 0);
   const homes = before.homes + (added.homes ?? 0);
-  if (rules > maxHomeRules) return tooMany('home-rules', maxHomeRules);
+  if (schemes > maxHomeSchemes) return tooMany('home-rules', maxHomeSchemes);
   if (homes > maxHomes) return tooMany('homes', maxHomes);
-  context.rows.put(head, [], { ...before, last: before.last + 1, version: before.last + 1, rules, homes }, ofMesh);
+  context.rows.put(
+    head,
+    [],
+    { ...before, last: before.last + 1, version: before.last + 1, rules: schemes, homes },
+    ofMesh,
+  );
   context.emit(changedTopic, true);
   return undefined;
 }
 
-/** A recalled rule has agents in the homes. What a restored root keeps of that kind was deleted before they began. */
-function refusalOf({ of, rule, isRecalled }: Omit<CommandOf<'declare'>, 'kind'>, rows: RowReader): Answer | undefined {
-  const before = rows.get(homeRules, [of]);
+/** A recalled scheme has agents in the homes. What a restored root keeps of that kind was deleted before they began. */
+function refusalOf(
+  { of, rule: scheme, isRecalled }: Omit<CommandOf<'declare'>, 'kind'>,
+  rows: RowReader,
+): Answer | undefined {
+  const before = rows.get(homeSchemes, [of]);
   if (before !== undefined)
-    return before === rule ? undefined : refused('CONFLICT', { reason: 'other-rule', rule: before });
+    return before === scheme ? undefined : refused('CONFLICT', { reason: 'other-rule', rule: before });
   if (hostsOfKind(rows, of) !== undefined) return refused('CONFLICT', { reason: 'has-hosts' });
   if (isRecalled) return undefined;
-  if (rule === 'zone') {
+  if (scheme === 'zone') {
     const kept = keptOfKind(rows, of);
     return kept && refused('CONFLICT', { reason: 'has-agents', ...kept });
   }
@@ -222,26 +230,26 @@ const kindsStranded = (rows: RowReader, home: string): string[] => [
 ];
 
 function declare(command: CommandOf<'declare'>, context: RowContext): Answer {
-  const { of, rule } = command;
+  const { of, rule: scheme } = command;
   const { rows } = context;
-  const isUnset = rows.has(unsetRules, [of]) && !rows.has(homeRules, [of]);
+  const isUnset = rows.has(unsetSchemes, [of]) && !rows.has(homeSchemes, [of]);
   if (isUnset && !command.isNeeded) return refused('CONFLICT', { reason: 'unset' });
   const refusal = refusalOf(command, rows);
-  if (refusal !== undefined || rows.has(homeRules, [of])) return refusal ?? done();
-  rows.put(homeRules, [of], rule, ofMesh);
+  if (refusal !== undefined || rows.has(homeSchemes, [of])) return refusal ?? done();
+  rows.put(homeSchemes, [of], scheme, ofMesh);
   for (const home of homesStranding(rows, of)) rows.delete(stranded, [home, of]);
   const move = { kind: 'streams.move', prefix: `${of}/` };
   if (context.features.messages) context.forward(move, ofMesh.node);
   return changed(context, { rules: 1 }) ?? done();
 }
 
-/** A row marks the removal, or a node that remembers the rule would declare it again. */
+/** A row marks the removal, or a node that remembers the scheme would declare it again. */
 function unset({ of }: CommandOf<'unset'>, context: RowCommandContext): Answer {
   const { rows, client, validators } = context;
   if (!validators.includes(client)) return refused('NOT_PERMITTED', { reason: 'not-a-validator' });
-  if (!rows.has(homeRules, [of])) return done();
-  rows.delete(homeRules, [of]);
-  rows.put(unsetRules, [of], headOf(context).last, ofMesh);
+  if (!rows.has(homeSchemes, [of])) return done();
+  rows.delete(homeSchemes, [of]);
+  rows.put(unsetSchemes, [of], headOf(context).last, ofMesh);
   return changed(context, { rules: -1 }) ?? done();
 }
 
@@ -251,8 +259,8 @@ function strand({ home, of, isStranded }: CommandOf<'strand'>, context: RowConte
   if (rows.get(listings, [home])?.isForgotten !== false) return refused('NOT_FOUND', { home });
   if (rows.has(stranded, [home, of]) === isStranded) return done();
   if (!isStranded) rows.delete(stranded, [home, of]);
-  else if (rows.has(homeRules, [of]) || hostsOfKind(rows, of) !== undefined) return done();
-  else if (kindsStranded(rows, home).length >= maxHomeRules) return tooMany('home-rules', maxHomeRules);
+  else if (rows.has(homeSchemes, [of]) || hostsOfKind(rows, of) !== undefined) return done();
+  else if (kindsStranded(rows, home).length >= maxHomeSchemes) return tooMany('home-rules', maxHomeSchemes);
   else rows.put(stranded, [home, of], true, ofMesh);
   return changed(context) ?? done();
 }
@@ -296,7 +304,7 @@ function enrol(command: CommandOf<'enrol'>, context: RowContext): Answer {
     // An earlier pin is from a backup that was passed over. A later one was made while nobody knew of this home.
     if (otherNumber > number) conflicts += 1;
     else rows.put(pins, [hash], [home, number], { ...ofMesh, name: kind });
-    if (!rows.has(homeRules, [kind])) {
+    if (!rows.has(homeSchemes, [kind])) {
       const answer = declare(
         { kind: 'homes.declare', of: kind, rule: 'spread', isRecalled: true, isNeeded: true },
         context,
@@ -364,7 +372,7 @@ function pin({ term, name, home: wanted }: CommandOf<'pin'>, context: RowCommand
   const kind = kindAbove(name);
   const hash = hashOfUnit(name);
   const behind = refused('STALE_TOKEN', { reason: 'behind' });
-  if (term !== termOf(rows) || rows.get(homeRules, [kind]) !== 'spread' || rows.first(debts, []) !== undefined)
+  if (term !== termOf(rows) || rows.get(homeSchemes, [kind]) !== 'spread' || rows.first(debts, []) !== undefined)
     return behind;
   const [pinned] = pinOf(rows, kind, hash) ?? [];
   const isOld = pinned === undefined && hasUnit(rows, name);
@@ -407,8 +415,8 @@ function page({ version: known, after }: HomesQuery & { kind: 'homes.page' }, ro
       stranded: kindsStranded(rows, key[0]),
     })),
   ];
-  const rules = after === undefined ? [...rows.range(homeRules, []).map(([[kind], rule]) => [kind, rule])] : [];
+  const schemes = after === undefined ? [...rows.range(homeSchemes, []).map(([[kind], scheme]) => [kind, scheme])] : [];
   const next = homes.length === pageSize ? homes.at(-1)?.name : undefined;
   const closedOnes = [rootName, ...homes.map(({ name }) => name)].filter((name) => rows.has(closed, [name]));
-  return { term, version, rules, homes, next, ...(closedOnes.length > 0 && { closed: closedOnes }) };
+  return { term, version, rules: schemes, homes, next, ...(closedOnes.length > 0 && { closed: closedOnes }) };
 }

@@ -1,9 +1,9 @@
 /** The root's rows about homes, and where they say that a name lives. */
 import { type RowReader, type Table, table } from '../../../protocols/store/declare.ts';
 import { validHoldOf } from '../../../work/holds.ts';
-import { type HomeRule, isCutShort, rootName, unitOf, zoneIn } from '../../../work/homes/names.ts';
+import { type HomeScheme, isCutShort, rootName, unitOf, zoneIn } from '../../../work/homes/names.ts';
 import type { Keeper } from '../../../work/homes/proof.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import { agentsOfAlarms, alarmsOf, alarmsUnder } from '../../../work/schedules/alarm-names.ts';
 import { schedules } from '../../../work/schedules/store.ts';
 import { heads as streams } from '../../../work/streams/store.ts';
@@ -12,17 +12,17 @@ import { heads as documents } from '../documents/store.ts';
 import { hashOfUnit, type Listing } from '../policy/home-commands.ts';
 import { countOf, firstIdFrom, savesOf } from '../states/saves.ts';
 
-export const homeRules = table<[kind: string], HomeRule>('homes.rule');
+export const homeSchemes = table<[kind: string], HomeScheme>('homes.rule');
 export const listings = table<[home: string], Omit<Listing, 'name' | 'owesAfter' | 'stranded'>>('homes.listing');
-/** The kinds whose agents a home keeps, although the root has refused their rule `zone`. */
+/** The kinds whose agents a home keeps, although the root has refused their scheme `zone`. */
 export const stranded = table<[home: string, kind: string]>('homes.stranded');
 export const pins = table<[hash: string], readonly [home: string, serial: number]>('homes.pin');
-/** The kinds whose rule a validator has removed, each with the number of the last pin before that. */
-export const unsetRules = table<[kind: string], number>('homes.unset');
+/** The kinds whose scheme a validator has removed, each with the number of the last pin before that. */
+export const unsetSchemes = table<[kind: string], number>('homes.unset');
 /** Only a home that was forgotten has this row, which holds its name. */
 export const dissolved = table<[], string>('homes.dissolved');
 
-/** The pins of a forgotten home are void, and so are those from before a rule was removed. */
+/** The pins of a forgotten home are void, and so are those from before a scheme was removed. */
 export function pinOf(
   rows: RowReader,
   kind: string,
@@ -31,13 +31,13 @@ export function pinOf(
   const pin = rows.get(pins, [hash]);
   if (pin === undefined) return undefined;
   const [home, serial] = pin;
-  return rows.get(listings, [home])?.isForgotten || serial <= (rows.get(unsetRules, [kind]) ?? 0) ? undefined : pin;
+  return rows.get(listings, [home])?.isForgotten || serial <= (rows.get(unsetSchemes, [kind]) ?? 0) ? undefined : pin;
 }
 
 /** Returns the home that keeps a name. Returns undefined for a name in the root, or in a home that is not listed. */
 export function keeperOf(name: string, rows: RowReader): Keeper | undefined {
   const kind = kindAbove(name);
-  const home = rows.get(homeRules, [kind]) === 'zone' ? zoneIn(name) : pinOf(rows, kind, hashOfUnit(name))?.[0];
+  const home = rows.get(homeSchemes, [kind]) === 'zone' ? zoneIn(name) : pinOf(rows, kind, hashOfUnit(name))?.[0];
   if (home === undefined) return undefined;
   const { origin, isForgotten } = rows.get(listings, [home]) ?? {};
   return origin === undefined || isForgotten ? undefined : { home, origin };
@@ -84,10 +84,10 @@ export function hasUnit(rows: RowReader, name: string): boolean {
   );
 }
 
-/** Returns whether a rule says that the root must not create anything under this name. */
+/** Returns whether a scheme says that the root must not create anything under this name. */
 export function isElsewhere(rows: RowReader, name: string): boolean {
-  const rule = rows.get(homeRules, [kindAbove(name)]);
-  if (rule !== 'spread') return rule === 'zone';
+  const scheme = rows.get(homeSchemes, [kindAbove(name)]);
+  if (scheme !== 'spread') return scheme === 'zone';
   const pin = pinOf(rows, kindAbove(name), hashOfUnit(name));
   return pin === undefined ? !hasUnit(rows, name) : pin[0] !== rootName;
 }

@@ -8,7 +8,7 @@ import { maxTimeoutMs } from '../../../protocols/messaging/limits.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
 import { rootName } from '../../../work/homes/names.ts';
 import type { PlacementRules } from '../../api/placement.ts';
-import { placementRules } from '../placement/rules.ts';
+import { placementSchema } from '../placement/schema.ts';
 import { isKindKey, isPlaceholder, kindKey, kindOfKey, parseOnce } from './entries.ts';
 
 const names = v.pipe(v.array(v.string()), v.readonly());
@@ -18,7 +18,7 @@ const kindSchema = v.object({
   /** The free resources that the node announces are measured. */
   isMeasured: v.boolean(),
   /** What each agent of the kind needs. */
-  rules: placementRules,
+  rules: placementSchema,
   /** The capabilities with which each agent of the kind is registered. */
   capabilities: v.optional(names, []),
   /** The node has defined the kind with `idleMs`. */

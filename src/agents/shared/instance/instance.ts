@@ -179,8 +179,8 @@ export class AgentInstance {
 
   /** The field of the record that follows the agent's state, if its kind has `metadata`. */
   #custom(): Pick<AgentMetadata, 'custom'> | undefined {
-    const { metadata, metadataRule } = this.kind.config;
-    if (metadataRule.edition === 0) return undefined;
+    const { metadata, metadataSource } = this.kind.config;
+    if (metadataSource.edition === 0) return undefined;
     return { custom: { ...(metadata as AgentMetadata).custom, ...this.#memory?.metadata } };
   }
 

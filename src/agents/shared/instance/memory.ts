@@ -259,7 +259,7 @@ export class Memory {
   }
 
   #writeOf(state: Uint8Array, metadata: string, onStored?: () => void) {
-    const made: Made = [this.#config.metadataRule.edition, metadata];
+    const made: Made = [this.#config.metadataSource.edition, metadata];
     const noteStored = (): void => {
       onStored?.();
       if (metadata === this.#metadata) return;
@@ -270,8 +270,8 @@ export class Memory {
   }
 
   #metadataOf(state: unknown): string {
-    const { metadataRule } = this.#config;
-    return metadataRule.edition === 0 ? '' : metadataRule.of(state, `agent '${this.id}'`);
+    const { metadataSource } = this.#config;
+    return metadataSource.edition === 0 ? '' : metadataSource.of(state, `agent '${this.id}'`);
   }
 
   /** The edits are made when their turn comes, so that they leave out what earlier saves have stored. */

@@ -16,18 +16,18 @@ import { isPlainObject } from '../../../crdt/registry/record.ts';
 import { fieldNames } from '../../../crdt/registry/record-fields.ts';
 import type { AgentHandler } from '../../../protocols/messaging/messaging.ts';
 import { metadataProblems } from '../../../protocols/registry/metadata.ts';
-import { ruleOfOption } from '../../../work/homes/names.ts';
+import { schemeOfOption } from '../../../work/homes/names.ts';
 import { patchList } from '../../../work/workflows/patches.ts';
 import type { AgentKindOptions } from '../../api/options.ts';
 import type { PlacementRules } from '../../api/placement.ts';
 import type { Definition, KindHost } from '../hosts/kind-hosts.ts';
-import { placementRules } from '../placement/rules.ts';
-import { hostsOption, ruledKindProblem } from '../policy/arguments.ts';
+import { placementSchema } from '../placement/schema.ts';
+import { hostsOption, plainKindProblem } from '../policy/arguments.ts';
 import { homedKind } from '../policy/home-commands.ts';
-import { ruledKind } from '../policy/host-commands.ts';
+import { plainKind } from '../policy/host-commands.ts';
 import { mergeOfStored } from '../states/stored-form.ts';
 import type { PlainContext } from './context.ts';
-import { MetadataRule } from './metadata.ts';
+import { MetadataSource } from './metadata.ts';
 
 const hour = 3_600_000;
 /** Long enough for a model's answer, and short enough for a node to stop within a minute. Milliseconds. */
@@ -42,7 +42,7 @@ const own = {
   idleMs: v.optional(numberFrom(1, 24 * 24 * hour)),
   hosts: v.optional(hostsOption),
   home: v.optional(
-    v.pipe(v.picklist(['byKey', 'zone', 'spread'], "must be 'byKey' or 'spread'"), v.transform(ruleOfOption)),
+    v.pipe(v.picklist(['byKey', 'zone', 'spread'], "must be 'byKey' or 'spread'"), v.transform(schemeOfOption)),
   ),
   order: v.optional(oneOf('arrival', 'turns'), 'arrival'),
   initialState: v.optional(v.custom<object>(isPlainObject, 'must be a plain object, such as { count: 0 }')),
@@ -56,8 +56,8 @@ const own = {
   metadata: v.optional(functionOf<NonNullable<AgentKindOptions['metadata']>>()),
   concurrency: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER)),
   mailboxSize: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER)),
-  requires: placementRules.entries.requires,
-  placement: v.optional(v.omit(placementRules, ['requires']), {}),
+  requires: placementSchema.entries.requires,
+  placement: v.optional(v.omit(placementSchema, ['requires']), {}),
   restart: v.optional(oneOf('permanent', 'transient', 'temporary')),
   maxFailures: v.optional(wholeFrom(0, 1_000)),
   startTimeoutMs: v.optional(numberFrom(1, hour), 30_000),
@@ -91,7 +91,7 @@ export function kindConfig(name: string, options: object, newMark: () => number)
   const { timeoutMs, version } = metadataOf(config) as { readonly timeoutMs?: number; readonly version?: string };
   const sleeps = config.idleMs !== undefined;
   const definition = (options as DefinitionOptions)[ofDefinition];
-  const metadataRule = new MetadataRule(name, config.metadata, copyPayload(config.initialState), [
+  const metadataSource = new MetadataSource(name, config.metadata, copyPayload(config.initialState), [
     config.stateVersion,
     version,
   ]);
@@ -114,7 +114,7 @@ export function kindConfig(name: string, options: object, newMark: () => number)
     sleep: sleeps
       ? {
           sleeps,
-          edition: metadataRule.edition,
+          edition: metadataSource.edition,
           ...(config.home !== undefined && { home: config.home }),
           ...(timeoutMs !== undefined && { timeoutMs }),
           ...(config.initialState && { mayBeDurable: true }),
@@ -126,7 +126,7 @@ export function kindConfig(name: string, options: object, newMark: () => number)
     publishes: config.publish && newMark(),
     /** The registry metadata of each agent. */
     metadata: { capabilities: [], ...metadataOf(config), kind: name },
-    metadataRule,
+    metadataSource,
     rules: (requires === undefined ? placement : { ...placement, requires }) as PlacementRules,
   };
 }
@@ -169,8 +169,8 @@ function problemsOfSleep(given: Readonly<Record<string, unknown>>): Problems {
     problems['restart'] =
       'cannot be given with idleMs: the next message wakes an agent, however it ended. Leave it out';
   }
-  if (given['hosts'] !== undefined && typeof name === 'string' && !ruledKind.test(name))
-    problems['name'] = ruledKindProblem;
+  if (given['hosts'] !== undefined && typeof name === 'string' && !plainKind.test(name))
+    problems['name'] = plainKindProblem;
   if (given['home'] !== undefined && typeof name === 'string' && !homedKind.test(name))
     problems['name'] = "must have at most 30 letters, digits and '_.@-' in order to have a home";
   if (given['home'] !== undefined && given['hosts'] !== undefined && given['hosts'] !== 'any') {

@@ -10,7 +10,7 @@ import { readFields } from '../../../crdt/registry/record-fields.ts';
 import { defaultZone, encodeMetadata, type Metadata, maxMetadataBytes, maxTerms, termsOf } from '../states/terms.ts';
 
 /** The option `metadata` of a kind. */
-export class MetadataRule {
+export class MetadataSource {
   /** Changes with the source text of the function, and with what it makes of a new agent. 0 if there is no function. */
   readonly edition: number;
   /** The encoded metadata of an agent that has never saved. */

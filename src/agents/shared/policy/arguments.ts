@@ -2,9 +2,9 @@
 import * as v from 'valibot';
 import { custom } from '../../../base/checks/arguments.ts';
 import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
-import { maxHosts, ruledKind } from './host-commands.ts';
+import { maxHosts, plainKind } from './host-commands.ts';
 
-export const ruledKindProblem = "must have at most 64 letters, digits and '_.@-' in order to have hosts";
+export const plainKindProblem = "must have at most 64 letters, digits and '_.@-' in order to have hosts";
 
 export const hostsOption = custom<readonly NodeId[] | 'any'>((given) => {
   if (given === 'any') return undefined;
@@ -16,6 +16,6 @@ export const hostsOption = custom<readonly NodeId[] | 'any'>((given) => {
 });
 
 export const assignArguments = v.object({
-  kind: v.pipe(v.string('must be the name of a kind'), v.regex(ruledKind, ruledKindProblem)),
+  kind: v.pipe(v.string('must be the name of a kind'), v.regex(plainKind, plainKindProblem)),
   hosts: hostsOption,
 });

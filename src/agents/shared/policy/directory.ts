@@ -13,11 +13,11 @@ import type { Answer } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { type Following, isExpected, isRetryable, parseReply, type Store } from '../../../protocols/store/store.ts';
 import type { Groups } from '../../../work/homes/homes.ts';
-import type { HomeRule } from '../../../work/homes/names.ts';
+import type { HomeScheme } from '../../../work/homes/names.ts';
 import type { Facts } from './facts.ts';
 import * as ofHomes from './home-commands.ts';
 import * as ofHosts from './host-commands.ts';
-import type { Definition, Policy, RootRows, WantedRule } from './policy.ts';
+import type { Definition, Policy, RootRows, WantedScheme } from './policy.ts';
 import { keepsKind } from './usage.ts';
 
 export interface DirectoryParts {
@@ -43,13 +43,13 @@ const askOwnMs = 1_000;
 
 export class Directory {
   hosts: ReadonlyMap<string, readonly NodeId[]> = new Map();
-  rules: ReadonlyMap<string, HomeRule> = new Map();
+  schemes: ReadonlyMap<string, HomeScheme> = new Map();
   homes: ReadonlyMap<string, ofHomes.Listing> = new Map();
   /** The root's term is undefined until the first read, and 0 while the root has no rows about homes. */
   term: number | undefined;
   /** The homes that are closed to new keys. */
   closed: ReadonlySet<string> = new Set();
-  /** For each kind whose rule `zone` the root has refused, the homes that keep agents of it. */
+  /** For each kind whose scheme `zone` the root has refused, the homes that keep agents of it. */
   stranded: ReadonlyMap<string, readonly string[]> = new Map();
   /** Why the root lists no further home. */
   problem: string | undefined;
@@ -57,7 +57,7 @@ export class Directory {
   readonly #known: Known;
   readonly #refusals = new Map<string, RootRows['refusals']>();
   readonly #unset = new Set<string>();
-  /** A mesh pays only for the sort of rules that it uses. */
+  /** Lists of hosts and homes are followed apart, so a mesh pays only for what it uses. */
   readonly #followed = new Set<'hosts' | 'homes'>();
   /** The wait for the first read of the hosts, or undefined after that read. */
   #firstRead: PromiseWithResolvers<void> | undefined = Promise.withResolvers();
@@ -80,7 +80,7 @@ export class Directory {
     this.#followed.add(what);
     this.read();
     this.#following ??= this.#client.follow({
-      topics: [ofHosts.rulesTopic, ofHomes.changedTopic],
+      topics: [ofHosts.hostListsTopic, ofHomes.changedTopic],
       everyMs: readMs,
       read: async (signal) => {
         if (this.#followed.has('hosts')) await this.#reconcileHosts(signal);
@@ -104,7 +104,7 @@ export class Directory {
     return {
       hosts: this.hosts.get(kind),
       areHostsUnread: this.areHostsUnread,
-      home: this.rules.get(kind),
+      home: this.schemes.get(kind),
       wasUnset: this.#unset.has(kind),
       refusals: this.#refusals.get(kind) ?? {},
       isStranded: this.stranded.has(kind),
@@ -121,7 +121,7 @@ export class Directory {
       await within(this.#parts.clock, firstReadMs, this.#firstRead.promise);
   }
 
-  /** Votes, as a validator, for the hosts of a kind. Resolves with whether that rule is in force. */
+  /** Votes, as a validator, for the hosts of a kind. Resolves with whether that list is in force. */
   async vote(kind: string, hosts: readonly NodeId[]): Promise<boolean> {
     const answer = await this.#client.repeat({ kind: 'hosts.vote', of: kind, nodes: ofHosts.inOrder(hosts) });
     const NOT_PERMITTED = (): string =>
@@ -141,7 +141,7 @@ export class Directory {
   }
 
   async #loadHosts(signal: AbortSignal): Promise<void> {
-    const pages = this.#client.pages({ kind: 'hosts.page' }, ofHosts.rulesPage, ({ next }) => next, { signal });
+    const pages = this.#client.pages({ kind: 'hosts.page' }, ofHosts.hostListsPage, ({ next }) => next, { signal });
     const hosts = new Map((await Array.fromAsync(pages)).flatMap((page) => page.rules));
     signal.throwIfAborted();
     const hasChanged = !isDeepStrictEqual([...hosts], [...this.hosts]);
@@ -150,7 +150,7 @@ export class Directory {
     this.#firstRead?.resolve();
     this.#firstRead = undefined;
     if (hasChanged || isFirst) this.#known.update(true);
-    // Each node that knows a rule writes the hint, so that it outlasts the hosts.
+    // Each node that knows a list of hosts writes the hint, so that it outlasts the hosts.
     if (hosts.size > 0 || hasChanged) this.#known.facts.hintAtHosts(hosts.size > 0);
   }
 
@@ -184,17 +184,17 @@ export class Directory {
     return [...this.#known.facts.of('shard')].filter((name) => this.homes.get(name)?.isShard !== true);
   }
 
-  /** Reads the root's homes and their rules, and tells it those that it lacks. */
+  /** Reads the root's homes and their schemes, and tells it those that it lacks. */
   async reconcileHomes(signal: AbortSignal = new AbortController().signal): Promise<void> {
     await this.loadHomes({ signal });
-    // The shards go first. Otherwise a node that has not heard of them might pin as soon as it sees the rule.
+    // The shards go first. Otherwise a node that has not heard of them might pin as soon as it sees the scheme.
     let hasChanged = await this.#mentionHomes(signal);
-    for (const [kind, { owedRules }] of this.#known.byKind)
-      for (const wanted of owedRules) if (await this.#tellRule(kind, wanted, signal)) hasChanged = true;
+    for (const [kind, { owedSchemes }] of this.#known.byKind)
+      for (const wanted of owedSchemes) if (await this.#tellScheme(kind, wanted, signal)) hasChanged = true;
     if (hasChanged) await this.loadHomes({ signal });
   }
 
-  /** Resolves when this copy has all changes so far of the homes and their rules. */
+  /** Resolves when this copy has all changes so far of the homes and their schemes. */
   async loadHomes(options: OrderingOptions = {}): Promise<void> {
     const query = { kind: 'homes.page', ...(this.#version !== undefined && { version: this.#version }) };
     const read = await Array.fromAsync(this.#client.pages(query, ofHomes.homesPage, (page) => page?.next, options));
@@ -209,8 +209,8 @@ export class Directory {
     if (first.term !== this.term) this.#termSeenAt = this.#parts.clock.now();
     this.term = first.term;
     this.problem = undefined;
-    this.rules = new Map(first.rules);
-    for (const kind of this.rules.keys()) this.#unset.delete(kind);
+    this.schemes = new Map(first.rules);
+    for (const kind of this.schemes.keys()) this.#unset.delete(kind);
     this.homes = new Map(read.flatMap((page) => page?.homes ?? []).map((listing) => [listing.name, listing]));
     this.closed = new Set(read.flatMap((page) => page?.closed ?? []));
     const stranded = new Map<string, string[]>();
@@ -236,30 +236,39 @@ export class Directory {
     return hasChanged;
   }
 
-  /** Resolves with whether the root has taken the rule. After a refusal, a query goes first, which costs no commit. */
-  async #tellRule(of: string, wanted: WantedRule, signal: AbortSignal): Promise<boolean> {
-    const { rule, isRecalled } = wanted;
-    const asksFirst = this.#refusals.get(of)?.[rule] !== undefined && !isRecalled;
-    const checked = asksFirst ? await this.#client.query({ kind: 'homes.check', of, rule }, { signal }) : undefined;
-    const answer = checked?.ok === false ? checked : await this.#declareRule(of, wanted, signal);
+  /** Resolves with whether the root has taken the scheme. After a refusal, a query goes first, which costs no commit. */
+  async #tellScheme(of: string, wanted: WantedScheme, signal: AbortSignal): Promise<boolean> {
+    const { scheme, isRecalled } = wanted;
+    const asksFirst = this.#refusals.get(of)?.[scheme] !== undefined && !isRecalled;
+    const checked = asksFirst
+      ? await this.#client.query({ kind: 'homes.check', of, rule: scheme }, { signal })
+      : undefined;
+    const answer = checked?.ok === false ? checked : await this.#declareScheme(of, wanted, signal);
     if (answer === undefined) return false;
-    // The root must know of stranded agents before this node drops the rule, or it would answer for them meanwhile.
+    // The root must know of stranded agents before this node drops the scheme, or it would answer for them meanwhile.
     if (!answer.ok && answer.data['reason'] === 'has-agents') await this.#tellStranded(of, signal);
-    this.#refusals.set(of, { ...this.#refusals.get(of), [rule]: answer.ok ? undefined : ofHomes.whyRefused(answer) });
+    this.#refusals.set(of, { ...this.#refusals.get(of), [scheme]: answer.ok ? undefined : ofHomes.whyRefused(answer) });
     if (!answer.ok) this.#known.update();
     return answer.ok;
   }
 
-  /** A removed rule returns only for a host, or a home that has used it meanwhile. Otherwise resolves with undefined. */
-  async #declareRule(of: string, { rule, isRecalled }: WantedRule, signal: AbortSignal): Promise<Answer | undefined> {
-    const answer = await this.#client.repeat({ kind: 'homes.declare', of, rule, isRecalled }, { signal });
+  /** A removed scheme returns only for a host, or a home that has used it meanwhile. Otherwise resolves with undefined. */
+  async #declareScheme(
+    of: string,
+    { scheme, isRecalled }: WantedScheme,
+    signal: AbortSignal,
+  ): Promise<Answer | undefined> {
+    const answer = await this.#client.repeat({ kind: 'homes.declare', of, rule: scheme, isRecalled }, { signal });
     if (answer.ok || answer.data['reason'] !== 'unset') return answer;
     const isKept = await this.#ownKeeps(of, signal);
-    if (isKept || this.#known.definitions.get(of)?.home === rule)
-      return this.#client.repeat({ kind: 'homes.declare', of, rule, isRecalled: false, isNeeded: true }, { signal });
+    if (isKept || this.#known.definitions.get(of)?.home === scheme)
+      return this.#client.repeat(
+        { kind: 'homes.declare', of, rule: scheme, isRecalled: false, isNeeded: true },
+        { signal },
+      );
     if (isKept === undefined) return undefined;
     this.#unset.add(of);
-    this.#known.facts.delete(`${rule}?`, of);
+    this.#known.facts.delete(`${scheme}?`, of);
     this.#known.update();
     return undefined;
   }
@@ -271,7 +280,7 @@ export class Directory {
     return keepsKind(own, kind, { signal, timeoutMs: askOwnMs }).catch(ignoring(isRetryable, 'TIMED_OUT'));
   }
 
-  /** A home may have used the rule `zone` while it was cut off. Without a quorum, it tells the root later. */
+  /** A home may have used the scheme `zone` while it was cut off. Without a quorum, it tells the root later. */
   async #tellStranded(of: string, signal: AbortSignal): Promise<void> {
     const { own } = this.#parts.groups();
     const isStranded = await this.#ownKeeps(of, signal);

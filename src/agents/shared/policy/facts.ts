@@ -6,27 +6,27 @@ import type { Clock, Timer } from '../../../base/runtime/clock.ts';
 import type { Value } from '../../../base/value.ts';
 import { entryKeys } from '../../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
-import type { HomeRule } from '../../../work/homes/names.ts';
-import { homedKind, homeName, type Listing, maxHomeRules, maxHomes } from './home-commands.ts';
+import type { HomeScheme } from '../../../work/homes/names.ts';
+import { homedKind, homeName, type Listing, maxHomeSchemes, maxHomes } from './home-commands.ts';
 import { isSameList } from './host-commands.ts';
 import type { Heard, Policy } from './policy.ts';
 
 /**
- * - `zone`, `spread`: a root has had this rule for the kind.
+ * - `zone`, `spread`: a root has had this scheme for the kind.
  * - `zone?`, `spread?`: a definition has it, and no root has confirmed that. It counts only for the node that wrote it.
  * - `home`: the home exists. `shard`: a root has listed it as one that takes spread agents.
  */
 const sorts = {
-  zone: [homedKind, maxHomeRules],
-  spread: [homedKind, maxHomeRules],
-  'zone?': [homedKind, maxHomeRules],
-  'spread?': [homedKind, maxHomeRules],
+  zone: [homedKind, maxHomeSchemes],
+  spread: [homedKind, maxHomeSchemes],
+  'zone?': [homedKind, maxHomeSchemes],
+  'spread?': [homedKind, maxHomeSchemes],
   home: [homeName, maxHomes],
   shard: [homeName, maxHomes],
 } as const;
 type Sort = keyof typeof sorts;
-const ruleSorts = ['zone', 'spread', 'zone?', 'spread?'] as const;
-export const bothRules = ['zone', 'spread'] as const;
+const schemeSorts = ['zone', 'spread', 'zone?', 'spread?'] as const;
+export const bothSchemes = ['zone', 'spread'] as const;
 
 /** The facts are dealt into this many entries. So the most of them fit, and a new one rewrites few others. */
 const parts = 16;
@@ -34,10 +34,10 @@ const parts = 16;
 const gatherMs = 2_000;
 const partOf = (text: string): number => [...text].reduce((sum, letter) => sum + letter.charCodeAt(0), 0) % parts;
 const isFactsKey = (key: string): boolean => key.startsWith(entryKeys.homes.prefix);
-export const isHostsHint = (key: string): boolean => key === entryKeys.hasHostRules;
+export const isHostsHint = (key: string): boolean => key === entryKeys.hasHostLists;
 
 export class Facts {
-  /** The kinds whose rule comes from this node's own disk or code. */
+  /** The kinds whose scheme comes from this node's own disk or code. */
   readonly firstHand = new Set<string>();
   readonly #entries: SharedEntries;
   readonly #heard = new Map<string, Set<string>>(Object.keys(sorts).map((sort) => [sort, new Set()]));
@@ -45,7 +45,7 @@ export class Facts {
   readonly #read = new WeakSet<object>();
 
   readonly #clock: Clock;
-  /** The facts about rules that this node's entries have. */
+  /** The facts about schemes that this node's entries have. */
   #written: readonly string[] = [];
   #gathering: Timer | undefined;
 
@@ -60,8 +60,8 @@ export class Facts {
 
   /** Says whether any kind names its hosts. Nodes ask the root for those only once they have seen this hint. */
   hintAtHosts(areAny: boolean): void {
-    if (areAny) this.#entries.set(entryKeys.hasHostRules, true);
-    else this.#entries.delete(entryKeys.hasHostRules);
+    if (areAny) this.#entries.set(entryKeys.hasHostLists, true);
+    else this.#entries.delete(entryKeys.hasHostLists);
   }
 
   /** Takes the facts that other live nodes have under a key. Returns whether any is new. */
@@ -71,10 +71,10 @@ export class Facts {
   }
 
   /** What the root says replaces what this node has heard, and so outlasts a restore of the root. */
-  learn(rules: ReadonlyMap<string, HomeRule>, homes: Iterable<Listing>): void {
-    for (const [kind, rule] of rules) {
-      for (const sort of ruleSorts) this.delete(sort, kind);
-      this.add(rule, kind);
+  learn(schemes: ReadonlyMap<string, HomeScheme>, homes: Iterable<Listing>): void {
+    for (const [kind, scheme] of schemes) {
+      for (const sort of schemeSorts) this.delete(sort, kind);
+      this.add(scheme, kind);
     }
     for (const name of this.of('shard')) this.add('home', name);
     for (const { name, isShard, isForgotten, stranded } of homes) {
@@ -85,15 +85,15 @@ export class Facts {
     }
   }
 
-  /** Returns the kinds of which this node has heard a rule, those that a root has had first. */
+  /** Returns the kinds of which this node has heard a scheme, those that a root has had first. */
   kinds(): string[] {
-    return ruleSorts.flatMap((sort) => [...this.of(sort)]);
+    return schemeSorts.flatMap((sort) => [...this.of(sort)]);
   }
 
   about(kind: string): Omit<Heard, 'isFresh'> {
     return {
-      recalled: bothRules.filter((rule) => this.of(rule).has(kind)),
-      claimed: bothRules.filter((rule) => this.of(`${rule}?`).has(kind)),
+      recalled: bothSchemes.filter((scheme) => this.of(scheme).has(kind)),
+      claimed: bothSchemes.filter((scheme) => this.of(`${scheme}?`).has(kind)),
       isFirstHand: this.firstHand.has(kind),
     };
   }
@@ -115,14 +115,14 @@ export class Facts {
     this.#heard.get(sort)?.delete(name);
   }
 
-  /** Replaces this node's entries: at once for a new rule, and a moment later for new homes. */
+  /** Replaces this node's entries: at once for a new scheme, and a moment later for new homes. */
   write(policies: ReadonlyMap<string, Policy>, stranded: Iterable<string>): void {
     // After a restart, this claim makes the node ask the root before it wakes a stranded agent.
-    const rules = Array.from(stranded, (kind) => `zone? ${kind}`);
+    const schemes = Array.from(stranded, (kind) => `zone? ${kind}`);
     for (const [kind, { home, isConfirmed }] of policies)
-      if (home) rules.push(`${home}${isConfirmed ? '' : '?'} ${kind}`);
-    const isNews = !isSameList(rules, this.#written);
-    this.#written = rules;
+      if (home) schemes.push(`${home}${isConfirmed ? '' : '?'} ${kind}`);
+    const isNews = !isSameList(schemes, this.#written);
+    this.#written = schemes;
     if (isNews) this.#flush();
     else this.#gathering ??= this.#clock.after(gatherMs, () => this.#flush());
   }

@@ -33,13 +33,13 @@ function ofDefined(
 ): Finding | undefined {
   const { hosts = [], refusal } = definitions.get(kind) ?? {};
   const bar = byKind.get(kind)?.bar;
-  const rule = directory.hosts.get(kind);
+  const hostList = directory.hosts.get(kind);
   const idle = `this node runs no agents of the kind '${kind}'`;
   if (bar === 'own-list') {
     const advice = `Add ${self} to them, or do not host the kind here: agents.get calls it from any node.`;
     return warn(check, `${idle}: its own hosts do not name it`, advice);
   }
-  const named = rule?.map((node) => members.nameOf(node)).join(', ');
+  const named = hostList?.map((node) => members.nameOf(node)).join(', ');
   if (bar === 'root-list') {
     const advice = `Deploy a list with ${self} on one of those. If they are lost or have no right to the kind, ${override(kind)}.`;
     return fail(check, `${idle}: the validators allow only ${named}`, advice);
@@ -48,7 +48,7 @@ function ofDefined(
     const advice = refusal ?? "That needs a quorum of them. See 'quorate doctor'.";
     return fail(check, `${idle}: the validators do not protect it yet`, advice);
   }
-  if (rule === undefined || isSameList(rule, hosts)) return undefined;
+  if (hostList === undefined || isSameList(hostList, hosts)) return undefined;
   const advice = `Finish the deploy, or give all nodes the same hosts. Only hosts: 'any' removes the rule.`;
   return warn(
     check,

@@ -3,13 +3,13 @@ import { hash } from 'node:crypto';
 import * as v from 'valibot';
 import { type Answer, name, since, whole } from '../../../protocols/store/declare.ts';
 import { defineRefusals } from '../../../protocols/store/store.ts';
-import { type HomeRule, homeOption, unitOf } from '../../../work/homes/names.ts';
+import { type HomeScheme, homeOption, unitOf } from '../../../work/homes/names.ts';
 
 /**
  * Kinds with `home` in a mesh. A further kind does not run, and health says so.
  * @limit Agents
  */
-export const maxHomeRules = 1_000;
+export const maxHomeSchemes = 1_000;
 /**
  * Homes in a mesh. A further one takes no spread agents, and health says so. Far fewer can run at once: each needs a
  * node, and a mesh should have at most a few hundred nodes. For a larger fleet, use linked sites.
@@ -25,7 +25,7 @@ export const numbersPerMs = 1_000;
 export const homedKind = /^[\w.@-]{1,30}$/;
 export const homeName = /^[\w.-]{1,64}$/;
 
-/** Has an event when a rule or the list of homes has changed. */
+/** Has an event when a scheme or the list of homes has changed. */
 export const changedTopic = 'homes/changed';
 /** Has an event in a home when it is dissolved. */
 export const dissolvedTopic = 'homes/dissolved';
@@ -38,7 +38,7 @@ export const hashOfUnit = (id: string): string => hash('sha256', unitOf(id), 'ba
 const kind = v.pipe(v.string(), v.regex(homedKind));
 const home = v.pipe(v.string(), v.regex(homeName));
 const homeOrRoot = v.union([v.literal(''), home]);
-const rule = v.picklist(['zone', 'spread']);
+const scheme = v.picklist(['zone', 'spread']);
 const origin = v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/));
 const hashed = v.pipe(v.string(), v.regex(/^[\w-]{22}$/));
 /** [the number of its pin, its kind, its hash]. */
@@ -50,13 +50,13 @@ export const homesCommands = v.variant('kind', [
   v.strictObject({
     kind: v.literal('homes.declare'),
     of: kind,
-    rule,
-    /** A root has had this rule before. */
+    rule: scheme,
+    /** A root has had this scheme before. */
     isRecalled: v.boolean(),
-    /** The sender hosts the kind with this rule, or its home has used the rule. That overrides `homes.unset`. */
+    /** The sender hosts the kind with this scheme, or its home has used the scheme. That overrides `homes.unset`. */
     isNeeded: since(9, v.optional(v.literal(true))),
   }),
-  /** Removes a rule. The sender is a validator, and has found that no home uses it. */
+  /** Removes a scheme. The sender is a validator, and has found that no home uses it. */
   since(9, v.strictObject({ kind: v.literal('homes.unset'), of: kind })),
   /** Names homes that the sender has heard of, each with whether it may have spread agents. */
   v.strictObject({ kind: v.literal('homes.mention'), homes: pageOf(v.strictTuple([home, v.boolean()])) }),
@@ -75,7 +75,7 @@ export const homesCommands = v.variant('kind', [
   v.strictObject({ kind: v.literal('homes.forget'), home, origin: since(9, v.optional(origin)) }),
   /** Closes a shard or the root to new keys, or opens it again. */
   since(9, v.strictObject({ kind: v.literal('homes.close'), home: homeOrRoot, isClosed: v.boolean() })),
-  /** Says whether the sender's home keeps agents of a kind whose rule `zone` the root has refused. */
+  /** Says whether the sender's home keeps agents of a kind whose scheme `zone` the root has refused. */
   v.strictObject({ kind: v.literal('homes.strand'), home, of: kind, isStranded: v.boolean() }),
   /** Pins a unit to `home`, unless it has a home already. Answered with a `numberedPin`. */
   v.strictObject({ kind: v.literal('homes.pin'), term: whole(1), name, home: v.optional(homeOrRoot) }),
@@ -93,8 +93,8 @@ export const homesQueries = v.variant('kind', [
   // To the root. The page is undefined if `version` is still the current one.
   v.strictObject({ kind: v.literal('homes.page'), version: v.optional(whole()), after: v.optional(home) }),
   v.strictObject({ kind: v.literal('homes.locate'), name }),
-  /** Is refused as `homes.declare` would be. A home has no rules, so it refuses `zone` if it keeps anything of the kind. */
-  v.strictObject({ kind: v.literal('homes.check'), of: kind, rule }),
+  /** Is refused as `homes.declare` would be. A home has no schemes, so it refuses `zone` if it keeps anything of the kind. */
+  v.strictObject({ kind: v.literal('homes.check'), of: kind, rule: scheme }),
   /** The home that keeps a name, and its group. The root certifies the answer. */
   since(9, v.strictObject({ kind: v.literal('homes.keeper'), name })),
   /** Whether a group was forgotten, and another has taken its name. */
@@ -120,7 +120,7 @@ const listing = v.object({
   owesAfter: v.optional(whole()),
   /** How many of its units the root had pinned elsewhere when it learnt of them. */
   conflicts: whole(),
-  /** The kinds whose agents it keeps, although the root has refused their rule `zone`. */
+  /** The kinds whose agents it keeps, although the root has refused their scheme `zone`. */
   stranded: v.array(v.string()),
 });
 export type Listing = Readonly<v.InferOutput<typeof listing>>;
@@ -129,7 +129,7 @@ export const homesPage = v.optional(
   v.object({
     term: whole(),
     version: whole(),
-    rules: v.array(v.tuple([v.string(), rule])),
+    rules: v.array(v.tuple([v.string(), scheme])),
     homes: v.array(listing),
     closed: v.optional(v.array(v.string())),
     next: v.optional(v.string()),
@@ -138,7 +138,7 @@ export const homesPage = v.optional(
 export const location = v.object({
   term: whole(),
   home: v.optional(v.string()),
-  /** False for a name that the root had before its kind had a rule. */
+  /** False for a name that the root had before its kind had a scheme. */
   isPinned: v.boolean(),
   /** A shard whose pins the root may lack. */
   awaited: v.optional(v.string()),
@@ -160,19 +160,19 @@ export const { accepted, refused, tooMany, refusalError } = defineRefusals({
   },
 });
 
-export const otherRuleAdvice =
+export const otherSchemeAdvice =
   "Correct the definition, give the kind another name, or remove an unused home with 'quorate homes unset KIND'";
 
-/** Returns why the root refuses the rule of a kind, and what to do. */
+/** Returns why the root refuses the scheme of a kind, and what to do. */
 export function whyRefused(refusal: Answer & { readonly ok: false }): string {
-  const { reason, sort, name, rule, home } = refusal.data as Record<string, string>;
+  const { reason, sort, name, rule: scheme, home } = refusal.data as Record<string, string>;
   const kept =
     sort === 'agents' ? 'agents of that kind' : sort === 'alarm' ? `an alarm of '${name}'` : `the ${sort} '${name}'`;
   const why: Record<string, string> = {
     'has-agents': `The root keeps ${kept}, which cannot move. Delete what the root keeps of the kind, give the kind another name, or use home: 'spread'.`,
     'has-hosts': "The kind has hosts, which only the root can enforce. Leave out home, or first deploy hosts: 'any'.",
     'has-stranded': `The home '${home}' keeps agents of that kind from home: 'byKey'. 'quorate doctor' says how to get at them.`,
-    'other-rule': `The kind has ${homeOption(rule as HomeRule)}, which never changes once it is used. ${otherRuleAdvice}.`,
+    'other-rule': `The kind has ${homeOption(scheme as HomeScheme)}, which never changes once it is used. ${otherSchemeAdvice}.`,
   };
   return why[`${reason}`] ?? refusalError(refusal, {}).message;
 }

@@ -13,27 +13,27 @@ export const maxHosts = 32;
  * Kinds with `hosts` in a mesh. A further kind does not run, and health says so.
  * @limit Agents
  */
-export const maxRules = 1_000;
+export const maxHostLists = 1_000;
 /**
- * Those of them whose rule one node has set.
+ * Those of them whose host list one node has set.
  * @limit Agents
  */
-export const maxRulesOfNode = 200;
+export const maxHostListsOfNode = 200;
 
 /** Such a name stays as it is in the ids of runs and in the names of alarms. */
-export const ruledKind = /^[\w.@-]{1,64}$/;
+export const plainKind = /^[\w.@-]{1,64}$/;
 
 export const isSameList = (a: readonly string[], b: readonly string[]): boolean =>
   a.length === b.length && a.every((one, at) => one === b[at]);
 
 export const inOrder = (nodes: readonly NodeId[]): NodeId[] => [...new Set(nodes)].sort();
 
-/** Has an event when a rule has changed. */
-export const rulesTopic = 'hosts/changed';
+/** Has an event when a host list has changed. */
+export const hostListsTopic = 'hosts/changed';
 
 const change = {
-  of: v.pipe(v.string(), v.regex(ruledKind)),
-  /** In rising order. An empty list removes the rule. */
+  of: v.pipe(v.string(), v.regex(plainKind)),
+  /** In rising order. An empty list removes the host list. */
   nodes: v.pipe(
     v.array(node),
     v.maxLength(maxHosts),
@@ -43,7 +43,7 @@ const change = {
 
 export const hostsCommands = v.variant('kind', [
   v.strictObject({ kind: v.literal('hosts.set'), ...change }),
-  /** A validator's vote for this rule. Answered with whether it is in force now. */
+  /** A validator's vote for this host list. Answered with whether it is in force now. */
   v.strictObject({ kind: v.literal('hosts.vote'), ...change }),
 ]);
 export type HostsCommand = v.InferOutput<typeof hostsCommands>;
@@ -51,7 +51,7 @@ export type HostsCommand = v.InferOutput<typeof hostsCommands>;
 export const hostsQueries = v.strictObject({ kind: v.literal('hosts.page'), after: v.optional(change.of) });
 export type HostsQuery = v.InferOutput<typeof hostsQueries>;
 
-export const rulesPage = v.object({
+export const hostListsPage = v.object({
   rules: v.array(v.tuple([v.string(), v.array(knownNode)])),
   next: v.optional(v.string()),
 });

@@ -1,6 +1,6 @@
 /**
  * Keeps the policy of each kind up to date. It gathers the root's rows, the facts and this node's definitions, and asks
- * `policyOf` again whenever one of them changes. A node that has heard of no rule sends nothing.
+ * `policyOf` again whenever one of them changes. A node that has heard of no policy sends nothing.
  */
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Timer } from '../../../base/runtime/clock.ts';
@@ -10,11 +10,11 @@ import type { FormerFeed } from '../../../crdt/feeds/feed-file.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
 import { hasQuorum } from '../../../protocols/store/status.ts';
 import { notAHost } from '../../../protocols/store/store.ts';
-import type { HomeRule } from '../../../work/homes/names.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import type { HomeScheme } from '../../../work/homes/names.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import { isKindKey, kindOfKey } from '../hosts/entries.ts';
 import { Directory, type DirectoryParts } from './directory.ts';
-import { bothRules, Facts, isHostsHint } from './facts.ts';
+import { bothSchemes, Facts, isHostsHint } from './facts.ts';
 import { inOrder } from './host-commands.ts';
 import { type Definition, type Policy, policyOf } from './policy.ts';
 
@@ -56,7 +56,7 @@ export class Policies {
       if (isHostsHint(key) && entries.of(key).size > 0) this.directory.follow('hosts');
       if (!isKindKey(key)) return this.facts.hear(key);
       const claimed = new Set(Array.from(entries.of(key).values(), (host) => fieldOf(host, 'home')));
-      return bothRules.filter((rule) => claimed.has(rule) && this.#claim(kindOfKey(key), rule)).length > 0;
+      return bothSchemes.filter((scheme) => claimed.has(scheme) && this.#claim(kindOfKey(key), scheme)).length > 0;
     };
     const hasNewHomes = (): boolean => {
       const names = [...groups.announced(), ...(groups.own ? [groups.own.name] : [])];
@@ -72,7 +72,7 @@ export class Policies {
     if (groups.root.link !== undefined)
       for (const sort of ['home', 'shard'] as const)
         for (const name of this.facts.of(sort)) this.facts.delete(sort, name);
-    // The facts come first, because the claim of a rule that a root has had needs no wait.
+    // Read what roots have confirmed before what hosts claim. A claim that seems new makes its agents wait for the root.
     for (const key of entries.keys()) this.facts.hear(key);
     for (const key of entries.keys()) isNews(key);
     hasNewHomes();
@@ -112,8 +112,8 @@ export class Policies {
     return this.definitions.get(kind)?.refusal ?? 'the validators have not confirmed the hosts of the kind yet';
   }
 
-  /** Notes that this node hosts a kind. Returns a function that forgets the definition, and leaves its rules in force. */
-  define(kind: string, hosts: readonly NodeId[] | 'any' | undefined, home: HomeRule | undefined): () => void {
+  /** Notes that this node hosts a kind. Returns a function that forgets the definition, and leaves its policy in force. */
+  define(kind: string, hosts: readonly NodeId[] | 'any' | undefined, home: HomeScheme | undefined): () => void {
     const list = hosts === 'any' ? [] : hosts && inOrder(hosts);
     const definition: Definition = { hosts: list, home, isDeclared: false, refusal: undefined };
     const haveHostsChanged = (list ?? this.definitions.get(kind)?.hosts) !== undefined;
@@ -121,22 +121,22 @@ export class Policies {
     if (Array.isArray(hosts)) this.facts.hintAtHosts(true);
     if (home !== undefined) this.facts.firstHand.add(kind);
     this.#claim(kind, home);
-    if (hasRules(definition) || this.byKind.has(kind)) this.update(haveHostsChanged);
-    if (hasRules(definition)) this.directory.read();
+    if (hasPolicy(definition) || this.byKind.has(kind)) this.update(haveHostsChanged);
+    if (hasPolicy(definition)) this.directory.read();
     if (hosts !== undefined) this.directory.follow('hosts');
     return () => {
       if (this.definitions.get(kind) !== definition) return;
       this.definitions.delete(kind);
-      if (hasRules(definition)) this.update(hosts !== undefined);
+      if (hasPolicy(definition)) this.update(hosts !== undefined);
     };
   }
 
-  /** Notes the rule in a host's definition, and returns whether that is news. */
-  #claim(kind: string, rule: HomeRule | undefined): boolean {
-    if (rule === undefined || this.directory.rules.has(kind) || !this.facts.add(`${rule}?`, kind)) return false;
+  /** Notes the scheme in a host's definition, and returns whether that is news. */
+  #claim(kind: string, scheme: HomeScheme | undefined): boolean {
+    if (scheme === undefined || this.directory.schemes.has(kind) || !this.facts.add(`${scheme}?`, kind)) return false;
     const { root, isAlone } = this.#parts.groups();
-    const isRecalled = this.facts.of(rule).has(kind) && !this.directory.rowsOf(kind).wasUnset;
-    if (rule === 'zone' && !isAlone && !isRecalled && hasQuorum(root.coordination.status())) {
+    const isRecalled = this.facts.of(scheme).has(kind) && !this.directory.rowsOf(kind).wasUnset;
+    if (scheme === 'zone' && !isAlone && !isRecalled && hasQuorum(root.coordination.status())) {
       const trust = (): void => {
         this.#fresh.delete(kind);
         this.update();
@@ -156,9 +156,9 @@ export class Policies {
   update(haveHostsChanged = false): void {
     if (this.#unsubscribes === undefined) return;
     const { self, directory, facts, definitions } = this;
-    facts.learn(directory.rules, directory.homes.values());
-    const homed = [...directory.rules.keys(), ...facts.kinds()];
-    const defined = definitions.entries().flatMap(([kind, definition]) => (hasRules(definition) ? [kind] : []));
+    facts.learn(directory.schemes, directory.homes.values());
+    const homed = [...directory.schemes.keys(), ...facts.kinds()];
+    const defined = definitions.entries().flatMap(([kind, definition]) => (hasPolicy(definition) ? [kind] : []));
     const byKind = new Map<string, Policy>();
     for (const kind of new Set([...homed, ...directory.hosts.keys(), ...defined])) {
       const heard = { ...facts.about(kind), isFresh: this.#fresh.has(kind) };
@@ -174,4 +174,4 @@ export class Policies {
   }
 }
 
-const hasRules = ({ hosts, home }: Definition): boolean => hosts !== undefined || home !== undefined;
+const hasPolicy = ({ hosts, home }: Definition): boolean => hosts !== undefined || home !== undefined;

@@ -2,7 +2,7 @@
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { parseReply } from '../../../protocols/store/store.ts';
 import type { Home } from '../../../work/homes/homes.ts';
-import type { HomeRule } from '../../../work/homes/names.ts';
+import type { HomeScheme } from '../../../work/homes/names.ts';
 import { backlogSchema } from '../states/commands.ts';
 import { unitsPage } from './home-commands.ts';
 
@@ -20,9 +20,14 @@ export async function describesKind({ store }: Home, kind: string, options: Orde
 }
 
 /** A settled unit counts without its agents, because nodes would still find it in that home. */
-export async function hasUsed(home: Home, kind: string, rule: HomeRule, options: OrderingOptions): Promise<boolean> {
+export async function hasUsed(
+  home: Home,
+  kind: string,
+  scheme: HomeScheme,
+  options: OrderingOptions,
+): Promise<boolean> {
   if (await keepsKind(home, kind, options)) return true;
-  if (rule === 'zone') return false;
+  if (scheme === 'zone') return false;
   const query = { kind: 'homes.units', after: 0 };
   for await (const units of home.store.client.pages(query, unitsPage, (page) => page.at(-1)?.[0], options))
     if (units.some(([, of]) => of === kind)) return true;

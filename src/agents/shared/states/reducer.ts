@@ -63,7 +63,7 @@ import {
   withdraw,
   withdrawnFrom,
 } from '../../../work/holds.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import { findRun } from '../../../work/workflows/journal/rows/run.ts';
 import { firstOpenOf } from '../../../work/workflows/journal/rows/turns.ts';
 import {

@@ -1,7 +1,7 @@
 /** Tells the reducers of votes, auctions and barriers which node speaks for an agent. */
 import type { RowReader, Voice } from '../../../protocols/store/declare.ts';
 import { validHoldOf } from '../../../work/holds.ts';
-import { hostsOf } from '../../../work/host-rules.ts';
+import { hostsOf } from '../../../work/host-lists.ts';
 import { exists, savesOf } from './saves.ts';
 import { isFenced } from './version-vector.ts';
 

@@ -86,7 +86,7 @@ export class Placer {
     const describe = (id: AgentId): SupervisedAgent => this.#describe(id);
     const groups = nodes.flatMap(({ id: node }) =>
       Array.from(tallies.of(node), ([kind, tally]): AgentGroup => {
-        return { ...this.#rulesOf(kind), node, kind, ids: tally.ids, starting: tally.beganSince(since), describe };
+        return { ...this.#placementOf(kind), node, kind, ids: tally.ids, starting: tally.beganSince(since), describe };
       }),
     );
     return plan(
@@ -133,10 +133,10 @@ export class Placer {
   }
 
   #request({ id, kind, zone, avoid }: PlacementRequest): SupervisedAgent {
-    return { ...this.#rulesOf(kind), ...(zone === undefined ? {} : { zone }), ...(avoid && { avoid }), id, kind };
+    return { ...this.#placementOf(kind), ...(zone === undefined ? {} : { zone }), ...(avoid && { avoid }), id, kind };
   }
 
-  #rulesOf(kind: string): PlacementRules {
+  #placementOf(kind: string): PlacementRules {
     return this.#parts.kinds.get(kind)?.config.rules ?? this.#parts.hosts.of(kind)[0]?.rules ?? {};
   }
 }

@@ -11,7 +11,7 @@ import { awardTag, type Messaging, messaging } from '../../../base/forwarding.ts
 import { type Clock, seededRng } from '../../../base/runtime/clock.ts';
 import { wire } from '../../../base/served-calls.ts';
 import type { AgentId } from '../../../base/value.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import { waitBehind } from '../../../work/workflows/flow/flow.ts';
 import { defineVerb, servedCall } from '../../../work/workflows/flow/verb.ts';
 import type { MeshFlow } from '../../../work/workflows/mesh-flow.ts';

@@ -8,7 +8,7 @@ import type { Clock } from '../../../base/runtime/clock.ts';
 import { unknownGraceMs } from '../../../work/gone.ts';
 import { type Home, type Homes, servedBy } from '../../../work/homes/homes.ts';
 import { rootName, zoneIn } from '../../../work/homes/names.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import type { Carrier, SendingGroup } from '../../messages/channels/carrier.ts';
 import { accepted, type Batch } from '../../messages/channels/commands.ts';
 import type { LinkContext, LinkPeer } from '../wire/links.ts';

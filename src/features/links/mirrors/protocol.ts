@@ -7,7 +7,7 @@ import { QuorateError } from '../../../base/errors.ts';
 import { bytes, whole } from '../../../protocols/store/declare.ts';
 import type { LinkRequest } from '../wire/links.ts';
 import { listOf } from '../wire/shapes.ts';
-import { type Rule, type Sort, sorts } from './rules.ts';
+import { type Pattern, type Sort, sorts } from './patterns.ts';
 import { parcelCodec } from './variables/parcel.ts';
 
 /**
@@ -46,7 +46,7 @@ export interface Listing {
   /** The hub's date, in milliseconds since 1970. */
   readonly date: number;
   /** Set in a full listing, whose `heads` are all that the site mirrors. Other listings have only changed heads. */
-  readonly rules?: readonly Rule[] | undefined;
+  readonly rules?: readonly Pattern[] | undefined;
   readonly heads: readonly Head[];
 }
 
@@ -99,8 +99,8 @@ export const digestOf = (value: unknown): number => hash('sha256', encodeValue(v
 export const byId = (heads: readonly Head[]): Map<string, Head> =>
   new Map(heads.map((head) => [idOf(head[0], head[1]), head]));
 
-export const digestOfListing = (rules: readonly Rule[] | undefined, heads: ReadonlyMap<string, Head>): number =>
-  digestOf([rules, [...heads.keys()].sort().map((id) => heads.get(id))]);
+export const digestOfListing = (patterns: readonly Pattern[] | undefined, heads: ReadonlyMap<string, Head>): number =>
+  digestOf([patterns, [...heads.keys()].sort().map((id) => heads.get(id))]);
 
 export const tooManyText = `A site mirrors at most ${maxMirroredItems} maps and variables, and its grant covers more. Narrow the grant.`;
 

@@ -1,8 +1,8 @@
 /**
  * Decides which names are across a link.
  *
- * A site without a root has its own home, and all else is the hub's. A mesh with a root asks its own rules first. What a
- * peer says about its kinds never becomes a rule: it counts only for a kind of which this mesh has nothing, and a site's
+ * A site without a root has its own home, and all else is the hub's. A mesh with a root asks its own schemes first. What a
+ * peer says about its kinds never becomes a scheme: it counts only for a kind of which this mesh has nothing, and a site's
  * word counts only for the keys that begin with its own name.
  */
 
@@ -17,7 +17,7 @@ import { untilAborted, within } from '../../../base/runtime/waiting.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { isExpected } from '../../../protocols/store/store.ts';
 import { zoneIn } from '../../../work/homes/names.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import type { Links } from '../wire/links.ts';
 
 interface NameRoutesParts extends RoutingParts {
@@ -107,7 +107,7 @@ export class NameRoutes implements NamesAcrossLinks {
     await untilAborted(within(clock, options.timeoutMs ?? timeoutMs, this.#firstChecks), options.signal);
   }
 
-  /** Whether a peer may have agents of a kind that has no rule `zone` here. */
+  /** Whether a peer may have agents of a kind that has no scheme `zone` here. */
   #mayHave(peer: string, kind: string): boolean {
     const { links, policies, expected } = this.#parts;
     if (this.#hosted.has(kind)) return false;

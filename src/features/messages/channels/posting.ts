@@ -9,7 +9,7 @@ import {
   type Rows,
   timeOfDate,
 } from '../../../protocols/store/declare.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import { isDropped, listByAgent } from './by-agent.ts';
 import { batchSize, type CommandOf, channelsTopic, type Envelope, refused } from './commands.ts';
 import { bounce } from './losses.ts';

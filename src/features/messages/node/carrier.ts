@@ -8,7 +8,7 @@ import type { Answer } from '../../../protocols/store/declare.ts';
 import { parseReply, unwrap } from '../../../protocols/store/store.ts';
 import type { Home } from '../../../work/homes/homes.ts';
 import { rootName, zoneIn } from '../../../work/homes/names.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import type { Carrier, Receiver, SendingGroup } from '../channels/carrier.ts';
 import { accepted, type Lane, mark } from '../channels/commands.ts';
 
@@ -37,7 +37,7 @@ export class MeshCarrier implements Carrier {
     const kind = kindAbove(unit);
     if (homes.linkOf(unit) === undefined && !homes.isDeclared(kind)) throw undeclared(kind);
     // A message for a forgotten home still enters that home's channel, which returns it to its sender.
-    if (homes.ruleOf(kind) === 'zone' && homes.isForgotten(zoneIn(unit))) return zoneIn(unit);
+    if (homes.schemeOf(kind) === 'zone' && homes.isForgotten(zoneIn(unit))) return zoneIn(unit);
     return (await homes.settle(unit, { signal })).name;
   }
 

@@ -18,7 +18,7 @@ import {
 import { isOfEndedWork, isOfErasedWork } from '../../../work/ended-work.ts';
 import { commands, queries } from '../../../work/endings/commands.ts';
 import type { EndingsReducer, Pass } from '../../../work/endings/reducer.ts';
-import { hostsOfKind, kindAbove } from '../../../work/host-rules.ts';
+import { hostsOfKind, kindAbove } from '../../../work/host-lists.ts';
 import type { Message } from '../../../work/workflows/journal/rows/message.ts';
 import { findRun } from '../../../work/workflows/journal/rows/run.ts';
 import { eraseMessage, parcels, stopAwaiting } from '../channels/rows.ts';

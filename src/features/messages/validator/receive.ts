@@ -6,7 +6,7 @@ import type { Value } from '../../../base/value.ts';
 import type { RowReader } from '../../../protocols/store/declare.ts';
 import { isOfEndedWork, isOfErasedWork } from '../../../work/ended-work.ts';
 import { isDeleted } from '../../../work/gone.ts';
-import { hostsOfKind, kindAbove } from '../../../work/host-rules.ts';
+import { hostsOfKind, kindAbove } from '../../../work/host-lists.ts';
 import { end, enqueue, enqueueQuestion } from '../../../work/workflows/journal/owners.ts';
 import { forget } from '../../../work/workflows/journal/retention.ts';
 import { answersPrefix } from '../../../work/workflows/journal/rows/asked.ts';

@@ -3,7 +3,7 @@
 import { agentInIds } from '../../../base/access/owned-ids.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowReader } from '../../../protocols/store/declare.ts';
-import { hostsOf } from '../../../work/host-rules.ts';
+import { hostsOf } from '../../../work/host-lists.ts';
 import { cancel } from '../../../work/workflows/journal/deferred-work.ts';
 import { isDropped } from '../../../work/workflows/journal/owners.ts';
 import { accepted } from '../../../work/workflows/journal/refusals.ts';

@@ -2,7 +2,7 @@
 import { isOfKnownKind, unknownGraceMs } from '../../../work/gone.ts';
 import { forgetOrphan } from '../../../work/holds.ts';
 import { rootName } from '../../../work/homes/names.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import { dropRun } from '../../../work/workflows/journal/agent-changes.ts';
 import { saveQueues, turnsOf } from '../../../work/workflows/journal/owners.ts';
 import { type Change, letterOf } from '../../../work/workflows/journal/rows/change.ts';

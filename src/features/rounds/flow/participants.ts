@@ -2,7 +2,7 @@
 import { invalid } from '../../../base/checks/arguments.ts';
 import { nodeIdFromPublicKey } from '../../../base/identity/node-id.ts';
 import { zoneIn } from '../../../work/homes/names.ts';
-import { kindAbove } from '../../../work/host-rules.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
 import type { FlowServices } from '../../../work/workflows/flow-services.ts';
 import type { Participant } from '../validator/commands.ts';
 import type { Asking } from '../validator/opening.ts';

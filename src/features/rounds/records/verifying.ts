@@ -101,18 +101,23 @@ export function verifyRound<Answer = unknown>(
   }
   requireSigned(content, statement);
 
-  const seats = content.seats.map((one) => ({ ...one, value: one.value && bytesOf(one.value) }));
-  const confirmed = confirmKeys(seats, new Map(Object.entries(ids.keys)));
-  requireSignatures(content, bytesOf(content.question), seats);
+  const participants = content.seats.map((one) => ({ ...one, value: one.value && bytesOf(one.value) }));
+  const confirmed = confirmKeys(participants, new Map(Object.entries(ids.keys)));
+  requireSignatures(content, bytesOf(content.question), participants);
   // A hub could otherwise forge an answer by claiming that its schema has changed it.
   const corrections = correctionsIn(content.verdict && bytesOf(content.verdict)).map((one) =>
     confirmed[one.seat] ? { ...one, value: undefined } : one,
   );
-  const round = roundOf<Answer>(name, { id, end, seats, verdict: encodeLarge('The verdict', corrections) });
-  const altered = answersOf({ seats })
+  const round = roundOf<Answer>(name, {
+    id,
+    end,
+    seats: participants,
+    verdict: encodeLarge('The verdict', corrections),
+  });
+  const altered = answersOf({ seats: participants })
     .map((original, seat) => ({ seat, original }))
     .filter(({ seat, original }) => Buffer.compare(encodeHeld(original), encodeHeld(round.answers[seat])) !== 0);
-  const erased = seats.filter(({ why }) => why === 'erased').length;
+  const erased = participants.filter(({ why }) => why === 'erased').length;
   return Object.assign(round, {
     run,
     question: decoded(bytesOf(content.question)),
@@ -124,7 +129,7 @@ export function verifyRound<Answer = unknown>(
     altered,
     erased,
     isSealed: content.sealed === true,
-    unconfirmed: seats.filter((_, index) => !confirmed[index]).map(participantOf),
+    unconfirmed: participants.filter((_, index) => !confirmed[index]).map(participantOf),
     ...(home !== undefined && { home }),
     signers,
     epoch,

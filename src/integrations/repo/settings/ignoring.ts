@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } fr
 import { basename, dirname, join, posix, relative, sep } from 'node:path';
 import { endlessBlock } from '../../../deprecated/repo-settings.ts';
 import { Checkout, realPath } from '../../sessions/checkout.ts';
-import { excludeFile, ignoreRule, isTracked, stagedAddresses, worktrees } from '../../sessions/git.ts';
+import { excludeFile, ignorePattern, isTracked, stagedAddresses, worktrees } from '../../sessions/git.ts';
 import { replace } from '../files.ts';
 import { mentionsUs } from './entries.ts';
 import { callsUs } from './settings-file.ts';
@@ -35,9 +35,9 @@ export function exposure(file: string, hasSecret: boolean, here: string): string
     }
     return `${name} is committed, and would get ${what}. To keep it out of commits: ${git} rm --cached ${path}`;
   }
-  const rule = hasSecret ? ignoreRule(root, path) : undefined;
-  if (!rule?.pattern.startsWith('!')) return undefined;
-  return `${name} would get a secret, and '${rule.pattern}' in ${rule.source} lets git add it. Remove that rule, then run this again.`;
+  const match = hasSecret ? ignorePattern(root, path) : undefined;
+  if (!match?.pattern.startsWith('!')) return undefined;
+  return `${name} would get a secret, and '${match.pattern}' in ${match.source} lets git add it. Remove that rule, then run this again.`;
 }
 
 /** Reports whether `git add` would leave the file out. */
@@ -45,7 +45,7 @@ export function isIgnored(file: string): boolean {
   const target = located(file);
   if (target === undefined) return true;
   return (
-    !isTracked(target.root, target.path) && ignoreRule(target.root, target.path)?.pattern.startsWith('!') === false
+    !isTracked(target.root, target.path) && ignorePattern(target.root, target.path)?.pattern.startsWith('!') === false
   );
 }
 
@@ -54,7 +54,7 @@ export function ignore(files: readonly string[]): void {
   for (const [root, paths] of byCheckout(files)) rewrite(root, (listed) => [...listed, ...paths]);
 }
 
-/** Removes the rules in the files' repositories that no worktree needs any more, not even for a backup. */
+/** Removes the patterns in the files' repositories that no worktree needs any more, not even for a backup. */
 export function stopIgnoring(files: readonly string[]): void {
   for (const root of byCheckout(files).keys()) {
     rewrite(root, (listed) => {
@@ -80,7 +80,7 @@ function withBackups(file: string): readonly string[] {
 }
 
 const escaped = (path: string): string => path.replace(/[\\*?[]/g, '\\$&');
-const rulesFor = (path: string): string =>
+const patternsFor = (path: string): string =>
   `/${escaped(path)}*\n/${escaped(posix.join(posix.dirname(path), `.${posix.basename(path)}`))}.sw?\n`;
 
 /** Changes the paths that our lines list. They come first in the file, so that the user's last line is left alone. */
@@ -97,7 +97,7 @@ function rewrite(root: string, change: (listed: readonly string[]) => readonly s
     .filter((line) => line.startsWith('/') && !line.endsWith('.sw?'))
     .map((line) => line.slice(1).replace(/\*$/, '').replace(/\\(.)/g, '$1'));
   const paths = [...new Set(change(listed))];
-  const block = paths.length === 0 ? '' : `${begin}\n${paths.map(rulesFor).join('')}${end}\n`;
+  const block = paths.length === 0 ? '' : `${begin}\n${paths.map(patternsFor).join('')}${end}\n`;
   const after = bom + Buffer.from(block).toString('latin1') + text.replace(blocks, '');
   if (after === before) return;
   mkdirSync(dirname(file), { recursive: true });

@@ -4,7 +4,7 @@ import type { Reducers } from '../../store/declare.ts';
 import type { Store } from '../../store/store.ts';
 import type { VerifySignature } from './barrier/reducer.ts';
 import type { ZoneParts } from './barrier/zone-relay.ts';
-import type { Route, ScopeRule, Zoning } from './scope-rules.ts';
+import type { Route, Scoping, Zoning } from './scoping.ts';
 import type { AnyStateMachine } from './state-machines/state-machines.ts';
 
 /** A primitive that adds `Methods` to `Coordination`. The published types show nothing else of it. */
@@ -52,22 +52,22 @@ interface Definition<Methods, Client extends Methods> {
   readonly reducers: (parts: ReducerParts) => Reducers;
   /** The client implements `Methods` for one group, without scopes. It may have `drain` and `stop`. */
   readonly client: (parts: ClientParts) => Client & Lifecycle;
-  /** A rule from `scope-rules.ts` for every method. Only these methods of the client reach users. */
-  readonly scopes: { readonly [Name in keyof Methods]-?: ScopeRule<Client[Name]> };
+  /** A scoping from `scoping.ts` for every method. Only these methods of the client reach users. */
+  readonly scopes: { readonly [Name in keyof Methods]-?: Scoping<Client[Name]> };
 }
 
 type Method = (...args: unknown[]) => unknown;
-type AnyRule = (route: Route<unknown[], unknown>) => Method;
+type AnyScoping = (route: Route<unknown[], unknown>) => Method;
 
 /** @internal `Methods` is the public interface, and `Client` the class that implements it. */
 export function definePrimitive<Methods, Client extends Methods = Methods>(
   definition: Definition<Methods, Client>,
 ): Primitive<Methods> {
-  // `Definition` has checked each rule against its method. A loop over them cannot keep those types.
-  const rules = Object.entries(definition.scopes) as [keyof Methods & string, AnyRule][];
+  // `Definition` has checked each scoping against its method. A loop over them cannot keep those types.
+  const scopings = Object.entries(definition.scopes) as [keyof Methods & string, AnyScoping][];
   const invoke = (on: Methods, name: keyof Methods, args: unknown[]): unknown => (on[name] as Method).apply(on, args);
-  const methodsFrom = (make: (name: keyof Methods & string, rule: AnyRule) => Method): Methods =>
-    Object.fromEntries(rules.map(([name, rule]) => [name, make(name, rule)])) as Methods;
+  const methodsFrom = (make: (name: keyof Methods & string, scoping: AnyScoping) => Method): Methods =>
+    Object.fromEntries(scopings.map(([name, scoping]) => [name, make(name, scoping)])) as Methods;
   return {
     reducers: definition.reducers,
     start(parts) {
@@ -83,8 +83,8 @@ export function definePrimitive<Methods, Client extends Methods = Methods>(
       };
     },
     scoped: ({ prefixes, newId, all, ownerOf }) =>
-      methodsFrom((method, rule) =>
-        rule({
+      methodsFrom((method, scoping) =>
+        scoping({
           method,
           prefixes,
           newId,

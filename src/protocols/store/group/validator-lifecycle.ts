@@ -17,7 +17,7 @@ import type { LogRecord, ReplicaEvent } from '../../pbft/effects.ts';
 import { decodeOutcome, decodeStable } from '../../pbft/encoding.ts';
 import { isValidator } from '../../pbft/group.ts';
 import type { RequestResult } from '../../pbft/replicated.ts';
-import { type CoordinationMachine, RulesNotLoadedError } from '../machine/machine.ts';
+import { type CoordinationMachine, FormatNotLoadedError } from '../machine/machine.ts';
 import type { GroupAnnouncements } from './announcements.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 import type { EventServer } from './event-server.ts';
@@ -43,7 +43,7 @@ export interface LifecycleParts {
   readonly makeMachine: (tree?: RowTree) => CoordinationMachine;
   /** Replaces `makeMachine` for a replica without a checkpoint, and for one whose machine has thrown `met`. */
   readonly loadMachine?:
-    | ((tree: RowTree, met: RulesNotLoadedError | undefined) => Promise<CoordinationMachine>)
+    | ((tree: RowTree, met: FormatNotLoadedError | undefined) => Promise<CoordinationMachine>)
     | undefined;
   /** Opens this node's validator log. Rejects if the node may not or cannot have one. */
   readonly openLog: (definition: GroupDefinition) => Promise<WriteAheadLog>;
@@ -92,7 +92,7 @@ export class ValidatorLifecycle {
   #isStopped = false;
   /** When damage was last found, on the monotonic clock. */
   #damagedAt: number | undefined;
-  #met: RulesNotLoadedError | undefined;
+  #met: FormatNotLoadedError | undefined;
   /** The change that wins among the recent votes, and the monotonic time until which it prevails. */
   #leading: { readonly change: string; readonly until: number } | undefined;
   /** The last outranked vote. It is seconded later, unless its voter votes again or a change is decided. */
@@ -250,7 +250,7 @@ export class ValidatorLifecycle {
 
   /** Returns true if the validator must start again, with a machine that reads the state which caused this error. */
   #beginsMigration(error: unknown): boolean {
-    if (!(error instanceof RulesNotLoadedError) || error.message === this.#met?.message) return false;
+    if (!(error instanceof FormatNotLoadedError) || error.message === this.#met?.message) return false;
     this.#met = error;
     this.#validator?.stop();
     this.#validator = undefined;

@@ -114,8 +114,8 @@ const featuresByFormat = Array.from({ length: newestFormat + 1 }, (_, format) =>
 export const featuresOf = (format: number): Features => featuresByFormat[format] as Features;
 
 /** Thrown by `restore`. The owner of the machine then starts again with one that has these rules (`migrate/load.ts`). */
-export class RulesNotLoadedError extends Error {
-  override readonly name = 'RulesNotLoadedError';
+export class FormatNotLoadedError extends Error {
+  override readonly name = 'FormatNotLoadedError';
   readonly format: number;
 
   constructor(format: number) {
@@ -126,7 +126,7 @@ export class RulesNotLoadedError extends Error {
 
 /** Throws unless a snapshot in this format has today's shape. Format 1 names none. */
 export function requireReadable(format = 1): void {
-  if (format === 1) throw new RulesNotLoadedError(format);
+  if (format === 1) throw new FormatNotLoadedError(format);
   if (format >= 4 && format <= newestFormat) return;
   throw new Error(
     `Another version of Quorate wrote the agreed state in format ${format}, and this one reads formats 1 and 4 to ${newestFormat}. Run that version, or see docs/contributing/compatibility.md.`,

@@ -31,7 +31,7 @@ import { type RenewSession, renewSession } from './sessions.ts';
 import { name, node, whole } from './shapes.ts';
 import { readSnapshot } from './snapshot.ts';
 
-export { RulesNotLoadedError } from './formats.ts';
+export { FormatNotLoadedError } from './formats.ts';
 export type { MachineEvent } from './sequencer.ts';
 export { rowsRootOf } from './snapshot.ts';
 

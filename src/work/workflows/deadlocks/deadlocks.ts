@@ -13,7 +13,7 @@ import { OwnContext } from '../../../base/runtime/own-context.ts';
 import { isExpected, parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
 import type { Homes } from '../../homes/homes.ts';
 import type { DeadlockWatch, WaitingRun } from '../flow-services.ts';
-import { parseLabel } from '../journal/rows/wait-rules.ts';
+import { parseLabel } from '../journal/rows/waits.ts';
 import { contendedPage } from '../journal/wait-for.ts';
 import type { WaitKind } from '../wait-kind.ts';
 import { type Deadlock, type Grade, type Stored, stored, WaitGraph } from './graph.ts';

@@ -14,7 +14,7 @@ import type { ReadOptions } from '../../../protocols/store/options.ts';
 import type { Store } from '../../../protocols/store/store.ts';
 import type { Homes } from '../../homes/homes.ts';
 import { maxCycleNames } from '../journal/commands.ts';
-import { parseLabel, type Target } from '../journal/rows/wait-rules.ts';
+import { parseLabel, type Target } from '../journal/rows/waits.ts';
 import { type WaitsPage, waitsPage } from '../journal/wait-for.ts';
 import { type Awaited, defaultDeadlineMs, type WaitKind } from '../wait-kind.ts';
 import type { LiveWaits, PlainCall } from './live-waits.ts';

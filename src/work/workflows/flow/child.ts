@@ -4,7 +4,7 @@ import { invalid } from '../../../base/checks/arguments.ts';
 import type { Value } from '../../../base/value.ts';
 import { encodeInput } from '../../../protocols/store/store.ts';
 import { rootName, unitOf } from '../../homes/names.ts';
-import { kindAbove } from '../../host-rules.ts';
+import { kindAbove } from '../../host-lists.ts';
 import type { ChildOptions, StepContext } from '../calls.ts';
 import { decoded } from '../failures.ts';
 import type { Execution } from '../run/execution.ts';
@@ -52,7 +52,7 @@ export function callChild(
 function requireSameHome({ id, run }: Execution, childId: string): void {
   const { store } = run;
   // A single process has only the root, and still refuses what a site would.
-  const isAway = store.home !== rootName || store.services?.homes.ruleOf(kindAbove(id)) === 'zone';
+  const isAway = store.home !== rootName || store.services?.homes.schemeOf(kindAbove(id)) === 'zone';
   if (unitOf(id) === unitOf(childId) || !(isAway || hasHome(store, childId))) return;
   const problem = isAway ? `must begin with '${unitOf(id)}/', which says where this run lives` : 'names another home';
   throw invalid(`The child '${childId}' cannot be started`, {

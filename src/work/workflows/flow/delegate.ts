@@ -12,7 +12,7 @@ import { encodeFailure, failureIn } from '../failures.ts';
 import type { FlowServices } from '../flow-services.ts';
 import { heldUp } from '../handles/delays.ts';
 import { refusalError } from '../journal/refusals.ts';
-import { labelOf } from '../journal/rows/wait-rules.ts';
+import { labelOf } from '../journal/rows/waits.ts';
 import { delegationReply, standInWorkflow, standingsReply } from '../journal/stand-in-commands.ts';
 import { inRun } from '../run/tenure.ts';
 import type { WaitKind } from '../wait-kind.ts';

@@ -7,7 +7,7 @@ import { forwarded } from '../../../base/forwarding.ts';
 import { sharedGetter } from '../../../base/runtime/shared-getter.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
-import { kindAbove } from '../../host-rules.ts';
+import { kindAbove } from '../../host-lists.ts';
 import type { ChildOptions, Flow } from '../calls.ts';
 import { calledInStep, replaysForever } from '../failures.ts';
 import type { Written } from '../journal/commands.ts';

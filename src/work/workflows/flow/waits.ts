@@ -14,7 +14,7 @@ import { reviveThrown } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
 import { abortCode, encodeFailure, tooManyUnread, waitedTooLong, waitsOverlap, withdrawn } from '../failures.ts';
 import { maxUnread } from '../journal/commands.ts';
-import { isOfKind, labelOf } from '../journal/rows/wait-rules.ts';
+import { isOfKind, labelOf } from '../journal/rows/waits.ts';
 import type { Execution } from '../run/execution.ts';
 import type { Call } from '../run/tenure.ts';
 import type { WaitKind } from '../wait-kind.ts';

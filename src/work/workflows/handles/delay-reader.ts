@@ -13,7 +13,7 @@ import { type Activity, activitiesSchema } from '../journal/activity.ts';
 import { maxActivities } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
 import { definedSchema, foundSchema, type Head, versionsSchema } from '../journal/replies.ts';
-import { parseLabel, type Target } from '../journal/rows/wait-rules.ts';
+import { parseLabel, type Target } from '../journal/rows/waits.ts';
 import type { Delay as Delayed, OpenWait, WaitKind, WaitReader } from '../wait-kind.ts';
 import * as delays from './delays.ts';
 import { loadIfKept } from './journal-pages.ts';

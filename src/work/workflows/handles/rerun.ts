@@ -7,7 +7,7 @@ import type { Value } from '../../../base/value.ts';
 import type { StuckReason } from '../failures.ts';
 import type { Entry } from '../journal/commands.ts';
 import type { Head } from '../journal/replies.ts';
-import { parseLabel } from '../journal/rows/wait-rules.ts';
+import { parseLabel } from '../journal/rows/waits.ts';
 import type { WaitKind } from '../wait-kind.ts';
 import { listingOf } from './steps.ts';
 

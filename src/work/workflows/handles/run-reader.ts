@@ -16,7 +16,7 @@ import {
   listSchema,
   questionSchema,
 } from '../journal/replies.ts';
-import { parseLabel } from '../journal/rows/wait-rules.ts';
+import { parseLabel } from '../journal/rows/waits.ts';
 import type { Delay, WaitKind } from '../wait-kind.ts';
 import type { ListRunsOptions, WorkflowStatus, WorkflowWait } from '../workflows.ts';
 import { DelayReader, type ReaderStore } from './delay-reader.ts';

@@ -6,7 +6,7 @@ import type { Value } from '../../../base/value.ts';
 import { type CommandClient, orderingOptions } from '../../../protocols/store/store.ts';
 import { decoded, failureOf } from '../failures.ts';
 import { type Entry, isLargeValue } from '../journal/commands.ts';
-import { parseLabel } from '../journal/rows/wait-rules.ts';
+import { parseLabel } from '../journal/rows/waits.ts';
 import type { Shown } from '../run/jobs.ts';
 import type { WorkflowStep } from '../step.ts';
 import type { WaitKind } from '../wait-kind.ts';

@@ -7,7 +7,7 @@ import { bytes, integer, type RowReader } from '../../../protocols/store/declare
 import type { JournalWaits } from './rows/change.ts';
 import { findRun, isHalted, isOutOfQueue, type Run, readRun, stateOf } from './rows/run.ts';
 import { children, doubts, entries, open, part } from './rows/tables.ts';
-import { parseLabel } from './rows/wait-rules.ts';
+import { parseLabel } from './rows/waits.ts';
 
 const activitySchema = v.object({
   /** The latest `retrying` note of an open step. */

@@ -8,7 +8,7 @@ import { add, entryAt } from './rows/entries.ts';
 import { indexIn, waitIdOf } from './rows/questions.ts';
 import type { Run } from './rows/run.ts';
 import { asked, labels, part, waits } from './rows/tables.ts';
-import { approvals, isOfKind, labelOf, parseLabel } from './rows/wait-rules.ts';
+import { approvals, isOfKind, labelOf, parseLabel } from './rows/waits.ts';
 import type { Signal } from './signals.ts';
 
 /** The pending approvals in a refusal are the oldest among this many. */

@@ -16,7 +16,7 @@ import { add, entryAt } from './rows/entries.ts';
 import type { Budget } from './rows/part.ts';
 import { hasPartRows, hasStopped, mayReopen, payerOf, type Run } from './rows/run.ts';
 import { callees, children, holdings, mailRows, part, runRows } from './rows/tables.ts';
-import { approvals, isOfKind } from './rows/wait-rules.ts';
+import { approvals, isOfKind } from './rows/waits.ts';
 
 /** What visiting a child costs, if deleting a row costs 1. */
 const childCost = 4;

@@ -1,5 +1,5 @@
 /**
- * What runs hold in other reducers: a lock, for example, or a vote that they have opened (`WaitRules.holdings`).
+ * What runs hold in other reducers: a lock, for example, or a vote that they have opened (`JournalWait.holdings`).
  * A run takes each with a wait, which that reducer answers. A holding has no lease, so it stays through sleep and crashes.
  *
  * Invariant: a holding is freed when its wait fails, when an entry `frees` it, or when its run ends.
@@ -14,7 +14,7 @@ import type { Change } from './rows/change.ts';
 import { add, isStale, watchTimeouts } from './rows/entries.ts';
 import { payerOf, type Run } from './rows/run.ts';
 import { calls, doubts, holdings, part } from './rows/tables.ts';
-import type { Holding } from './rows/wait-rules.ts';
+import type { Holding } from './rows/waits.ts';
 
 /** `journal.hold` accepts only the commands that a kind of wait declares. */
 const holdingOf = ({ declared }: Change, command: string): Holding =>

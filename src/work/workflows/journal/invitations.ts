@@ -2,7 +2,7 @@
 import { noNode } from '../../../base/identity/node-id.ts';
 import { table } from '../../../protocols/store/declare.ts';
 import { newcomers } from '../../gone.ts';
-import { kindAbove } from '../../host-rules.ts';
+import { kindAbove } from '../../host-lists.ts';
 import { lossOf } from './invitees.ts';
 import type { Change } from './rows/change.ts';
 import { payerOf, type Run } from './rows/run.ts';

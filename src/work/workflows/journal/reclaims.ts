@@ -3,8 +3,8 @@
  * begins a *term*, whose number is above all earlier tokens. A home is *awaited* until it has reported in that term.
  */
 import { noNode } from '../../../base/identity/node-id.ts';
+import { idOfCall } from '../../../protocols/coordination/primitives/locks/core.ts';
 import { grace, graceMs, graceTopic } from '../../../protocols/coordination/primitives/locks/grace.ts';
-import { idOfCall } from '../../../protocols/coordination/primitives/locks/rules.ts';
 import { type LockEntry, LockReader } from '../../../protocols/coordination/primitives/locks/store.ts';
 import { type RowContext, type RowReader, table } from '../../../protocols/store/declare.ts';
 import { findRun, type Run } from './rows/run.ts';

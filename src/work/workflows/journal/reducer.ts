@@ -87,7 +87,7 @@ import { linePrefix } from './rows/lines.ts';
 import { findRun, hasPartRows, hasStopped, isOneWay, payerOf, type Run, readRun } from './rows/run.ts';
 import { callees, calls, part, spent } from './rows/tables.ts';
 import { firstOpenOf } from './rows/turns.ts';
-import { events, labelOf } from './rows/wait-rules.ts';
+import { events, labelOf } from './rows/waits.ts';
 import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
 import { continueAsNew, invalidateSources, recordCalls, rerun, start, startCall } from './starts.ts';

@@ -5,7 +5,7 @@ import type { Change } from './rows/change.ts';
 import { add, entryAt, makesLarge } from './rows/entries.ts';
 import { mailboxOf, payerOf, type Run } from './rows/run.ts';
 import { labels, mail, part, senders, signals } from './rows/tables.ts';
-import { events, isOfKind } from './rows/wait-rules.ts';
+import { events, isOfKind } from './rows/waits.ts';
 
 export interface Signal {
   /** `event <name>`. */

@@ -21,7 +21,7 @@ import { findRun, type Run, readRun, stateOf } from './rows/run.ts';
 import { delegationOf, held } from './rows/stand-in-rows.ts';
 import { calls, children, halted, holdings, open, part, waits } from './rows/tables.ts';
 import { firstOpenOf } from './rows/turns.ts';
-import { parseLabel, type Target, targetSchema } from './rows/wait-rules.ts';
+import { parseLabel, type Target, targetSchema } from './rows/waits.ts';
 import { standInWorkflow } from './stand-in-commands.ts';
 
 export const waitsPage = v.object({

@@ -5,7 +5,7 @@
 
 import type { Telemetry, TraceContext } from '../../../base/reporting/telemetry.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
-import { kindAbove } from '../../host-rules.ts';
+import { kindAbove } from '../../host-lists.ts';
 import { failureIn } from '../failures.ts';
 import { isLargeValue } from '../journal/commands.ts';
 import type { Outgoing } from '../journal/rows/message.ts';

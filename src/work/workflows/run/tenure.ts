@@ -11,7 +11,7 @@ import type { Value } from '../../../base/value.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import type { HeldLock, Sent, Store } from '../../../protocols/store/store.ts';
 import { zoneIn } from '../../homes/names.ts';
-import { kindAbove } from '../../host-rules.ts';
+import { kindAbove } from '../../host-lists.ts';
 import type { StepContext, StepOptions } from '../calls.ts';
 import { notOwner } from '../failures.ts';
 import type { FlowServices, WaitingRun } from '../flow-services.ts';
@@ -60,7 +60,7 @@ export type RunStore = Store & {
 
 /** Returns the home that `scope: 'home'` means in a run. Throws `INVALID_ARGUMENT` if it has none. */
 export function zoneOfRun({ services }: RunStore, id: string): string {
-  if (services?.homes.ruleOf(kindAbove(id)) === 'zone') return zoneIn(id);
+  if (services?.homes.schemeOf(kindAbove(id)) === 'zone') return zoneIn(id);
   throw invalid(`Run '${id}' has no home in its key`, {
     scope: "can be 'home' only in the calls of a kind with home: 'byKey'",
   });
@@ -68,7 +68,7 @@ export function zoneOfRun({ services }: RunStore, id: string): string {
 
 /** Whether a name is below a kind that has a rule of homes. */
 export const hasHome = ({ services }: RunStore, name: string): boolean =>
-  services?.homes.ruleOf(kindAbove(name)) !== undefined;
+  services?.homes.schemeOf(kindAbove(name)) !== undefined;
 
 /** A run that the validators have assigned to this node, with the token that fences its writes. */
 export interface OwnedRun extends RunTerms, Pick<Head, 'workflow'> {

@@ -3,7 +3,7 @@ import { viewFrom } from '../../../protocols/coordination/primitives/auctions/an
 import { longestMs } from '../../../protocols/coordination/primitives/auctions/config.ts';
 import type { AuctionView } from '../../../protocols/coordination/primitives/auctions/record.ts';
 import { isPerson } from '../../../protocols/coordination/primitives/voices.ts';
-import { gatheringOf, type Target } from '../journal/rows/wait-rules.ts';
+import { gatheringOf, type Target } from '../journal/rows/waits.ts';
 import type { WaitKind } from '../wait-kind.ts';
 import { invitedRunOf, throughStandIn } from './proxied.ts';
 

@@ -9,10 +9,10 @@ import { parseReply, type Store } from '../../../protocols/store/store.ts';
 import { agentsThatAre } from '../../gone-queries.ts';
 import type { Homes } from '../../homes/homes.ts';
 import { zoneIn } from '../../homes/names.ts';
-import { kindAbove } from '../../host-rules.ts';
+import { kindAbove } from '../../host-lists.ts';
 import { askMs } from '../deadlocks/graph.ts';
 import { delay } from '../handles/delays.ts';
-import { gatheringOf } from '../journal/rows/wait-rules.ts';
+import { gatheringOf } from '../journal/rows/waits.ts';
 import type { Delay, OpenWait, WaitKind, WaitReader } from '../wait-kind.ts';
 import { throughStandIn } from './proxied.ts';
 
@@ -65,7 +65,7 @@ async function explain({ run, name, plain }: OpenWait, reader: WaitReader): Prom
   const at = (id: string) =>
     reader.once(`barrier ${id}`, () => readAbsentees(reader, homes, id).catch(ignoring(isQuorateError)));
   // A label does not have the scope, so the barrier may be that of the run's home, or of the mesh.
-  const ofHome = homes.ruleOf(kindAbove(run)) === 'zone' ? await at(`zone/${zoneIn(run)}/${name}`) : undefined;
+  const ofHome = homes.schemeOf(kindAbove(run)) === 'zone' ? await at(`zone/${zoneIn(run)}/${name}`) : undefined;
   const found = ofHome?.arrived.includes(agentBehind(run) ?? run) ? ofHome : ((await at(name)) ?? ofHome);
   return found && delay('barrier', `${plain.message} Missing: ${found.names.join(', ')}.`);
 }

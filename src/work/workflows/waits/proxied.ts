@@ -1,7 +1,7 @@
 /** What the waits have in common that involve a run in another home: a stand-in, or an invited agent's answer. */
 import { hash } from 'node:crypto';
 import { runIdOf } from '../../../base/access/owned-ids.ts';
-import type { Holding } from '../journal/rows/wait-rules.ts';
+import type { Holding } from '../journal/rows/waits.ts';
 
 /** What a run in a home holds while its stand-in takes the thing itself in the root. */
 export const throughStandIn: Holding = {

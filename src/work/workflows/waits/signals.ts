@@ -1,6 +1,6 @@
 /** The waits of `flow.event` and `flow.approval`. Anybody may end one, by a request to its run. */
 import { abortCode } from '../failures.ts';
-import { approvals, events } from '../journal/rows/wait-rules.ts';
+import { approvals, events } from '../journal/rows/waits.ts';
 import type { WaitKind } from '../wait-kind.ts';
 
 const unanswered = ['TIMED_OUT', abortCode];

@@ -3,7 +3,7 @@ import type { ProposalRecord } from '../../../protocols/coordination/primitives/
 import { fetchRecord } from '../../../protocols/coordination/primitives/proposals/queries.ts';
 import { count } from '../../../protocols/coordination/primitives/proposals/tally.ts';
 import { isPerson } from '../../../protocols/coordination/primitives/voices.ts';
-import { gatheringOf, type Target } from '../journal/rows/wait-rules.ts';
+import { gatheringOf, type Target } from '../journal/rows/waits.ts';
 import { spareAmong, type WaitKind } from '../wait-kind.ts';
 import { invitedRunOf, throughStandIn } from './proxied.ts';
 

@@ -53,7 +53,7 @@ function scene(format?: number) {
   );
   const root = { name: '', store: { client } };
   const search = new AgentSearch({
-    homes: { root, all: () => [root], ruleOf: () => undefined } as unknown as Homes,
+    homes: { root, all: () => [root], schemeOf: () => undefined } as unknown as Homes,
     registry: { lookup: () => undefined, query: () => [] },
     kinds: { has: () => true, names: () => [], hosts: { of: () => [], serving: () => [] } },
   });

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { joinGuards, requireGuards } from '../../../../src/agents/shared/guard/guard.ts';
-import { maxRulesOfNode } from '../../../../src/agents/shared/policy/host-commands.ts';
+import { maxHostListsOfNode } from '../../../../src/agents/shared/policy/host-commands.ts';
 import { fencedAfter } from '../../../../src/agents/shared/states/version-vector.ts';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
@@ -178,7 +178,7 @@ describe('a rule', () => {
 
   it('is one of a limited number for each node, and all are read in pages', () => {
     const { ask, set } = rig();
-    for (let n = 0; n < maxRulesOfNode; n++) set('a', ['a'], `kind-${n}`);
+    for (let n = 0; n < maxHostListsOfNode; n++) set('a', ['a'], `kind-${n}`);
     expect([set('a', ['a'])[0], set('a', ['a', 'b'], 'kind-0'), set('b', ['b'])]).toEqual([
       'LIMIT_EXCEEDED',
       [undefined],
@@ -189,7 +189,7 @@ describe('a rule', () => {
       kinds.push(...page.rules.map(([kind]: [string]) => kind));
       if (page.next === undefined) break;
     }
-    expect(new Set(kinds).size).toBe(maxRulesOfNode + 1);
+    expect(new Set(kinds).size).toBe(maxHostListsOfNode + 1);
   });
 
   it('is unknown in format 7', () => {

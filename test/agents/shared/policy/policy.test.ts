@@ -2,10 +2,10 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type Evidence, type Policy, policyOf } from '../../../../src/agents/shared/policy/policy.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
-import type { HomeRule } from '../../../../src/work/homes/names.ts';
+import type { HomeScheme } from '../../../../src/work/homes/names.ts';
 
 const nodes = ['a', 'b', 'c'] as NodeId[];
-const rules: HomeRule[] = ['zone', 'spread'];
+const rules: HomeScheme[] = ['zone', 'spread'];
 const maybe = <T>(some: fc.Arbitrary<T>) => fc.oneof(fc.constant(undefined), some);
 const refusal = maybe(fc.constant('The root says no.'));
 const home = maybe(fc.constantFrom(...rules));
@@ -56,7 +56,8 @@ test('nothing overrides a row of the root', () => {
   );
   implies(
     ({ root }) => root.home,
-    ({ root }, policy) => policy.home === root.home && policy.isConfirmed && !policy.isDoubted && !policy.owedRules[0],
+    ({ root }, policy) =>
+      policy.home === root.home && policy.isConfirmed && !policy.isDoubted && !policy.owedSchemes[0],
   );
 });
 
@@ -69,7 +70,7 @@ test('hearsay gives no home to a kind that has hosts, or may have', () => {
 
 test('an assumed rule was not refused, is owed to the root, and waits while it is fresh', () => {
   implies(isAssumed, ({ root }, { home }) => !root.refusals[home!] && !(root.isStranded && home === 'zone'));
-  implies(isAssumed, (_, { home, owedRules }) => owedRules.some(({ rule }) => rule === home));
+  implies(isAssumed, (_, { home, owedSchemes }) => owedSchemes.some(({ scheme }) => scheme === home));
   implies(isAssumed, ({ heard }, { isDoubted }) => isDoubted === heard.isFresh);
 });
 
@@ -80,7 +81,7 @@ test('a node vouches only for a rule that a root has had, and has not removed', 
   );
   implies(
     ({ root }) => root.wasUnset,
-    (_, { owedRules }) => owedRules.every(({ isRecalled }) => !isRecalled),
+    (_, { owedSchemes }) => owedSchemes.every(({ isRecalled }) => !isRecalled),
   );
 });
 
@@ -92,7 +93,7 @@ test('without the root, a memory beats the own definition, which beats those of 
     cutOff,
   );
   implies(
-    ({ heard, definition }) => !heard.recalled[0] && heard.claimed.includes(definition?.home as HomeRule),
+    ({ heard, definition }) => !heard.recalled[0] && heard.claimed.includes(definition?.home as HomeScheme),
     ({ definition }, { home }) => home === definition?.home,
     cutOff,
   );
@@ -106,8 +107,8 @@ test('without the root, a memory beats the own definition, which beats those of 
 test('only the nodes that a refusal concerns ask again', () => {
   implies(
     ({ root, heard }) => !root.home && root.refusals.zone && heard.claimed.includes('zone'),
-    ({ root, definition }, { owedRules }) =>
-      owedRules.some(({ rule }) => rule === 'zone') === (definition?.home === 'zone' || root.isStranded),
+    ({ root, definition }, { owedSchemes }) =>
+      owedSchemes.some(({ scheme }) => scheme === 'zone') === (definition?.home === 'zone' || root.isStranded),
   );
 });
 

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { ignoring } from '../../../../src/base/catching.ts';
 import { encodeReference } from '../../../../src/base/encoding/value-reference.ts';
 import { QuorateError } from '../../../../src/base/errors.ts';
-import { covers, intersection, type Rule } from '../../../../src/features/links/mirrors/rules.ts';
+import { covers, intersection, type Rule } from '../../../../src/features/links/mirrors/patterns.ts';
 import type { CopyParts } from '../../../../src/features/links/mirrors/site/map-copy.ts';
 import { runs, size } from '../../../simulation/seeds.ts';
 import { Pair } from './rig.ts';

@@ -1,7 +1,7 @@
 /** The compiler checks most of this: each `@ts-expect-error` fails `npm run types` if its line is accepted. */
 import { expect, it } from 'vitest';
 import { definePrimitive } from '../../../../src/protocols/coordination/primitives/primitive.ts';
-import { byName, byPrefix, handleByName } from '../../../../src/protocols/coordination/primitives/scope-rules.ts';
+import { byName, byPrefix, handleByName } from '../../../../src/protocols/coordination/primitives/scoping.ts';
 import { defineRefusals } from '../../../../src/protocols/store/client/answers.ts';
 
 interface Notes {

@@ -1,51 +1,55 @@
-/** Tells each site the heads of what it mirrors. Sites with the same rule share its listing, and a change wakes only those. */
+/** Tells each site the heads of what it mirrors. Sites with the same pattern share its listing, and a change wakes only those. */
 import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { type Clock, pause } from '../../../../base/runtime/clock.ts';
+import type { Pattern, Sort } from '../patterns.ts';
 import { byId, checkCount, digestOfListing, type Head, type Listing } from '../protocol.ts';
-import type { Rule, Sort } from '../rules.ts';
 import { Wakeup } from '../wakeup.ts';
 
 /** Changes that follow each other within this time travel together. */
 const gatherMs = 1_000;
 
 interface Shared {
-  readonly rule: Rule;
+  readonly rule: Pattern;
   readonly sites: Set<Wakeup>;
   heads?: Promise<readonly Head[]> | undefined;
 }
 
-const keyOf = ([sort, name, isPrefix]: Rule): string => `${sort} ${isPrefix} ${name}`;
+const keyOf = ([sort, name, isPrefix]: Pattern): string => `${sort} ${isPrefix} ${name}`;
 
 export class Listings {
   readonly #clock: Clock;
-  readonly #list: (rule: Rule) => Promise<readonly Head[]>;
-  readonly #byRule = new Map<string, Shared>();
+  readonly #list: (pattern: Pattern) => Promise<readonly Head[]>;
+  readonly #byPattern = new Map<string, Shared>();
 
-  constructor(clock: Clock, list: (rule: Rule) => Promise<readonly Head[]>) {
+  constructor(clock: Clock, list: (pattern: Pattern) => Promise<readonly Head[]>) {
     this.#clock = clock;
     this.#list = list;
   }
 
   onChange(sort: Sort, name: string): void {
-    outdate(this.#byRule.get(keyOf([sort, name, false])));
+    outdate(this.#byPattern.get(keyOf([sort, name, false])));
     for (let length = 0; length <= name.length; length++) {
-      outdate(this.#byRule.get(keyOf([sort, name.slice(0, length), true])));
+      outdate(this.#byPattern.get(keyOf([sort, name.slice(0, length), true])));
     }
   }
 
   onGap(): void {
-    for (const shared of this.#byRule.values()) outdate(shared);
+    for (const shared of this.#byPattern.values()) outdate(shared);
   }
 
   /** Yields a full listing, unless `digest` shows that the site has it, and then each change. */
-  async *follow(rules: readonly Rule[], digest: number, signal: AbortSignal): AsyncGenerator<Listing> {
-    checkCount(rules.length);
+  async *follow(patterns: readonly Pattern[], digest: number, signal: AbortSignal): AsyncGenerator<Listing> {
+    checkCount(patterns.length);
     const wakeup = new Wakeup();
-    const all = rules.map((rule) => getOrInsert(this.#byRule, keyOf(rule), () => ({ rule, sites: new Set<Wakeup>() })));
+    const all = patterns.map((pattern) =>
+      getOrInsert(this.#byPattern, keyOf(pattern), () => ({ rule: pattern, sites: new Set<Wakeup>() })),
+    );
     for (const { sites } of all) sites.add(wakeup);
     try {
       let sent = await this.#read(all);
-      yield this.#dated(digestOfListing(rules, sent) === digest ? { heads: [] } : { rules, heads: [...sent.values()] });
+      yield this.#dated(
+        digestOfListing(patterns, sent) === digest ? { heads: [] } : { rules: patterns, heads: [...sent.values()] },
+      );
       for (;;) {
         await wakeup.wait(signal);
         const present = await this.#read(all);
@@ -56,9 +60,9 @@ export class Listings {
         await pause(this.#clock, gatherMs, signal);
       }
     } finally {
-      for (const { rule, sites } of all) {
+      for (const { rule: pattern, sites } of all) {
         sites.delete(wakeup);
-        if (sites.size === 0) this.#byRule.delete(keyOf(rule));
+        if (sites.size === 0) this.#byPattern.delete(keyOf(pattern));
       }
     }
   }

@@ -4,9 +4,9 @@ import { getOrInsert, keepNewest } from '../../../../base/collections/maps.ts';
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { storedSchema } from '../../../../protocols/coordination/primitives/atoms/map-reducer.ts';
 import { type CommandClient, parseReply, unwrap } from '../../../../protocols/store/store.ts';
+import type { Pattern } from '../patterns.ts';
 import { checkCount, type Head, pieceBytes } from '../protocol.ts';
 import { headsPage, type MirrorQuery } from '../rows/requests.ts';
-import type { Rule } from '../rules.ts';
 
 /** Enough for all pages of a map with 100,000 small entries. */
 const maxAnswers = 512;
@@ -29,9 +29,9 @@ export class MapSource {
     this.#answers.clear();
   }
 
-  /** Lists the maps of a rule, and begins the logs of those that have none. */
-  async list(rule: Rule): Promise<Head[]> {
-    const [, start, isPrefix] = rule;
+  /** Lists the maps of a pattern, and begins the logs of those that have none. */
+  async list(pattern: Pattern): Promise<Head[]> {
+    const [, start, isPrefix] = pattern;
     const all: Head[] = [];
     for await (const page of this.#client.pages(
       { kind: 'map.heads', start, isPrefix },
@@ -43,7 +43,7 @@ export class MapSource {
       const names = page.heads.filter(([, head]) => head === 0).map(([name]) => name);
       if (names.length > 0) unwrap(await this.#client.repeat({ kind: 'map.track', names }));
     }
-    if (all.some(([, , head]) => head === 0)) return this.list(rule);
+    if (all.some(([, , head]) => head === 0)) return this.list(pattern);
     // These heads may be newer than the last notice of a change, so cached pages may be stale. Drop them.
     for (const [, name] of all) this.onChange(name);
     return all;

@@ -12,6 +12,7 @@ import type { Definition } from '../../../../protocols/variables/definition.ts';
 import type { MeshVariables } from '../../../../protocols/variables/mesh-variables.ts';
 import type { Home } from '../../../../work/homes/homes.ts';
 import type { LinkContext, Links } from '../../wire/links.ts';
+import { patternsOf, type Sort } from '../patterns.ts';
 import {
   changesRequest,
   differenceRequest,
@@ -24,7 +25,6 @@ import {
 } from '../protocol.ts';
 import { isMirrorable, isOfVariable } from '../rows/names.ts';
 import { changesPage, differencePage, fingerprintsPage } from '../rows/requests.ts';
-import { rulesOf, type Sort } from '../rules.ts';
 import { parcelCodec } from '../variables/parcel.ts';
 import { Intake } from './intake.ts';
 import { Listings } from './listings.ts';
@@ -45,7 +45,7 @@ export function serveMirrors(parts: HubParts): () => void {
   const { links, root, entries } = parts;
   const { client, clock, onError } = root.store;
   const maps = new MapSource(client);
-  const listings: Listings = new Listings(clock, (rule) => (rule[0] === 'maps' ? maps : variables).list(rule));
+  const listings: Listings = new Listings(clock, (pattern) => (pattern[0] === 'maps' ? maps : variables).list(pattern));
   const onChange = (name: string): void => listings.onChange('variables', name);
   const variables = new VariableSource({ clock, entries, coordination: root.coordination, onChange });
   let notices: Following | undefined;
@@ -65,9 +65,9 @@ export function serveMirrors(parts: HubParts): () => void {
   links.serve(
     headsRequest,
     oneAtATime(({ digest }, { peer, signal }) => {
-      const rules = rulesOf(peer.grant as AccessGrant).filter(([, name]) => name.length <= maxNameLength);
-      if (rules.length > 0) notices ??= watch();
-      return listings.follow(rules, digest, signal);
+      const patterns = patternsOf(peer.grant as AccessGrant).filter(([, name]) => name.length <= maxNameLength);
+      if (patterns.length > 0) notices ??= watch();
+      return listings.follow(patterns, digest, signal);
     }),
   );
   links.serve(variableRequest, async ({ name }, context) => {

@@ -11,8 +11,8 @@ import { agreementsMap } from '../../../../protocols/variables/agreed/map-agreem
 import { contributionKey, definitionKey } from '../../../../protocols/variables/entries.ts';
 import { baseKeyOf } from '../../../../protocols/variables/learning/trial-log.ts';
 import { sumsMap } from '../../../../protocols/variables/learning/trial-logs.ts';
+import type { Pattern } from '../patterns.ts';
 import { checkCount, digestOf, type Head, maxMirroredItems } from '../protocol.ts';
-import type { Rule } from '../rules.ts';
 import { editionOf } from '../variables/edition.ts';
 
 /** The rate at which one variable's editions are sent. It costs each site about 1 MB a day. */
@@ -69,7 +69,7 @@ export class VariableSource {
     for (const { outdating } of this.#published.values()) outdating.cancel();
   }
 
-  async list([, start, isPrefix]: Rule): Promise<Head[]> {
+  async list([, start, isPrefix]: Pattern): Promise<Head[]> {
     const heads: Head[] = [];
     for (const name of isPrefix ? await this.#namesWith(start) : [start]) {
       const edited = await this.read(name);

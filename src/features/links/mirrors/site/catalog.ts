@@ -10,8 +10,8 @@ import { watchMap } from '../../../../protocols/coordination/primitives/atoms/ma
 import { keyPart } from '../../../../protocols/sharing/entry-keys.ts';
 import { isExpected, unwrap } from '../../../../protocols/store/store.ts';
 import type { Home } from '../../../../work/homes/homes.ts';
+import type { Pattern, Sort } from '../patterns.ts';
 import type { Change } from '../rows/requests.ts';
-import type { Rule, Sort } from '../rules.ts';
 
 export const catalogMap = 'quorate/mirror';
 /**
@@ -48,7 +48,7 @@ export interface Parcel {
 
 export interface Records {
   /** The names that the site may read. If such a name has no item, it does not exist at the hub. */
-  readonly rules: readonly Rule[];
+  readonly rules: readonly Pattern[];
   /** `keeper` is the device that has kept the mirror current since `asOf`, if any. */
   readonly age: { readonly asOf: number; readonly keeper?: string | undefined };
   readonly [key: `item/${string}`]: Item;

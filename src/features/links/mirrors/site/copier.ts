@@ -8,6 +8,7 @@ import { Alarm } from '../../../../base/runtime/alarm.ts';
 import { Backoff } from '../../../../base/runtime/backoff.ts';
 import { delay } from '../../../../base/runtime/clock.ts';
 import { firstOf } from '../../../../base/runtime/waiting.ts';
+import { covers, intersection, type Pattern } from '../patterns.ts';
 import {
   byId,
   checkCount,
@@ -21,7 +22,6 @@ import {
   tooManyText,
   variableRequest,
 } from '../protocol.ts';
-import { covers, intersection, type Rule } from '../rules.ts';
 import { readEdition } from '../variables/edition.ts';
 import { Wakeup } from '../wakeup.ts';
 import { type Item, itemKey } from './catalog.ts';
@@ -41,7 +41,7 @@ const longestItemRetryMs = 3_600_000;
 /** What the hub had at a date. */
 interface Target {
   readonly date: number;
-  readonly rules: readonly Rule[] | undefined;
+  readonly rules: readonly Pattern[] | undefined;
   readonly heads: ReadonlyMap<string, Head>;
 }
 
@@ -122,16 +122,16 @@ export class Copier {
     return [listen(), copy().finally(() => retry.cancel())];
   }
 
-  async #copy({ rules = [], heads }: Target, signal: AbortSignal): Promise<void> {
+  async #copy({ rules: patterns = [], heads }: Target, signal: AbortSignal): Promise<void> {
     const { catalog, links } = this.#parts;
     const origin = links.origin as string;
-    const isGranted = ({ sort, name }: Item): boolean => rules.some((rule) => covers(rule, sort, name));
+    const isGranted = ({ sort, name }: Item): boolean => patterns.some((pattern) => covers(pattern, sort, name));
     const unlisted = catalog.items().filter(({ sort, name }) => !heads.has(idOf(sort, name)));
     for (const id of this.#failures.keys()) if (!heads.has(id)) this.#failures.delete(id);
 
-    // A granted name without an item reads as empty. So a rule is removed before its items, and added after them.
+    // A granted name without an item reads as empty. So a pattern is removed before its items, and added after them.
     const former = catalog.get('rules');
-    if (!isDeepStrictEqual(former, rules)) await this.#setRules(former && intersection(former, rules));
+    if (!isDeepStrictEqual(former, patterns)) await this.#setPatterns(former && intersection(former, patterns));
     for (const [index, item] of unlisted.entries()) {
       const isKept = isGranted(item) && heads.size + index < maxMirroredItems;
       await this.#retire({ ...item, isReadable: item.isReadable && isKept }, signal);
@@ -141,7 +141,7 @@ export class Copier {
       if (item?.origin === origin) continue;
       await catalog.write(itemKey(sort, name), { sort, name, isReadable: false, ...item, origin, head: 0 });
     }
-    await this.#setRules(rules);
+    await this.#setPatterns(patterns);
 
     for (const [id, [sort, name, head]] of heads) {
       const item = catalog.get(itemKey(sort, name)) as Item;
@@ -151,9 +151,9 @@ export class Copier {
     }
   }
 
-  async #setRules(rules: readonly Rule[] | undefined): Promise<void> {
+  async #setPatterns(patterns: readonly Pattern[] | undefined): Promise<void> {
     const { catalog } = this.#parts;
-    if (!isDeepStrictEqual(rules, catalog.get('rules'))) await catalog.write('rules', rules);
+    if (!isDeepStrictEqual(patterns, catalog.get('rules'))) await catalog.write('rules', patterns);
   }
 
   /** A variable that is still granted keeps its value while no node of the hub defines it, as during a deploy. */
@@ -208,9 +208,9 @@ export class Copier {
 
 const changedAgain = (): QuorateError => new QuorateError('CONFLICT', 'It has changed again while it was copied.');
 
-function withListing(target: Target, { date, rules, heads: listed }: Listing): Target {
-  const heads = byId([...(rules === undefined ? target.heads.values() : []), ...listed]);
+function withListing(target: Target, { date, rules: patterns, heads: listed }: Listing): Target {
+  const heads = byId([...(patterns === undefined ? target.heads.values() : []), ...listed]);
   for (const [id, [, , head]] of heads) if (head === 0) heads.delete(id);
   checkCount(heads.size);
-  return { date, rules: rules ?? target.rules, heads };
+  return { date, rules: patterns ?? target.rules, heads };
 }

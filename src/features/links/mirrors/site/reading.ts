@@ -5,8 +5,8 @@ import { hubName } from '../../../../base/links/links.ts';
 import type { MirrorAge } from '../../../../base/links/mirror-age.ts';
 import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
 import type { OrderingOptions } from '../../../../protocols/store/options.ts';
+import { covers, type Sort } from '../patterns.ts';
 import { isMirrorable } from '../rows/names.ts';
-import { covers, type Sort } from '../rules.ts';
 import { neverMirrored } from './age.ts';
 import { itemKey } from './catalog.ts';
 import type { SiteParts } from './parts.ts';
@@ -30,12 +30,12 @@ export class Reading {
   get state(): 'readable' | 'awaited' | 'refused' {
     const { catalog, links } = this.#parts;
     if (this.#sort === 'maps' && !isMirrorable(this.#name)) return 'refused';
-    const rules = catalog.get('rules');
-    if (rules?.some((rule) => covers(rule, this.#sort, this.#name))) {
+    const patterns = catalog.get('rules');
+    if (patterns?.some((pattern) => covers(pattern, this.#sort, this.#name))) {
       return catalog.get(itemKey(this.#sort, this.#name))?.isReadable === false ? 'awaited' : 'readable';
     }
     const grant = links.grantAt(hubName);
-    if (grant === undefined) return rules === undefined ? 'awaited' : 'refused';
+    if (grant === undefined) return patterns === undefined ? 'awaited' : 'refused';
     return allows(grant, { verb: 'read', resource: this.#sort, name: this.#name }) ? 'awaited' : 'refused';
   }
 

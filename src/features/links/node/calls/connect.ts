@@ -12,7 +12,7 @@ import { kindOfId } from '../../../../crdt/registry/record.ts';
 import type { LocalMessaging } from '../../../../protocols/messaging/local.ts';
 import type { LinkRoutes } from '../../../../protocols/messaging/router.ts';
 import type { Registry } from '../../../../protocols/registry/registry.ts';
-import { kindAbove } from '../../../../work/host-rules.ts';
+import { kindAbove } from '../../../../work/host-lists.ts';
 import type { MeshOutbox } from '../../../../work/outbox/mesh-outbox.ts';
 import type { HomeRounds } from '../../../rounds/records/home-rounds.ts';
 import { attemptCall, callPatiently, linkedRunId } from './calls.ts';
@@ -50,7 +50,7 @@ function notAcross(link: string, agent: AgentId, sort: 'cast' | 'stream'): Quora
 
 /** A site sends the hub each key that does not begin with its own name, so the mistake may be the key, not the grant. */
 function withHintOnKey({ links: { site }, homes }: LinkCallsParts, agent: AgentId, error: unknown): unknown {
-  const isOwnKind = site !== undefined && homes.ruleOf(kindAbove(agent)) === 'zone';
+  const isOwnKind = site !== undefined && homes.schemeOf(kindAbove(agent)) === 'zone';
   if (!isOwnKind || !isQuorateError(error, 'NOT_PERMITTED')) return error;
   const hint = `The keys of this site's agents begin with '${site}', and a site cannot reach another site.`;
   return new QuorateError(error.code, `${hint} ${error.message}`, error.data);

@@ -10,7 +10,7 @@ import { type FoundAgent, maxFound } from '../../../../crdt/registry/search.ts';
 import type { Homes } from '../../../../work/homes/homes.ts';
 import { homesUnder, reportAbsent } from '../../../../work/homes/listing.ts';
 import { rootName, zoneIn } from '../../../../work/homes/names.ts';
-import { kindAbove } from '../../../../work/host-rules.ts';
+import { kindAbove } from '../../../../work/host-lists.ts';
 import { emptyPage, type Page, type Range } from './pages.ts';
 import type { Peers } from './peers.ts';
 import { listAgents, type ReplyOf, searchAgents } from './requests.ts';

@@ -11,7 +11,7 @@ import type { AgentId } from '../../../../base/value.ts';
 import { isRetryable } from '../../../../protocols/store/store.ts';
 import type { Homes } from '../../../../work/homes/homes.ts';
 import { rootName } from '../../../../work/homes/names.ts';
-import { kindAbove } from '../../../../work/host-rules.ts';
+import { kindAbove } from '../../../../work/host-lists.ts';
 import { readableIn } from '../../wire/readable.ts';
 import { emptyPage, type Listed, mergedPages, type Page, prefixWithin, type Range, type SentPage } from './pages.ts';
 import type { Peers } from './peers.ts';
@@ -84,7 +84,7 @@ export class PeerSearch {
       // The other agents of a kind with a home are at other sites, which no link reaches.
       const isOfHub = (kind: string): boolean =>
         prefixWithin({ ...search, prefix }, kind) !== undefined &&
-        (this.#homes.ruleOf(kind) === undefined || start.startsWith(`${kind}/`));
+        (this.#homes.schemeOf(kind) === undefined || start.startsWith(`${kind}/`));
       return kinds?.some(isOfHub) ?? true;
     });
     return mayMatch ? [[hubName, '']] : [];

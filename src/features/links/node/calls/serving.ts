@@ -12,7 +12,7 @@ import type { Criteria } from '../../../../crdt/registry/criteria.ts';
 import { callersOf } from '../../../../node/subjects/gate.ts';
 import type { Homes } from '../../../../work/homes/homes.ts';
 import { zoneIn } from '../../../../work/homes/names.ts';
-import { kindAbove } from '../../../../work/host-rules.ts';
+import { kindAbove } from '../../../../work/host-lists.ts';
 import { answersPrefix } from '../../../../work/workflows/journal/rows/asked.ts';
 import { farName } from '../../mail/far-groups.ts';
 import type { LinkContext, LinkPeer, Links } from '../../wire/links.ts';
@@ -96,7 +96,7 @@ function demandHost(
 ): void {
   const name = agent ?? id;
   if (typeof name !== 'string' || kindAbove(name) === '') return;
-  const isUnclear = zoneIn(name) === links.site && homes.ruleOf(kindAbove(name)) === undefined;
+  const isUnclear = zoneIn(name) === links.site && homes.schemeOf(kindAbove(name)) === undefined;
   const part = typeof method === 'string' ? method : '';
   const isGranted =
     client.may({ verb: 'call', resource: 'agents', name, part }) ||

@@ -61,7 +61,7 @@ export class Reporter {
 
   #kinds(): string[] {
     const { homes } = this.#parts;
-    const hosted = [...homes.kinds()].filter((name) => homes.ruleOf(name) === 'zone' && v.is(kind, name));
+    const hosted = [...homes.kinds()].filter((name) => homes.schemeOf(name) === 'zone' && v.is(kind, name));
     return hosted.sort().slice(0, maxKinds);
   }
 }

@@ -1,5 +1,5 @@
 import { definePrimitive } from '../primitive.ts';
-import { handleByName } from '../scope-rules.ts';
+import { handleByName } from '../scoping.ts';
 import type { Atoms } from './atoms.ts';
 import { MapReducer } from './map-reducer.ts';
 import { CounterReducer, SequenceReducer } from './number-reducers.ts';

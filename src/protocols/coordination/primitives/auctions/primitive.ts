@@ -1,5 +1,5 @@
 import { definePrimitive } from '../primitive.ts';
-import { byId, byName, byPrefix, inEveryScope } from '../scope-rules.ts';
+import { byId, byName, byPrefix, inEveryScope } from '../scoping.ts';
 import type { Auctions } from './auctions.ts';
 import { OrderedAuctions } from './ordered-auctions.ts';
 import { AuctionReducer } from './reducer.ts';

@@ -1,7 +1,7 @@
 import { merged } from '../../../../base/deprecated.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import { definePrimitive } from '../primitive.ts';
-import { byId } from '../scope-rules.ts';
+import { byId } from '../scoping.ts';
 import type { BarrierOptions, Barriers } from './barrier.ts';
 import { OrderedBarriers } from './ordered-barriers.ts';
 import { BarrierReducer } from './reducer.ts';

@@ -1,4 +1,4 @@
-/** The barrier reducer: the rules of `rules.ts` on the rows of `row-barrier.ts`. */
+/** The barrier reducer: `core.ts` on the rows of `row-barrier.ts`. */
 
 import * as v from 'valibot';
 import { type NodeId, noNode } from '../../../../base/identity/node-id.ts';
@@ -27,22 +27,22 @@ import {
   watchedTopic,
 } from './commands.ts';
 import { nameSchema } from './config.ts';
-import { type Arrival, newHeader } from './generations.ts';
-import { refused } from './refusals.ts';
-import { RowBarrier } from './row-barrier.ts';
-import { continueSweep } from './row-map.ts';
 import {
   answerQuery,
-  BarrierRules,
+  BarrierCore,
   type CommandOf,
   finalResult,
   sameConfig,
   type Timer,
   type VerifySignature,
-} from './rules.ts';
+} from './core.ts';
+import { type Arrival, newHeader } from './generations.ts';
+import { refused } from './refusals.ts';
+import { RowBarrier } from './row-barrier.ts';
+import { continueSweep } from './row-map.ts';
 import { earlierPassage, noteStep } from './steps.ts';
 
-export type { VerifySignature } from './rules.ts';
+export type { VerifySignature } from './core.ts';
 
 /** The runs that wait in the present generation, with the names under which they have arrived. */
 const runs = table<[epoch: number, run: number, call: number], string>('barrier.run');
@@ -70,13 +70,13 @@ export class BarrierReducer implements RowReducer<AnyCommand, RowQuery> {
   }
 
   apply(command: AnyCommand, context: RowCommandContext): Answer {
-    const rules = new RulesOnRows(this.verify, context);
+    const core = new CoreOnRows(this.verify, context);
     const isOfRun = command.kind === 'barrier.hold' || command.kind === 'barrier.free';
-    const answer = isOfRun ? rules.applyForRun(command, context) : rules.apply(command, context.client);
+    const answer = isOfRun ? core.applyForRun(command, context) : core.apply(command, context.client);
     if (!answer.ok) return answer;
-    rules.barrier?.save();
+    core.barrier?.save();
     // A node opens the barrier before it arrives, also when others wait there. That adds only missing locations.
-    if (command.kind === 'barrier.open' && !rules.hasCreated) context.waiveQuota();
+    if (command.kind === 'barrier.open' && !core.hasCreated) context.waiveQuota();
     return answer;
   }
 
@@ -98,13 +98,13 @@ export class BarrierReducer implements RowReducer<AnyCommand, RowQuery> {
 
   expire({ key }: RowDeadline, context: RowContext): void {
     if (continueSweep(key as string, context)) return;
-    const rules = new RulesOnRows(this.verify, context);
-    rules.expire(key as string);
-    rules.barrier?.save();
+    const core = new CoreOnRows(this.verify, context);
+    core.expire(key as string);
+    core.barrier?.save();
   }
 }
 
-class RulesOnRows extends BarrierRules<RowBarrier> {
+class CoreOnRows extends BarrierCore<RowBarrier> {
   protected readonly context: RowContext & Partial<RowCommandContext>;
   protected readonly isFull = false;
   /** The one barrier that a command or deadline concerns. */

@@ -4,10 +4,10 @@ import type { RowContext } from '../../../store/declare.ts';
 import { type Payer, type RowReader, table } from '../../../store/declare.ts';
 import type { Outcome } from './commands.ts';
 import type { BarrierConfig } from './config.ts';
+import { type Timer, timerKey } from './core.ts';
 import { type Arrival, type Ended, Generations, type Header, type Lapsed, maxEnded, sharesOf } from './generations.ts';
 import type { LocationReport } from './locations.ts';
 import { type Layout, type Owner, RowMap, type Slot, sweep } from './row-map.ts';
-import { type Timer, timerKey } from './rules.ts';
 
 type Times = [d: number | undefined, l: number | undefined, f: number | undefined];
 type HeaderRow = readonly [

@@ -7,8 +7,8 @@
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { runScope } from '../../../../base/run-scope.ts';
 import { type Outcome, type StepOfArrival, tagOf } from './commands.ts';
+import type { CommandOf } from './core.ts';
 import type { RowBarrier } from './row-barrier.ts';
-import type { CommandOf } from './rules.ts';
 
 /** The tags with which each attempt of a step has arrived. */
 const arrivals = new WeakMap<object, Set<string>>();

@@ -1,6 +1,6 @@
 import { OrderedLocks } from '../locks/ordered-locks.ts';
 import { definePrimitive } from '../primitive.ts';
-import { meshWide } from '../scope-rules.ts';
+import { meshWide } from '../scoping.ts';
 import type { Claims } from './claims.ts';
 import { claimsOver } from './ordered-claims.ts';
 

@@ -1,5 +1,5 @@
 import { definePrimitive } from '../primitive.ts';
-import { byName, byPrefix, handleByName } from '../scope-rules.ts';
+import { byName, byPrefix, handleByName } from '../scoping.ts';
 import type { Grants } from './locks.ts';
 import { OrderedLocks } from './ordered-locks.ts';
 import { LockReducer } from './reducer.ts';

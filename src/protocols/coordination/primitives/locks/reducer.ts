@@ -1,5 +1,5 @@
 /**
- * Runs the rules of locks (`rules.ts`) on the machine's rows, deadlines and quota. Permits, leaderships and claims are
+ * Runs the core of locks (`core.ts`) on the machine's rows, deadlines and quota. Permits, leaderships and claims are
  * sorts of lock. Commands, tables and public types have the name `grant` for all of them.
  */
 
@@ -16,10 +16,10 @@ import type {
 } from '../../../store/declare.ts';
 import { endHolding, onSession } from '../../../store/declare.ts';
 import { type LockCommand, type LockQuery, lockCommands, lockQueries } from './commands.ts';
+import { type Continuation, LockCore, type LockHost, unconfirmedLeaseMs } from './core.ts';
 import { addEnding, endingOf, expireEndings } from './endings.ts';
 import { grace } from './grace.ts';
 import { LockQueries } from './queries.ts';
-import { type Continuation, type LockHost, LockRules, unconfirmedLeaseMs } from './rules.ts';
 import { keyOf, type LockEntry, LockReader, LockStore, payerOf } from './store.ts';
 
 /**
@@ -53,7 +53,7 @@ export class LockReducer implements RowReducer<LockCommand, LockQuery> {
 
   apply(command: LockCommand, context: RowCommandContext): Answer {
     const store = new LockStore(context.rows);
-    const answer = rulesFor(context, store).apply(command, context.client);
+    const answer = coreFor(context, store).apply(command, context.client);
     context.worked(store.claimsRead * workOfClaim);
     return answer;
   }
@@ -70,12 +70,12 @@ export class LockReducer implements RowReducer<LockCommand, LockQuery> {
   expire({ kind, key }: RowDeadline, context: RowContext): void {
     const text = String(key);
     if (kind === 'retention') expireEndings(context, text as NodeId);
-    else if (text.startsWith('[')) rulesFor(context).resume(JSON.parse(text) as Continuation);
-    else rulesFor(context).expire(text);
+    else if (text.startsWith('[')) coreFor(context).resume(JSON.parse(text) as Continuation);
+    else coreFor(context).expire(text);
   }
 
   lost(node: NodeId, epoch: number, context: RowContext): void {
-    rulesFor(context).lost(node, epoch);
+    coreFor(context).lost(node, epoch);
   }
 }
 
@@ -93,7 +93,7 @@ function setLease(id: string, until: number, context: RowCommandContext): void {
   store.save({ ...lock, until });
 }
 
-function rulesFor(context: RowContext & Partial<RowCommandContext>, store = new LockStore(context.rows)): LockRules {
+function coreFor(context: RowContext & Partial<RowCommandContext>, store = new LockStore(context.rows)): LockCore {
   const { rows, time } = context;
   const host: LockHost = {
     unconfirmedLeaseMs,
@@ -113,5 +113,5 @@ function rulesFor(context: RowContext & Partial<RowCommandContext>, store = new 
       return undefined;
     },
   };
-  return new LockRules(store, host, context);
+  return new LockCore(store, host, context);
 }

@@ -40,7 +40,7 @@ const valueBytes = bytes(maxValueBytes);
 
 const participant = v.strictObject({ agent: name, node, zone: name, weight: whole(1, maxWeight) });
 /** With `follows`, the vote also counts from the node that holds the agent by then. Records do not show that. */
-const seat = v.strictObject({ ...participant.entries, follows: since(8, v.exactOptional(v.literal(true))) });
+const elector = v.strictObject({ ...participant.entries, follows: since(8, v.exactOptional(v.literal(true))) });
 export const ruleSchema = v.union([
   v.picklist(['majority', 'unanimous']),
   v.strictObject({ quorum: whole(1, maxParticipants) }),
@@ -52,7 +52,7 @@ export const commands = v.variant('kind', [
   v.strictObject({
     kind: v.literal('proposals.open'),
     id: name,
-    participants: v.pipe(v.array(seat), v.minLength(1), v.maxLength(maxParticipants)),
+    participants: v.pipe(v.array(elector), v.minLength(1), v.maxLength(maxParticipants)),
     proposal: valueBytes,
     rule: ruleSchema,
     zones: v.pipe(v.array(name), v.maxLength(maxZones)),
@@ -126,7 +126,7 @@ export const recordSchema = v.strictObject({
 });
 export type ProposalRecord = v.InferOutput<typeof recordSchema>;
 export type ParticipantRecord = ProposalRecord['participants'][number];
-export type Seat = ParticipantRecord & { readonly follows?: true };
+export type Elector = ParticipantRecord & { readonly follows?: true };
 export type VoteRecord = NonNullable<ParticipantRecord['vote']>;
 
 export const pageSchema = v.strictObject({

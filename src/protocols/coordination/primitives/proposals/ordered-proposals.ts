@@ -24,7 +24,7 @@ import type { Decision, Proposal, Proposals, ProposeOptions, Voter } from './pro
 import { errorMessages, fetchRecord, listOpen, requireRecord } from './queries.ts';
 import { accepted } from './refusals.ts';
 import { checkTerms, invitedBy, openingOf, proposeNames } from './terms.ts';
-import { castBallot, checkBallot, requireSeat, Voters } from './voters.ts';
+import { castBallot, checkBallot, requireElector, Voters } from './voters.ts';
 
 const voteNames = { as: true, accept: true, value: true, reason: true, timeoutMs: true, signal: true } as const;
 
@@ -87,7 +87,7 @@ export class OrderedProposals implements Proposals {
     checkCall('vote', orderingArguments, { timeoutMs, signal });
     checkNames({ id, as });
     checkBallot(ballot);
-    if (isAway(this.#store, as)) await requireSeat(this.#store, id, as, { timeoutMs, signal });
+    if (isAway(this.#store, as)) await requireElector(this.#store, id, as, { timeoutMs, signal });
     await castBallot(this.#store, id, as, ballot, { timeoutMs, signal });
   }
 

@@ -1,5 +1,5 @@
 import { definePrimitive } from '../primitive.ts';
-import { byId, byName, byPrefix, inEveryScope } from '../scope-rules.ts';
+import { byId, byName, byPrefix, inEveryScope } from '../scoping.ts';
 import { OrderedProposals } from './ordered-proposals.ts';
 import type { Proposals } from './proposals.ts';
 import { ProposalsReducer } from './reducer.ts';

@@ -17,6 +17,7 @@ import {
 import {
   type AnyCommand,
   commands,
+  type Elector,
   keepDecidedMs,
   type ListQuery,
   maxKeepers,
@@ -25,11 +26,10 @@ import {
   pageSize,
   type Query,
   queries,
-  type Seat,
   type VoteRecord,
 } from './commands.ts';
+import { nodesOf, ProposalCore, type ProposalStore, type StoredProposal, voteRecord } from './core.ts';
 import { refused, tooMany } from './refusals.ts';
-import { nodesOf, ProposalRules, type ProposalStore, type StoredProposal, voteRecord } from './rules.ts';
 import {
   type Amounts,
   amountsOf,
@@ -57,7 +57,7 @@ interface Stored extends StoredProposal {
   /** Increases in opening order. */
   readonly number: number;
 }
-/** A seat that follows its agent keeps the node that was named, and has the node that has voted at its end. */
+/** An elector that follows its agent keeps the node that was named, and has the node that has voted at its end. */
 type ParticipantRow = readonly [
   position: number,
   node: NodeId,
@@ -100,22 +100,22 @@ export class ProposalsReducer implements RowReducer<AnyCommand, RowQuery> {
     const { rows, client, claimant } = context;
     const { id } = command;
     const store = new ProposalRows(context);
-    const rules = new ProposalRules(store, context);
-    if (command.kind === 'proposals.lose') return lose(command, store, rules, client);
+    const core = new ProposalCore(store, context);
+    if (command.kind === 'proposals.lose') return lose(command, store, core, client);
     const before = claimant && store.find(id);
     if (command.kind !== 'proposals.attend' && command.kind !== 'proposals.free') {
-      const answer = rules.apply(command, client);
+      const answer = core.apply(command, client);
       return answer.ok && claimant ? store.keep(store.find(id) as Stored, claimant.call, before === undefined) : answer;
     }
     if (claimant === undefined || before === undefined) return refused('NOT_FOUND', { id });
     if (command.kind === 'proposals.free') {
       const hasOpened = rows.get(keepers, [before.number, ...claimant.call]);
       rows.delete(keepers, [before.number, ...claimant.call]);
-      if (hasOpened && rows.first(keepers, [before.number]) === undefined) rules.withdraw(before);
+      if (hasOpened && rows.first(keepers, [before.number]) === undefined) core.withdraw(before);
       return done();
     }
-    const seat = rules.seatOf(before, command.agent, client);
-    if ('ok' in seat) return seat;
+    const elector = core.electorOf(before, command.agent, client);
+    if ('ok' in elector) return elector;
     if (before.header.state !== 'open') return refused('NOT_PERMITTED', { id, reason: 'decided' });
     rows.put(attendees, [before.number, command.agent], claimant.call, payerOf(before));
     return done();
@@ -137,7 +137,7 @@ export class ProposalsReducer implements RowReducer<AnyCommand, RowQuery> {
   expire({ at, key, kind }: RowDeadline, context: RowContext): void {
     const store = new ProposalRows(context);
     const found = store.find(key as string) as Stored;
-    if (kind === 'timer') new ProposalRules(store, context).expire(found);
+    if (kind === 'timer') new ProposalCore(store, context).expire(found);
     else if (context.rows.first(keepers, [found.number]) !== undefined)
       context.schedule({ at: context.time + keepDecidedMs, key, kind: 'retention' }, payerOf(found));
     else if (kind === 'spare') store.remove(found);
@@ -153,14 +153,14 @@ export class ProposalsReducer implements RowReducer<AnyCommand, RowQuery> {
 function lose(
   { id, agent }: AnyCommand & { kind: 'proposals.lose' },
   store: ProposalRows,
-  rules: ProposalRules<Stored>,
+  core: ProposalCore<Stored>,
   client: NodeId,
 ): Answer {
   const proposal = store.find(id);
   if (proposal?.header.state !== 'open') return done();
-  const seat = client === noNode ? store.participant(proposal, agent) : rules.seatOf(proposal, agent, client);
-  if (seat !== undefined && 'ok' in seat) return seat;
-  if (seat !== undefined && seat.vote === undefined && !store.lose(proposal, seat)) rules.reject(proposal);
+  const elector = client === noNode ? store.participant(proposal, agent) : core.electorOf(proposal, agent, client);
+  if (elector !== undefined && 'ok' in elector) return elector;
+  if (elector !== undefined && elector.vote === undefined && !store.lose(proposal, elector)) core.reject(proposal);
   return done();
 }
 
@@ -175,14 +175,15 @@ export class ProposalRows implements ProposalStore<Stored> {
     return this.#context.rows.get(proposals, [id]);
   }
 
-  participant({ number }: Stored, agent: string): Seat | undefined {
+  participant({ number }: Stored, agent: string): Elector | undefined {
     const row = this.#context.rows.get(participants, [number, agent]);
-    return row && seatIn(agent, row);
+    return row && electorIn(agent, row);
   }
 
-  seats({ number }: Stored): Seat[] {
-    const all: Seat[] = [];
-    for (const [[, agent], row] of this.#context.rows.range(participants, [number])) all[row[0]] = seatIn(agent, row);
+  electors({ number }: Stored): Elector[] {
+    const all: Elector[] = [];
+    for (const [[, agent], row] of this.#context.rows.range(participants, [number]))
+      all[row[0]] = electorIn(agent, row);
     return all;
   }
 
@@ -225,7 +226,7 @@ export class ProposalRows implements ProposalStore<Stored> {
     for (const [key, value] of listingsOf(number, header.id, all)) rows.put(listings, key, value, payer);
   }
 
-  addVote(proposal: Stored, voter: Seat, vote: VoteRecord, via: NodeId): Verdict {
+  addVote(proposal: Stored, voter: Elector, vote: VoteRecord, via: NodeId): Verdict {
     const { rows } = this.#context;
     const { number, header } = proposal;
     const payer = payerOf(proposal);
@@ -241,8 +242,13 @@ export class ProposalRows implements ProposalStore<Stored> {
   }
 
   /** Stops waiting for a participant. Returns whether the proposal can still be accepted. */
-  lose(proposal: Stored, seat: Seat): boolean {
-    this.#context.rows.put(gone, [proposal.number, seat.agent], amountsOf(proposal.header, seat), payerOf(proposal));
+  lose(proposal: Stored, elector: Elector): boolean {
+    this.#context.rows.put(
+      gone,
+      [proposal.number, elector.agent],
+      amountsOf(proposal.header, elector),
+      payerOf(proposal),
+    );
     return this.#canPass(proposal, this.#tallyOf(proposal));
   }
 
@@ -277,7 +283,7 @@ export class ProposalRows implements ProposalStore<Stored> {
     rows.delete(tallies, [number]);
     for (const [key] of rows.range(choices, [number])) rows.delete(choices, key);
     for (const [key] of rows.range(gone, [number])) rows.delete(gone, key);
-    for (const [key] of listingsOf(number, header.id, this.seats(proposal))) rows.delete(listings, key);
+    for (const [key] of listingsOf(number, header.id, this.electors(proposal))) rows.delete(listings, key);
     for (const [[, run, call]] of rows.range(keepers, [number])) answer([run, call]);
     for (const [key, run] of rows.range(attendees, [number])) {
       rows.delete(attendees, key);
@@ -305,7 +311,12 @@ const deadlineOf = ({ id: key, deadlineAt, decidedAt }: Stored['header']): RowDe
     ? { at: deadlineAt, key, kind: 'timer' }
     : { at: decidedAt + leastKeptMs, key, kind: 'retention' };
 
-function rowOf(position: number, { node, zone, weight, follows }: Seat, vote?: VoteRecord, via = node): ParticipantRow {
+function rowOf(
+  position: number,
+  { node, zone, weight, follows }: Elector,
+  vote?: VoteRecord,
+  via = node,
+): ParticipantRow {
   const cast: VoteRow | undefined = vote && [vote.accept, vote.at, vote.value, vote.reason];
   if (vote?.hosts !== undefined) cast?.push(vote.hosts);
   if (follows) return [position, node, zone, weight, cast, via];
@@ -318,7 +329,7 @@ const participantIn = (
 ): ParticipantRecord =>
   vote === undefined ? { agent, node, zone, weight } : { agent, node, zone, weight, vote: voteRecord(...vote) };
 
-const seatIn = (agent: string, row: ParticipantRow): Seat =>
+const electorIn = (agent: string, row: ParticipantRow): Elector =>
   row[5] === undefined ? participantIn(agent, row) : { ...participantIn(agent, row), node: row[1], follows: true };
 
 function recordOf(rows: RowReader, { number, header }: Stored): ProposalRecord {
@@ -340,7 +351,7 @@ function recordOf(rows: RowReader, { number, header }: Stored): ProposalRecord {
 }
 
 /** The list of all has the id as its value, and that of an agent has the agent's node. */
-const listingsOf = (number: number, id: string, all: readonly Seat[]): (readonly [Listing, string])[] => [
+const listingsOf = (number: number, id: string, all: readonly Elector[]): (readonly [Listing, string])[] => [
   [['', '', number], id],
   ...all.map(({ agent, node }) => [[agent, '', number], node] as const),
   ...Array.from(nodesOf(all), (node) => [['', node, number], ''] as const),

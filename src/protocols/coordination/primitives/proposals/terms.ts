@@ -84,7 +84,7 @@ export function checkTerms(store: Warning, options: ProposeOptions): Terms {
 /** Looks the participants up. Throws `NOT_FOUND` for those that are unknown. */
 export function openingOf(store: Store, { participants, ...terms }: Terms): OpenCommand {
   const unknown: AgentId[] = [];
-  const seats = participants.map(({ agent, weight = 1, node, zone }) => {
+  const electors = participants.map(({ agent, weight = 1, node, zone }) => {
     const known = store.locate(agent);
     const follows = node === undefined && roams(store, agent);
     if ((node ?? known) === undefined && !follows) unknown.push(agent);
@@ -92,15 +92,15 @@ export function openingOf(store: Store, { participants, ...terms }: Terms): Open
       const problem = `must give the zone of '${agent}', which is not awake. Write { agent, zone }, or pass what find returns`;
       throw invalid('A vote by zones cannot be opened', { participants: problem });
     }
-    const seat = {
+    const elector = {
       agent,
       node: node ?? nodeOf(store, agent) ?? noNode,
       zone: zone ?? known?.zone ?? unknownZone,
       weight,
     };
-    return follows ? { ...seat, follows } : seat;
+    return follows ? { ...elector, follows } : elector;
   });
-  if (unknown.length === 0) return { kind: 'proposals.open', ...terms, participants: seats };
+  if (unknown.length === 0) return { kind: 'proposals.open', ...terms, participants: electors };
   throw new QuorateError(
     'NOT_FOUND',
     `No such agent: ${unknown.join(', ')}. Check the ids. Host their kind or register them first, or name the node of each participant.`,

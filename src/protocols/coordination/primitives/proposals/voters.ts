@@ -183,10 +183,15 @@ const votingOn = ({ id, trace }: ProposalRecord, agent: AgentId): Work => ({
   details: { 'quorate.proposal': id },
 });
 
-/** The validators check a seat that names a node. The seat also tells a node that has not heard of the agent's kind. */
-export async function requireSeat(store: Store, id: string, agent: AgentId, options: OrderingOptions): Promise<void> {
-  const seat = (await fetchRecord(store, id, options))?.participants.find((one) => one.agent === agent);
-  if (seat?.node === noNode) await requireHost(store, id, agent, options);
+/** The validators check an elector that names a node. The elector also tells a node that has not heard of the agent's kind. */
+export async function requireElector(
+  store: Store,
+  id: string,
+  agent: AgentId,
+  options: OrderingOptions,
+): Promise<void> {
+  const elector = (await fetchRecord(store, id, options))?.participants.find((one) => one.agent === agent);
+  if (elector?.node === noNode) await requireHost(store, id, agent, options);
 }
 
 /** Submits a ballot to the validators. Rejects like `Proposals.vote`. */

@@ -1,5 +1,5 @@
 import { definePrimitive } from '../primitive.ts';
-import { meshWide } from '../scope-rules.ts';
+import { meshWide } from '../scoping.ts';
 import { stateMachinesOver } from './machine-handle.ts';
 import { StateMachinesReducer } from './reducer.ts';
 import type { StateMachines } from './state-machines.ts';

@@ -1,5 +1,5 @@
 import { definePrimitive } from '../primitive.ts';
-import { byPrefix, handleWithOptions } from '../scope-rules.ts';
+import { byPrefix, handleWithOptions } from '../scoping.ts';
 import { OrderedTasks } from './ordered-tasks.ts';
 import { TasksReducer } from './reducer.ts';
 import type { TaskQueues } from './tasks.ts';

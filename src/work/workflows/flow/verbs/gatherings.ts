@@ -25,7 +25,7 @@ import { idOf, invite, learnKinds, refuseLinked } from '../../../../protocols/co
 import type { Certificate } from '../../../../protocols/store/certificates/certificate.ts';
 import type { InScope } from '../../../../protocols/store/options.ts';
 import { givenName } from '../../../../protocols/store/store.ts';
-import { labelOf } from '../../journal/rows/wait-rules.ts';
+import { labelOf } from '../../journal/rows/waits.ts';
 import type { MeshFlow } from '../../mesh-flow.ts';
 import { defaultDeadlineMs } from '../../wait-kind.ts';
 import { auctionWait } from '../../waits/auction.ts';

@@ -42,7 +42,7 @@ import {
   ready,
 } from './tables.ts';
 import { endTurn } from './turns.ts';
-import type { WaitRules } from './wait-rules.ts';
+import type { JournalWait } from './waits.ts';
 import { Workers } from './workers.ts';
 
 /** The most runs that one change assigns or cancels. Each takes about ten rows. */
@@ -55,7 +55,7 @@ export type JournalPart<Command extends Kinded = Kinded, Entry extends Kinded = 
   Field
 >;
 
-export type JournalWaits = readonly WaitRules<Change>[];
+export type JournalWaits = readonly JournalWait<Change>[];
 
 /** What the features add to the journal. It must be the same at every validator. */
 export interface Declared {

@@ -10,7 +10,7 @@ import { type Change, maxRunsAtOnce } from './change.ts';
 import { noteQuestion } from './questions.ts';
 import { payerOf, type Run } from './run.ts';
 import { calls, entries, labels, part, results, type StoredEntry, timeouts, undone, waits } from './tables.ts';
-import { approvals, isOfKind } from './wait-rules.ts';
+import { approvals, isOfKind } from './waits.ts';
 
 /** Values up to this size stay in their entry, and in an outline. A row of their own would take more space. */
 const maxShortBytes = 64;

@@ -8,7 +8,7 @@
  */
 
 import type { RowReader, Rows } from '../../../../protocols/store/declare.ts';
-import { kindAbove } from '../../../host-rules.ts';
+import { kindAbove } from '../../../host-lists.ts';
 import type { Change } from './change.ts';
 import type { Terms } from './message.ts';
 import { inboxOf, payerWith, type Run } from './run.ts';

@@ -2,7 +2,7 @@
 
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Payer, RowReader, Rows } from '../../../../protocols/store/declare.ts';
-import { hostsOf, kindAbove } from '../../../host-rules.ts';
+import { hostsOf, kindAbove } from '../../../host-lists.ts';
 import { levelOfRun, levelOfWorker } from './large-runs.ts';
 import { isSame, type Run } from './run.ts';
 import { loads, type Served, served, spare, type VersionRange, versionRanges, workers } from './tables.ts';

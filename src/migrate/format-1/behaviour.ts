@@ -19,7 +19,7 @@ const maxBytes: Readonly<Record<string, number>> = {
 const unlimited = ['auction', 'barrier', 'grant', 'machines', 'names', 'quotas'];
 
 /** Changes a fresh reducer, and returns it. A reducer that format 1 did not have stays as it is. */
-export function withOldRules(reducer: AnyReducer): AnyReducer {
+export function withOldBehaviour(reducer: AnyReducer): AnyReducer {
   const { name, commands } = reducer;
   const maxStateBytes = unlimited.includes(name) ? Number.POSITIVE_INFINITY : maxBytes[name];
   if (maxStateBytes !== undefined) Object.assign(reducer, { maxStateBytes, countsBytes: true });

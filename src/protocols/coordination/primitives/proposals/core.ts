@@ -14,10 +14,10 @@ import { speaksFor } from '../voices.ts';
 import {
   type Command,
   decisionTopic,
+  type Elector,
   nodeTopic,
   type OpenCommand,
   type ProposalRecord,
-  type Seat,
   type VoteCommand,
   type VoteRecord,
   voteBytes,
@@ -35,27 +35,27 @@ export interface StoredProposal {
 
 export interface ProposalStore<Stored extends StoredProposal> {
   find(id: string): Stored | undefined;
-  participant(proposal: Stored, agent: string): Seat | undefined;
+  participant(proposal: Stored, agent: string): Elector | undefined;
   record(proposal: Stored): ProposalRecord;
-  /** For a store with seats that follow: the participants as they were named. */
-  seats?(proposal: Stored): readonly Seat[];
+  /** For a store with electors that follow: the participants as they were named. */
+  electors?(proposal: Stored): readonly Elector[];
   /** Stores an open proposal and schedules its deadline, or returns a refusal. */
-  add(record: ProposalRecord & { readonly participants: readonly Seat[] }): Answer | undefined;
+  add(record: ProposalRecord & { readonly participants: readonly Elector[] }): Answer | undefined;
   /** For a store with limits of its own: takes space for a vote's value or reason, or returns a refusal. */
   reserve?(proposal: Stored, bytes: number): Answer | undefined;
   /** `via` is the node that has sent the vote. */
-  addVote(proposal: Stored, voter: Seat, vote: VoteRecord, via: NodeId): Verdict;
+  addVote(proposal: Stored, voter: Elector, vote: VoteRecord, via: NodeId): Verdict;
   /** Called when the header has got its outcome. Returns the record. */
   close(proposal: Stored): ProposalRecord;
 }
 
-type RuleContext = Pick<CommandContext, 'time' | 'emit'> & Partial<Pick<CommandContext, 'voiceOf'>>;
+type CoreContext = Pick<CommandContext, 'time' | 'emit'> & Partial<Pick<CommandContext, 'voiceOf'>>;
 
-export class ProposalRules<Stored extends StoredProposal> {
+export class ProposalCore<Stored extends StoredProposal> {
   readonly #store: ProposalStore<Stored>;
-  readonly #context: RuleContext;
+  readonly #context: CoreContext;
 
-  constructor(store: ProposalStore<Stored>, context: RuleContext) {
+  constructor(store: ProposalStore<Stored>, context: CoreContext) {
     this.#store = store;
     this.#context = context;
   }
@@ -75,14 +75,15 @@ export class ProposalRules<Stored extends StoredProposal> {
     if (proposal.header.state === 'open') this.#decide(proposal, 'withdrawn');
   }
 
-  /** Returns why this node may not vote for this agent, or the agent's seat. */
-  seatOf(proposal: Stored, agent: string, client: NodeId): Seat | Answer {
+  /** Returns why this node may not vote for this agent, or the agent's elector. */
+  electorOf(proposal: Stored, agent: string, client: NodeId): Elector | Answer {
     const { id } = proposal.header;
     const { voiceOf = () => undefined } = this.#context;
-    const seat = this.#store.participant(proposal, agent);
-    if (seat === undefined) return refused('NOT_PERMITTED', { id, agent, reason: 'not-a-participant' });
-    if ((seat.follows || seat.node === client) && speaksFor({ client, voiceOf }, agent, seat.node)) return seat;
-    return refused('NOT_PERMITTED', { id, agent, reason: 'lives-elsewhere', node: seat.node });
+    const elector = this.#store.participant(proposal, agent);
+    if (elector === undefined) return refused('NOT_PERMITTED', { id, agent, reason: 'not-a-participant' });
+    if ((elector.follows || elector.node === client) && speaksFor({ client, voiceOf }, agent, elector.node))
+      return elector;
+    return refused('NOT_PERMITTED', { id, agent, reason: 'lives-elsewhere', node: elector.node });
   }
 
   reject(proposal: Stored): void {
@@ -104,9 +105,9 @@ export class ProposalRules<Stored extends StoredProposal> {
     const { kind: _, deadlineMs, ...given } = command;
     const openedAt = this.#context.time;
     // The validators know better than the proposer's registry where a stored agent is.
-    const participants = given.participants.map((seat) => {
-      const voice = seat.follows && this.#context.voiceOf?.(seat.agent);
-      return voice ? { ...seat, node: voice.holder ?? noNode } : seat;
+    const participants = given.participants.map((elector) => {
+      const voice = elector.follows && this.#context.voiceOf?.(elector.agent);
+      return voice ? { ...elector, node: voice.holder ?? noNode } : elector;
     });
     const record = {
       ...given,
@@ -125,7 +126,7 @@ export class ProposalRules<Stored extends StoredProposal> {
   #vote(proposal: Stored, command: VoteCommand, client: NodeId): Answer {
     const { id, agent, accept } = command;
     const { header } = proposal;
-    const voter = this.seatOf(proposal, agent, client);
+    const voter = this.electorOf(proposal, agent, client);
     if ('ok' in voter) return voter;
     // A vote for the proposed value is the same as a vote without a value.
     const value = equal(command.value, header.proposal) ? undefined : command.value;
@@ -161,16 +162,16 @@ export class ProposalRules<Stored extends StoredProposal> {
     Object.assign(proposal.header, { state, decidedAt: this.#context.time }, value && { value });
     const record = this.#store.close(proposal);
     this.#context.emit(decisionTopic(record.id), record);
-    this.#notifyNodes(record.id, this.#store.seats?.(proposal) ?? record.participants, 'closed');
+    this.#notifyNodes(record.id, this.#store.electors?.(proposal) ?? record.participants, 'closed');
   }
 
-  #notifyNodes(id: string, seats: readonly Seat[], kind: 'opened' | 'closed'): void {
-    for (const one of nodesOf(seats)) this.#context.emit(nodeTopic(one), { kind, id });
+  #notifyNodes(id: string, electors: readonly Elector[], kind: 'opened' | 'closed'): void {
+    for (const one of nodesOf(electors)) this.#context.emit(nodeTopic(one), { kind, id });
   }
 }
 
-export const nodesOf = (seats: readonly Seat[]): ReadonlySet<NodeId> =>
-  new Set(seats.flatMap(({ node, follows }) => (follows ? [node, noNode] : [node])));
+export const nodesOf = (electors: readonly Elector[]): ReadonlySet<NodeId> =>
+  new Set(electors.flatMap(({ node, follows }) => (follows ? [node, noNode] : [node])));
 
 const stateOf = ({ header: { state } }: StoredProposal): Answer => done({ state });
 
@@ -206,14 +207,14 @@ function refusalOf({ participants, zones, rule, proposal }: OpenCommand): Answer
 function isSameProposal(
   record: ProposalRecord,
   command: OpenCommand,
-  seatOf: (agent: string) => Seat | undefined,
+  electorOf: (agent: string) => Elector | undefined,
 ): boolean {
   const { proposal, rule, zones, openedAt, deadlineAt } = record;
   const participants = record.participants.map(({ vote: _, ...participant }) => participant);
   const known = encodeValue({ proposal, rule, zones, participants, deadlineMs: deadlineAt - openedAt });
   const { kind: _, id: __, trace: ___, ...asked } = command;
   const named = asked.participants.map(({ follows, ...one }, at) => {
-    const { node, zone } = (follows && seatOf(one.agent)?.follows && participants[at]) || one;
+    const { node, zone } = (follows && electorOf(one.agent)?.follows && participants[at]) || one;
     return { ...one, node, zone };
   });
   return equal(known, encodeValue({ ...asked, participants: named }));

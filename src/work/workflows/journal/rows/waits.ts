@@ -45,8 +45,8 @@ export interface StoredWait {
   readonly holding: readonly [take: string, id: string] | undefined;
 }
 
-/** `Change` is that of the journal. It is a parameter because a change has the list of these rules. */
-export interface WaitRules<Change> {
+/** `Change` is that of the journal. It is a parameter because a change has the list of these kinds. */
+export interface JournalWait<Change> {
   /** The first word of its labels. It is stored, so it never changes. */
   readonly name: string;
   /** Each way in which such a wait takes something. The journal frees that when the wait fails or the run ends. */

@@ -7,7 +7,7 @@ const maxNames = 32;
 const tooMany = `must have at most ${maxNames} names`;
 const names = v.pipe(v.array(text(256), 'must be a list of ids or kinds of agents'), v.maxLength(maxNames, tooMany));
 
-export const placementRules = v.strictObject({
+export const placementSchema = v.strictObject({
   requires: v.optional(
     v.pipe(v.record(text(128), numberFrom(0, Number.MAX_SAFE_INTEGER)), v.maxEntries(maxNames, tooMany)),
   ),

@@ -44,7 +44,7 @@ export const timerKey = (timer: Timer, id: string): string => `${timer}/${id}`;
 export type CommandOf<Kind extends BarrierCommand['kind']> = Extract<BarrierCommand, { kind: Kind }>;
 
 /** Handles one command or deadline. A subclass stores the barriers. */
-export abstract class BarrierRules<Stored extends Generations> {
+export abstract class BarrierCore<Stored extends Generations> {
   protected abstract readonly context: Pick<Context, 'time' | 'validators' | 'worked' | 'nextToken' | 'emit'>;
   /** True if a store with a limit of its own has reached it. */
   protected abstract readonly isFull: boolean;

@@ -3,7 +3,7 @@ import { invalid } from '../../../base/checks/arguments.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { InScope } from '../../store/options.ts';
 
-/** What a rule may know about the scopes of this node. */
+/** What a scoping may know about the scopes of this node. */
 export interface Zoning {
   /** What the names of each scope's objects start with. */
   readonly prefixes: Readonly<Record<NonNullable<InScope['scope']>, string>>;
@@ -19,8 +19,8 @@ export interface Route<Args, Result> extends Zoning {
   readonly callAll: (args: Args) => Result[];
 }
 
-/** Makes the method that users call. A rule fits only the methods that take the arguments that it passes. */
-export type ScopeRule<Method> = Method extends (...args: infer Args) => infer Result
+/** Makes the method that users call. A scoping fits only the methods that take the arguments that it passes. */
+export type Scoping<Method> = Method extends (...args: infer Args) => infer Result
   ? (route: Route<Args, Result>) => (...args: never) => Result
   : never;
 

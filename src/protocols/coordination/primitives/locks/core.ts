@@ -86,7 +86,7 @@ export interface LockHost {
   admit(name: string, locksOfNode: number): Answer | undefined;
 }
 
-type RuleContext = Pick<Context, 'time' | 'nextToken' | 'emit' | 'worked' | 'answer'> & {
+type CoreContext = Pick<Context, 'time' | 'nextToken' | 'emit' | 'worked' | 'answer'> & {
   readonly claimant?: Claimant | undefined;
 };
 
@@ -94,15 +94,15 @@ export const idOfCall = (call: RunCall): string => call.map((part) => part.toStr
 const callOfId = (id: string): RunCall => [Number.parseInt(id.slice(0, 16), 16), Number.parseInt(id.slice(16), 16)];
 
 /** Serves one call of the reducer. */
-export class LockRules {
+export class LockCore {
   readonly #store: LockStore;
   readonly #host: LockHost;
-  readonly #context: RuleContext;
+  readonly #context: CoreContext;
   readonly #queries: LockQueries;
   /** How many locks this call has ended or promoted. */
   #changed = 0;
 
-  constructor(store: LockStore, host: LockHost, context: RuleContext) {
+  constructor(store: LockStore, host: LockHost, context: CoreContext) {
     this.#store = store;
     this.#host = host;
     this.#context = context;
