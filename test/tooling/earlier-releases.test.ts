@@ -1,4 +1,4 @@
-/** Knowledge of earlier releases and formats belongs in src/migrate and src/deprecated. Few other files may have any. */
+/** Knowledge of earlier releases and formats belongs in src/deprecated, src/migrate and a feature's migrate/. Few others have any. */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -42,7 +42,7 @@ test.each(signs)('%s finds its example', (pattern, example) => {
 test('at most 15 other source files know of an earlier release or format', () => {
   const src = join(import.meta.dirname, '../../src');
   const files = globSync('**/*.{ts,tsx}', { cwd: src }).map((file) => file.replaceAll('\\', '/'));
-  const others = files.filter((file) => !/^(browser\/)?(migrate|deprecated)\//.test(file));
+  const others = files.filter((file) => !/^(browser\/|features\/\w+\/)?(migrate|deprecated)\//.test(file));
   expect(others.filter((file) => knows(readFileSync(join(src, file), 'utf8'))).sort()).toEqual(
     Object.keys(allowed).sort(),
   );

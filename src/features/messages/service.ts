@@ -14,7 +14,7 @@ import { kindAbove } from '../../work/host-lists.ts';
 import { isFromHome, message } from '../../work/workflows/journal/rows/message.ts';
 import { hasSentToItself } from './channels/by-agent.ts';
 import type { ChannelCommand } from './channels/commands.ts';
-import { ConvertingChannelsReducer } from './channels/format-9.ts';
+import { ConvertingChannelsReducer } from './migrate/delay-index.ts';
 import { ChannelDrivers } from './node/drivers.ts';
 import type { MessageCommand } from './validator/commands.ts';
 import { endingMessages, withMessages } from './validator/endings.ts';

@@ -36,7 +36,7 @@ export const opening = (call: number, participants: readonly Participant[], more
     question,
     participants,
     ...more,
-  }).map(asSent);
+  }).map(asSent) as object[];
 
 export class Rounds extends Journals {
   constructor(channels = new ChannelsReducer()) {

@@ -11,8 +11,6 @@ export const newestFormat = 10;
 export const clientFormat = 9;
 /** Up to this format, reducers forward commands with all of its fields, and stored logs must replay that way. */
 export const forwardedFormat = 8;
-/** A move to an earlier format than this calls no reducer's `upgraded`, and stored logs must replay that way. */
-export const upgradedFormat = 10;
 /** The first format with rows. A node that names no format knows this one. */
 export const rowsFormat = 6;
 /** The last format without rows. It only adds optional fields to format 4. */
@@ -102,6 +100,8 @@ export const featureFormats = {
   delayIndex: 10,
   /** The validators also say for which barrier, vote, auction or round a run waits. */
   gatherings: 10,
+  /** The move to a format calls each reducer's `upgraded`. */
+  upgradeHooks: 10,
 } as const;
 
 export type Feature = keyof typeof featureFormats;

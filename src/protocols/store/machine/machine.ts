@@ -17,7 +17,7 @@ import { RowTree } from '../../../storage/tree/row-tree.ts';
 import type { Application, CommandContext } from '../../pbft/application.ts';
 import { type Answer, type Claimant, done, refused } from './context.ts';
 import type { SetBack } from './dates.ts';
-import { featuresOf, formatOf, needsRows, newestFormat, upgradedFormat } from './formats.ts';
+import { featuresOf, formatOf, needsRows, newestFormat } from './formats.ts';
 import { maxAnswerBytes, maxCommandBytes } from './limits.ts';
 import { MemoryMachine } from './memory-machine.ts';
 import { firstQuotaBytes } from './quota.ts';
@@ -98,7 +98,7 @@ export class CoordinationMachine implements Application {
     const rest = this.#memory.snapshot();
     this.#use(reducers);
     this.#memory.restore(rest);
-    if (format < upgradedFormat) return;
+    if (!featuresOf(format).upgradeHooks) return;
     for (const reducer of this.#rows.reducers.filter(({ upgraded }) => upgraded))
       this.#rows.write(reducer.name, (context) => reducer.upgraded?.(before, context));
   }

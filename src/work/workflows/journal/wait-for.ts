@@ -1,7 +1,7 @@
 /**
  * The part of the wait-for graph that one home stores (`deadlocks/graph.ts`). It follows from the rows of runs, locks
- * and stand-ins, so no command pays for it. Without the flag `gatherings`, a query answers as in format 9, where
- * anybody may end the wait for a gathering.
+ * and stand-ins, so no command pays for it. Without the flag `gatherings`, a query says that anybody may end
+ * the wait for a gathering.
  */
 
 import * as v from 'valibot';

@@ -1,4 +1,4 @@
-/** The waits of `flow.event` and `flow.approval`. Anybody may end one, by a request to its run. */
+/** The waits of `flow.event` and `flow.approve`. Anybody may end one, by a request to its run. */
 import { abortCode } from '../failures.ts';
 import { approvals, events } from '../journal/rows/waits.ts';
 import type { WaitKind } from '../wait-kind.ts';

@@ -1,10 +1,10 @@
 /** Format 9 has no list of the delayed parcels of an agent. The move to a later format builds it, in portions. */
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import { endOfDelay, type Features, type RowContext, type RowDeadline } from '../../../protocols/store/declare.ts';
-import { listByAgent } from './by-agent.ts';
-import { batchSize } from './commands.ts';
-import { ChannelsReducer } from './reducer.ts';
-import { ofGroup, parcels, writeParcel } from './rows.ts';
+import { listByAgent } from '../channels/by-agent.ts';
+import { batchSize } from '../channels/commands.ts';
+import { ChannelsReducer } from '../channels/reducer.ts';
+import { ofGroup, parcels, writeParcel } from '../channels/rows.ts';
 
 /** Begins the key of the deadline that lists the next portion. The id of the last parcel follows. */
 const listPrefix = 'list after ';
