@@ -159,7 +159,6 @@ export class SharedOrder {
       onError: rethrow,
     });
     const ordering: Ordering = {
-      self: identity.id,
       values: this.#values,
       submit: async (command) => {
         await undefined;

@@ -136,7 +136,7 @@ class World {
   }
 
   #orderingOf(index: number, life: Life, gaps: Set<() => void>): Ordering {
-    const inner = this.order.node(this.#identities[index]).ordering;
+    const { ordering: inner, self } = this.order.node(this.#identities[index]);
     const reach = async (): Promise<void> => {
       await undefined;
       if (life.state === 'dead') await new Promise(() => undefined);
@@ -150,7 +150,7 @@ class World {
       query: (query) => reach().then(() => inner.query(query)),
       submit: async (command) => {
         await reach();
-        const send = () => this.#apply(() => this.order.apply(command, inner.self));
+        const send = () => this.#apply(() => this.order.apply(command, self));
         if (this.isCalm || this.#rng.below(12) > 0)
           return send() ?? Promise.reject(new QuorateError('NO_QUORUM', 'Gone.'));
         const fate = this.#rng.below(3);

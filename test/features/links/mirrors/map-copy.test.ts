@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { ignoring } from '../../../../src/base/catching.ts';
 import { encodeReference } from '../../../../src/base/encoding/value-reference.ts';
 import { QuorateError } from '../../../../src/base/errors.ts';
-import { covers, intersection, type Rule } from '../../../../src/features/links/mirrors/patterns.ts';
+import { covers, intersection, type Pattern } from '../../../../src/features/links/mirrors/patterns.ts';
 import type { CopyParts } from '../../../../src/features/links/mirrors/site/map-copy.ts';
 import { runs, size } from '../../../simulation/seeds.ts';
 import { Pair } from './rig.ts';
@@ -97,7 +97,7 @@ it('the intersection of rules covers exactly the names that both lists cover', (
   const name = fc.string({ unit: fc.constantFrom('a', 'b'), maxLength: 3 });
   const rules = fc.array(fc.tuple(fc.constantFrom('maps', 'variables'), name, fc.boolean()), { maxLength: 4 });
   const property = fc.property(rules, rules, name, (some, others, wanted) => {
-    const has = (all: readonly Rule[]): boolean => all.some((rule) => covers(rule, 'maps', wanted));
+    const has = (all: readonly Pattern[]): boolean => all.some((rule) => covers(rule, 'maps', wanted));
     expect(has(intersection(some, others))).toBe(has(some) && has(others));
   });
   fc.assert(property, { numRuns: 1_000 });

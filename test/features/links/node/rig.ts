@@ -53,7 +53,6 @@ export class Rig {
     };
     const endAt = (own: 'site' | 'hub', other: 'site' | 'hub'): LinkConnection => ({
       binding,
-      address: `/memory/${other}`,
       isOutbound: own === 'site',
       listen: (receiver) => void Object.assign(receivers, { [own]: receiver }),
       send: (frame) => {

@@ -28,7 +28,6 @@ export function sessionPair(options: PairOptions = {}) {
     };
     return {
       binding: new Uint8Array(32),
-      address: '/memory/peer',
       isOutbound,
       listen: (receiver) => void receivers.set(isOutbound, receiver),
       send(frame) {
