@@ -38,8 +38,10 @@ describe.each(cases)('the wait of $name', ({ kind, scenario }) => {
       const cycle = expect.stringMatching(`lead/shop/a.wait → ${kind.name} '[^']+' → helper/shop/a`);
       expect(delay).toMatchObject({ kind: kind.status.delay, needsRepair: true, message: cycle });
       expect(all.findings()).toContainEqual(expect.objectContaining({ advice: cycle }));
-      await all.waiting().cancel();
+      for (const [, id = ''] of `${delay?.message}`.matchAll(/run '([^']+)'/g))
+        await all.nodeOf('root').workflows.get(id).cancel();
       await all.sim.advance(25_000);
+      expect(idsOf(await all.openRuns())).toEqual([]);
     } else expect(delay?.needsRepair).toBeFalsy();
     expect(all.findings()).toEqual([]);
   });

@@ -56,8 +56,10 @@ export interface Deadlock {
   readonly hasGathering: boolean;
   /** The names along one cycle. The first and the last are the same. */
   readonly cycle: readonly string[];
-  /** A run on that cycle that has begun. Cancelling it lets the others go on. */
+  /** A run on that cycle that has begun. Without `stranded`, cancelling it lets the others go on. */
   readonly run: string;
+  /** If the cycle passes a participant that must come by itself, its other runs, which would go on waiting for that. */
+  readonly stranded: readonly string[];
   /**
    * The call that should fail. There is none if the cycle has no `flow.call`, or may still end: by an abort signal, by
    * the deadline of a gathering, or by a process that acts for one of its participants.
@@ -171,7 +173,9 @@ export class WaitGraph {
     const hasGathering = members.some(({ of }) => of === 'gathering');
     const isSure = !hasGathering && !members.some(({ key }) => this.#listening.has(key));
     const names = around.flatMap((one) => this.#nameOf(one));
-    return { grade, hasGathering, cycle: shortened(names), run: run.id, victim: isSure ? newest : undefined };
+    const others = cycle.filter(hasBegun).flatMap(({ id }) => (id === run.id ? [] : id));
+    const stranded = cycle.some(({ of }) => of === 'participant') ? others.slice(0, maxCycleNames) : [];
+    return { grade, hasGathering, cycle: shortened(names), run: run.id, stranded, victim: isSure ? newest : undefined };
   }
 
   #nameOf(vertex: Vertex): string | [] {

@@ -36,7 +36,12 @@ export function inDeadlock(deadlock: Deadlock): string {
   const cure = deadlock.hasGathering
     ? 'Then let no participant wait for an agent or a lock that is busy waiting for that participant.'
     : 'Then let the code take locks in one order, and wait for no call that needs a lock or an agent that it holds.';
-  return `${inCycle(deadlock)} Cancel one of them, such as run '${deadlock.run}'. ${cure}`;
+  const runs = [deadlock.run, ...deadlock.stranded].map((id) => `run '${id}'`).join(', ');
+  const remedy =
+    deadlock.stranded.length === 0
+      ? `Cancel one of them, such as ${runs}.`
+      : `A barrier goes on waiting for a cancelled participant, so cancel ${runs} and any other that waits there.`;
+  return `${inCycle(deadlock)} ${remedy} ${cure}`;
 }
 
 export const deadlocked = ({ kind, run, until }: Delay, deadlock: Deadlock): Delay =>
