@@ -1,6 +1,6 @@
 /**
  * The topic's side of a subscription. A subscriber asks for what follows its cursor, and gets one portion as soon as
- * there is any. It asks again when it has finished that (`journal/messages/subscriptions.ts`). So a backlog stays in the
+ * there is any. It asks again when it has finished that (`messages/validator/subscriptions.ts`). So a backlog stays in the
  * topic, where it is stored once for all subscribers.
  */
 import { valueBytes } from '../../base/encoding/value-reference.ts';

@@ -126,7 +126,7 @@ export const dropped = table<[agent: string], number>('journal.dropped');
 /** The ids of its recent calls, so that a caller who sends one again does not bring the agent back. */
 export const spent = table<[id: string]>('journal.spent');
 
-// Messages. See `messages/post.ts` and `messages/send.ts`.
+// Messages. See `features/messages/validator`.
 
 /** A message with its route and its payer. */
 export type Letter = {
