@@ -10,8 +10,11 @@ test('removing the last validator of the last release switches, and it cannot be
   const oldId = validators[2] as string;
   const start = (host: number, version?: string) =>
     site.start(host, version, { dataDir: site.dataDirOf(host), coordination: { validators, changes: 'trust' } });
-  const [first, , old] = [start(0), start(1), start(2, from)];
+  // Two new founders would reach the newest format without an old one that starts late. So the second waits for it.
+  const first = start(0);
+  const old = start(2, from);
   await old.call('fillRows', 5);
+  await start(1).call('count', 0);
   await first.call('count', 130);
   await expect.poll(() => first.call('notUpgraded')).toEqual([oldId]);
   await first.call('removeValidator', oldId);
