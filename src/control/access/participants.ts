@@ -1,3 +1,4 @@
+/** Who may use votes, auctions and barriers. A client takes part as its subject, and sees only what invites it. */
 import type { Need, Principal, Verbs } from '../../base/access/access.ts';
 import { type Invited, idOfSubject, invitationsOf } from '../../base/access/invited.ts';
 import { QuorateError } from '../../base/errors.ts';

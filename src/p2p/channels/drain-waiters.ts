@@ -1,3 +1,4 @@
+/** Callers that wait for a channel's buffer to fall below its high-water mark. Used by every kind of `Channel`. */
 import type { Channel } from '../network.ts';
 
 /** `send` returns false above this many queued bytes. An estimate: a few round trips of data on a fast network. */

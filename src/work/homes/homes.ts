@@ -108,7 +108,7 @@ export interface Homes extends Pick<Groups, 'root' | 'own' | 'at' | 'isAlone'> {
   all(kind?: string): readonly Home[];
   /** Calls the listener when a scheme or a home has become known, or has gone. */
   onChange(listener: () => void): () => void;
-  /** Calls the listener once, as soon as any kind has a scheme. Until then, nothing of agents touches `own`. */
+  /** Calls the listener once, as soon as any kind has a scheme. Until then, no agent uses `own`. */
   whenUsed(listener: () => void): void;
 }
 

@@ -33,7 +33,7 @@ export interface WaitKind extends JournalWait<Change> {
     /** Set if the run holds something once the wait is answered. Returns the name of the step that frees it. */
     readonly freedBy: ((name: string) => string) | undefined;
     /**
-     * Set if a failed wait is no fault by itself, as after a timeout that the code has handled. By the wait's outcome,
+     * Set if a failed wait need not be a fault, as when the code handles a timeout. By the wait's outcome,
      * these are the error codes of a failed run for which a rerun goes back to the wait.
      */
     readonly blamedFor: Readonly<Record<'done' | 'failed', readonly string[]>> | undefined;

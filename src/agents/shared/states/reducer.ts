@@ -107,7 +107,7 @@ export const maxConflicts = 3;
 /** The most ids in a page of a list, or in one deletion. With their kinds and holders, they fit into one answer. */
 const pageIds = 100;
 
-/** One sort of rows that another reducer keeps for an agent. An agent that has any is not dropped as blank. */
+/** One sort of rows that another reducer keeps for an agent. While such rows exist, the agent keeps its record. */
 export interface AgentRows {
   exist(rows: RowReader, agent: string): boolean;
   /** The kind of the command that deletes them together with the agent. Its only field is `agent`. */

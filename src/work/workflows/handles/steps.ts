@@ -106,7 +106,7 @@ function note(drafts: Map<number, Draft>, entry: Entry, index: number): void {
   }
 }
 
-/** The calls that have a label like a wait's, but are none. The validators store a message's id as its result. */
+/** Calls that are not waits, but have similar labels. The validators store a message's id as its result. */
 const otherCalls: readonly Pick<WaitKind, 'name' | 'step'>[] = [
   { name: 'run', step: { kind: 'child', show: () => ({}) } },
   { name: 'send', step: { kind: 'send', show: ({ result }) => ({ result: undefined, child: result }) } },

@@ -35,7 +35,7 @@ const maxLooseRows = 512;
 /** A parcel is encoded like a variable's stored sums, with empty lists of writers and reporters. */
 export const parcelCodec: typeof baseCodec = { ...baseCodec, maxBytes: segmentCodec.maxBytes };
 
-/** Takes a site's sums out into a parcel, if it has any. `rest` remembers their events, so none counts twice. */
+/** Moves a site's unsent sums into a parcel. `rest` remembers their events, so none counts twice. */
 export function cut(stored: unknown): { readonly parcel: Uint8Array; readonly rest: Uint8Array } | undefined {
   const base = baseCodec.decode(stored);
   if (base === undefined || base.tally.rows.length === 0) return undefined;

@@ -1,3 +1,4 @@
+/** The verb with which a run waits at a barrier. */
 import * as v from 'valibot';
 import { checked, refuseUnknown } from '../../../../base/checks/arguments.ts';
 import { wire } from '../../../../base/served-calls.ts';

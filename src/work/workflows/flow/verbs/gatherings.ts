@@ -1,3 +1,4 @@
+/** The verbs that open a vote or an auction. Each adds two steps: one invites the agents, and one stores the outcome. */
 import * as v from 'valibot';
 import type { Need } from '../../../../base/access/access.ts';
 import { invitationsOf, invited, voter } from '../../../../base/access/invited.ts';

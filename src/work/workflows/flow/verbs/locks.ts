@@ -1,3 +1,4 @@
+/** The verbs with which a run takes a lock, or permits of a semaphore. */
 import * as v from 'valibot';
 import { agentBehind } from '../../../../base/access/owned-ids.ts';
 import { checkCall } from '../../../../base/checks/arguments.ts';
