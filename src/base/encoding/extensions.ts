@@ -68,8 +68,10 @@ const noteKey = Symbol();
 /** Returns the note on a value. Anybody may have written it, so its fields must be checked. */
 export const noteOf = (value: object): Fields | undefined => (value as { [noteKey]?: Fields })[noteKey];
 
-export const withNote = <T>(value: T, note: Value): T =>
-  note ? Object.defineProperty(value, noteKey, { value: note, configurable: true }) : value;
+export const setNote = <T>(value: T, note: Value): T =>
+  Object.defineProperty(value, noteKey, { value: note, configurable: true });
+
+export const withNote = <T>(value: T, note: Value): T => (note ? setNote(value, note) : value);
 
 export const needsWrapper = (value: unknown): boolean =>
   Array.isArray(value) || value instanceof Date || value instanceof Map;

@@ -23,13 +23,14 @@ import { explained, refuseBuiltIn, refuseColliding, Unsupported, within } from '
 /** Returns a deep copy of the value. Throws `UNSUPPORTED_VALUE`. */
 export function copyPayload(value: unknown): unknown {
   try {
-    return copy(value, 1);
+    return copyAt(value, 1);
   } catch (error) {
     throw explained(error);
   }
 }
 
-function copy(value: unknown, depth: number): unknown {
+/** Copies a part at this level of nesting. Throws `Unsupported`. */
+export function copyAt(value: unknown, depth: number): unknown {
   if (typeof value === 'object') return value === null ? null : withNote(copyObject(value, depth), noteOf(value));
   if (typeof value === 'function' || typeof value === 'symbol') throw new Unsupported(`a ${typeof value}`);
   // A bigint is encoded in a tag, which counts as a level.
@@ -54,7 +55,7 @@ function copyItems(list: unknown[], depth: number): unknown[] {
   try {
     for (; index < list.length; index++) {
       const item = list[index];
-      if (needsCopy(item)) list[index] = copy(item, depth + 1);
+      if (needsCopy(item)) list[index] = copyAt(item, depth + 1);
     }
   } catch (error) {
     throw within(error, index);
@@ -68,7 +69,7 @@ function copyFields(fields: Record<string, unknown>, depth: number): unknown {
     const field = fields[name];
     if (!needsCopy(field)) continue;
     try {
-      fields[name] = copy(field, depth + 1);
+      fields[name] = copyAt(field, depth + 1);
     } catch (error) {
       throw within(error, name);
     }
@@ -83,7 +84,7 @@ function copyInstance(value: object, depth: number): unknown {
   if (value instanceof Map) return copyMap(value, depth);
   if (isError(value)) {
     const thrown = describeThrown(value);
-    copy(thrown, depth + 1); // The error may nest too deeply.
+    copyAt(thrown, depth + 1); // The error may nest too deeply.
     return reviveThrown(thrown);
   }
   const names = checkedGetters(value);
@@ -98,7 +99,7 @@ function copyMap(value: ReadonlyMap<unknown, unknown>, depth: number): unknown {
   const map = new Map<unknown, unknown>();
   for (const [key, entry] of value) {
     try {
-      map.set(copy(key, depth + 1), copy(entry, depth + 1));
+      map.set(copyAt(key, depth + 1), copyAt(entry, depth + 1));
     } catch (error) {
       throw within(error, { key });
     }
@@ -118,7 +119,7 @@ function checkedGetters(instance: object): readonly string[] {
 
 function gettersOf(instance: object, names: readonly string[], depth: number): Fields {
   if (depth >= maxDepth) throw new Unsupported();
-  return readGetters(instance, names, (value) => copy(value, depth + 2));
+  return readGetters(instance, names, (value) => copyAt(value, depth + 2));
 }
 
 /** How the writer treats the instances in a user's value. It uses the copy to find out which getters can be sent. */

@@ -1,0 +1,132 @@
+/**
+ * A snapshot is a frozen copy of a user's value. It shares all that has not changed with the snapshot before it, so
+ * comparing the two skips those parts (`patch.ts`). Pure.
+ */
+
+import { freezeAll, freezeOne } from '../collections/frozen.ts';
+import type { Value } from '../value.ts';
+import { sameBytes } from './byte-fields.ts';
+import { encodeHeld } from './codec.ts';
+import { type Fields, gettersField, noteField, noteOf, withNote } from './extensions.ts';
+import { copyNamed } from './field-names.ts';
+import { copyAt } from './payload-copy.ts';
+import { explained, refuseColliding, within } from './unsupported.ts';
+
+export type Entries = Map<Value, Value>;
+
+/**
+ * Returns `before` itself if the value is the same. Dates stay open, unless `withDates` is set. Throws
+ * `UNSUPPORTED_VALUE`.
+ */
+export function snapshotOf(value: unknown, before?: Value, withDates = false): Value {
+  try {
+    return snapshot(value as Value, before, 1, withDates);
+  } catch (error) {
+    throw explained(error);
+  }
+}
+
+const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
+
+/** Returns how the parts of a value are addressed. Undefined if it is only ever replaced as a whole. */
+function shapeOf(value: unknown): 'list' | 'record' | 'map' | undefined {
+  if (!isObject(value)) return undefined;
+  if (Array.isArray(value)) return 'list';
+  // A record with a reserved field may be decoded as something else.
+  if (Object.getPrototypeOf(value) === Object.prototype)
+    return noteField in value || gettersField in value ? undefined : 'record';
+  return value instanceof Map && !value.keys().some(isObject) ? 'map' : undefined;
+}
+
+export function commonShape(a: Value, b: Value): ReturnType<typeof shapeOf> {
+  const shape = shapeOf(a);
+  return shape !== undefined && shape === shapeOf(b) ? shape : undefined;
+}
+
+function snapshot(value: Value, before: Value, depth: number, withDates: boolean): Value {
+  if (Object.is(value, before)) return before;
+  const shape = commonShape(value, before);
+  if (shape === undefined) {
+    const copy = copyAt(value, depth) as Value;
+    return isSame(copy, before) ? before : freezeAll(copy, withDates);
+  }
+  const note = noteOf(value as object);
+  const hasNewNote = !isSame(note, noteOf(before as object));
+  const changed = changedCopy[shape](value as never, before as never, depth + 1, withDates, hasNewNote);
+  return changed === undefined ? before : (freezeOne(withNote(changed, note)) as Value);
+}
+
+/** Each returns a container with the snapshots of the parts, or undefined if neither they nor their order differ. */
+const changedCopy = {
+  list(list: Value[], before: Value[], depth: number, withDates: boolean, hasNewNote: boolean): object | undefined {
+    let copy: Value[] | undefined = hasNewNote || list.length !== before.length ? [] : undefined;
+    let index = 0;
+    try {
+      for (; index < list.length; index++) {
+        const item = snapshot(list[index], before[index], depth, withDates);
+        if (copy === undefined && !Object.is(item, before[index])) copy = [...before];
+        if (copy !== undefined) copy[index] = item;
+      }
+    } catch (error) {
+      throw within(error, index);
+    }
+    return copy;
+  },
+
+  record(record: Fields, before: Fields, depth: number, withDates: boolean, hasNewNote: boolean): object | undefined {
+    const names = Object.keys(record);
+    const hasSameNames = isSameList(names, Object.keys(before));
+    let copy = hasSameNames && !hasNewNote ? undefined : copyNamed(record);
+    for (const name of names) {
+      const earlier = hasSameNames || Object.hasOwn(before, name) ? before[name] : undefined;
+      try {
+        const field = snapshot(record[name], earlier, depth, withDates);
+        if (copy === undefined && !Object.is(field, earlier)) copy = copyNamed(before);
+        if (copy !== undefined) copy[name] = field;
+      } catch (error) {
+        throw within(error, name);
+      }
+    }
+    return copy;
+  },
+
+  map(map: Entries, before: Entries, depth: number, withDates: boolean, hasNewNote: boolean): object | undefined {
+    const hasSameKeys = isSameList([...map.keys()], [...before.keys()]);
+    if (!hasSameKeys) refuseColliding(map);
+    let copy: Entries | undefined = hasSameKeys && !hasNewNote ? undefined : new Map();
+    for (const [key, given] of map) {
+      const earlier = before.get(key);
+      try {
+        const entry = snapshot(given, earlier, depth, withDates);
+        if (copy === undefined && !Object.is(entry, earlier)) copy = new Map(before);
+        copy?.set(copyAt(key, depth) as Value, entry);
+      } catch (error) {
+        throw within(error, { key });
+      }
+    }
+    return copy;
+  },
+};
+
+/** Reports whether two snapshots have the same encoding. So the order of keys counts. */
+export function isSame(a: Value, b: Value): boolean {
+  if (Object.is(a, b)) return true;
+  if (!isObject(a) || !isObject(b) || !isSame(noteOf(a), noteOf(b))) return false;
+  const shape = shapeOf(a);
+  if (shape !== shapeOf(b)) return false;
+  if (shape === 'list') return isSameList(a as Value[], b as Value[]);
+  if (shape === 'map') return isSameList([...(a as Entries)], [...(b as Entries)]);
+  if (shape === 'record') {
+    const names = Object.keys(a);
+    return isSameList(names, Object.keys(b)) && names.every((name) => isSame((a as Fields)[name], (b as Fields)[name]));
+  }
+  if (a instanceof Date && b instanceof Date) return Object.is(a.getTime(), b.getTime());
+  if (a instanceof Uint8Array && b instanceof Uint8Array) return sameBytes(a, b);
+  return sameBytes(encodeHeld(a), encodeHeld(b));
+}
+
+function isSameList(a: readonly Value[], b: readonly Value[]): boolean {
+  if (a.length !== b.length) return false;
+  for (let index = 0; index < a.length; index++) if (!isSame(a[index], b[index])) return false;
+  return true;
+}
