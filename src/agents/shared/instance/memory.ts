@@ -266,7 +266,7 @@ export class Memory {
       this.#metadata = metadata;
       this.onMetadata?.();
     };
-    return { state, metadata: made, onStored: noteStored };
+    return { state: decodeStored<Value>(state), metadata: made, onStored: noteStored };
   }
 
   #metadataOf(state: unknown): string {

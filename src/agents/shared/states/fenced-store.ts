@@ -6,6 +6,7 @@ import { msToStamp } from '../../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import {
+  decodeStored,
   isExpected,
   type KeptLease,
   type LossReason,
@@ -43,7 +44,8 @@ export const listingOf = ({ zone }: Pick<Store, 'zone'>, [edition, metadata]: Ma
 interface Write {
   /** The subject of the plain call that saves. */
   readonly subject?: string | undefined;
-  readonly state: Uint8Array;
+  /** The stored form of the state, as a snapshot: it must never change. */
+  readonly state: Value;
   readonly lists?: readonly ListEdit[];
   /** The metadata of `state`, for an agent that can sleep. */
   readonly metadata?: Made;
@@ -91,6 +93,8 @@ export class FencedStore implements StateStore {
   /** The saves that the next one replaces. */
   #parents: readonly SaveName[] = [];
   #bytes = 0;
+  /** The last result of `#encode`, until it is written. */
+  #encoded: { readonly state: Value; readonly bytes: Uint8Array } | undefined;
   #start: readonly [input: Value, state: Value] | undefined;
 
   constructor(
@@ -146,8 +150,13 @@ export class FencedStore implements StateStore {
 
   /** Resolves when a quorum has this state or a later one. Without a quorum, it waits as long as the lease lasts. */
   async save(state: Value): Promise<void> {
-    const bytes = encodeState(this.id, state);
-    await this.write(() => ({ state: bytes }));
+    const snapshot = decodeStored<Value>(encodeState(this.id, state));
+    await this.write(() => ({ state: snapshot }));
+  }
+
+  /** Returns how many bytes a `write` of this snapshot would send now. Throws `PAYLOAD_TOO_LARGE`. */
+  bytesToWrite(state: Value): number {
+    return this.#encode(state).length;
   }
 
   /** Like `save`. `next` is called when its turn comes, unless a later write has replaced it. */
@@ -181,7 +190,15 @@ export class FencedStore implements StateStore {
     if (this.#holder.members.get(this.id) === this) this.#holder.members.delete(this.id);
   }
 
-  async #write({ state, lists = [], metadata, ends, subject, onStored }: Write): Promise<Answer> {
+  #encode(state: Value): Uint8Array {
+    if (this.#encoded === undefined || !Object.is(this.#encoded.state, state))
+      this.#encoded = { state, bytes: encodeState(this.id, state) };
+    return this.#encoded.bytes;
+  }
+
+  async #write({ state: snapshot, lists = [], metadata, ends, subject, onStored }: Write): Promise<Answer> {
+    const state = this.#encode(snapshot);
+    this.#encoded = undefined;
     const { clock } = this.store;
     const { id, token, signal } = this;
     const name = fencedAfter(this.#parents, msToStamp(clock.wallNow()));

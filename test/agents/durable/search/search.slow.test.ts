@@ -69,7 +69,7 @@ function scene(format?: number) {
       const metadata = [1, encodeMetadata(custom)] as const;
       const taking = await recordsIn.get(zone)?.take(`${kind}/${key}`, kind, { metadata: [1, ''] });
       if (taking?.outcome !== 'taken') throw new Error('The record is not free.');
-      await taking.record.write(() => ({ state: encodeValue(1), metadata }));
+      await taking.record.write(() => ({ state: 1, metadata }));
       await taking.record.release();
     },
     delete: (id: string) => client.submit({ kind: 'states.delete', id }),
