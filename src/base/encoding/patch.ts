@@ -8,9 +8,9 @@ import { attempt } from '../catching.ts';
 import { isQuorateError, QuorateError } from '../errors.ts';
 import type { Value } from '../value.ts';
 import { decodeLarge, encodeLarge } from './codec.ts';
-import { type Fields, noteOf, setNote } from './extensions.ts';
+import { type Fields, gettersField, noteField, noteOf, setNote } from './extensions.ts';
 import { defineField, isNumbered } from './field-names.ts';
-import { commonShape, type Entries, isSame } from './snapshot.ts';
+import { commonShape, type Entries, isSame, type Shape } from './snapshot.ts';
 
 const edit = {
   /** Replaces an item, field or entry. A new field or entry goes last. */
@@ -43,10 +43,18 @@ const isLongText = (value: Value): value is Text =>
   (typeof value === 'string' || value instanceof Uint8Array) && value.length >= minSplicedLength;
 
 const areLongTexts = (a: Value, b: Value): boolean => typeof a === typeof b && isLongText(a) && isLongText(b);
-const isEditable = (a: Value, b: Value): boolean => commonShape(a, b) !== undefined || areLongTexts(a, b);
+const isEditable = (a: Value, b: Value): boolean => editedShape(a, b) !== undefined || areLongTexts(a, b);
+
+/** A record with a reserved field may be decoded as something else, so no path may lead into it. */
+const isReserved = (record: Value): boolean => noteField in (record as Fields) || gettersField in (record as Fields);
+
+function editedShape(a: Value, b: Value): Shape | undefined {
+  const shape = commonShape(a, b);
+  return shape === 'record' && (isReserved(a) || isReserved(b)) ? undefined : shape;
+}
 
 function compare(before: Value, after: Value, path: Path, edits: Value[]): void {
-  const shape = commonShape(before, after);
+  const shape = editedShape(before, after);
   if (shape === undefined) {
     if (isSame(before, after)) return;
     if (areLongTexts(before, after)) compareTexts(before as Text, after as Text, path, edits);

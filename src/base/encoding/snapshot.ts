@@ -3,15 +3,16 @@
  * comparing the two skips those parts (`patch.ts`). Pure.
  */
 
-import { freezeAll, freezeOne } from '../collections/frozen.ts';
+import { freezeAll, freezeOne, partsOf } from '../collections/frozen.ts';
 import type { Value } from '../value.ts';
 import { sameBytes } from './byte-fields.ts';
 import { encodeHeld } from './codec.ts';
-import { type Fields, gettersField, noteField, noteOf, withNote } from './extensions.ts';
-import { copyNamed } from './field-names.ts';
-import { copyAt } from './payload-copy.ts';
+import { type Fields, noteOf, withNote } from './extensions.ts';
+import { copyNamed, defineField, isNumbered, makeSparse } from './field-names.ts';
+import { copyAt, copyPayload } from './payload-copy.ts';
 import { explained, refuseColliding, within } from './unsupported.ts';
 
+export type Shape = 'list' | 'record' | 'map';
 export type Entries = Map<Value, Value>;
 
 /**
@@ -26,19 +27,51 @@ export function snapshotOf(value: unknown, before?: Value, withDates = false): V
   }
 }
 
+/** Returns a copy of a snapshot that may be changed. Adds its objects, lists and Maps to `parts`. */
+export function thawed(value: Value, parts: object[]): Value {
+  const shape = shapeOf(value);
+  if (shape !== 'list' && shape !== 'record') {
+    const copy = copyPayload(value) as Value;
+    partsOf(copy, parts);
+    return copy;
+  }
+  const copy = shape === 'list' ? thawedList(value as Value[], parts) : thawedRecord(value as Fields, parts);
+  parts.push(copy);
+  return withNote(copy, noteOf(value as object));
+}
+
+function thawedList(list: Value[], parts: object[]): Value[] {
+  const copy = [...list];
+  for (let index = 0; index < copy.length; index++) if (isObject(copy[index])) copy[index] = thawed(copy[index], parts);
+  return copy;
+}
+
+/** V8 spreads a frozen object at half the speed of this loop. */
+function thawedRecord(record: Fields, parts: object[]): Fields {
+  const copy: Fields = {};
+  let isFirst = true;
+  for (const name in record) {
+    if (isFirst && isNumbered(name)) makeSparse(copy);
+    isFirst = false;
+    const given = record[name];
+    const field = isObject(given) ? thawed(given, parts) : given;
+    if (name === '__proto__') defineField(copy, name, field);
+    else copy[name] = field;
+  }
+  return copy;
+}
+
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
 
 /** Returns how the parts of a value are addressed. Undefined if it is only ever replaced as a whole. */
-function shapeOf(value: unknown): 'list' | 'record' | 'map' | undefined {
+function shapeOf(value: unknown): Shape | undefined {
   if (!isObject(value)) return undefined;
   if (Array.isArray(value)) return 'list';
-  // A record with a reserved field may be decoded as something else.
-  if (Object.getPrototypeOf(value) === Object.prototype)
-    return noteField in value || gettersField in value ? undefined : 'record';
+  if (Object.getPrototypeOf(value) === Object.prototype) return 'record';
   return value instanceof Map && !value.keys().some(isObject) ? 'map' : undefined;
 }
 
-export function commonShape(a: Value, b: Value): ReturnType<typeof shapeOf> {
+export function commonShape(a: Value, b: Value): Shape | undefined {
   const shape = shapeOf(a);
   return shape !== undefined && shape === shapeOf(b) ? shape : undefined;
 }
@@ -52,8 +85,17 @@ function snapshot(value: Value, before: Value, depth: number, withDates: boolean
   }
   const note = noteOf(value as object);
   const hasNewNote = !isSame(note, noteOf(before as object));
+  if (shape === 'record' && !hasNewNote && hasSameFields(value as Fields, before as Fields)) return before;
   const changed = changedCopy[shape](value as never, before as never, depth + 1, withDates, hasNewNote);
   return changed === undefined ? before : (freezeOne(withNote(changed, note)) as Value);
+}
+
+/** Most records of a large state are flat and unchanged. This tells so without a call for each field. */
+function hasSameFields(record: Fields, before: Fields): boolean {
+  const names = Object.keys(before);
+  let index = 0;
+  for (const name in record) if (name !== names[index++] || !Object.is(record[name], before[name])) return false;
+  return index === names.length;
 }
 
 /** Each returns a container with the snapshots of the parts, or undefined if neither they nor their order differ. */

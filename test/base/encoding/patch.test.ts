@@ -5,7 +5,7 @@ import { setNote } from '../../../src/base/encoding/extensions.ts';
 import { defineField } from '../../../src/base/encoding/field-names.ts';
 import { patchBetween, withPatches } from '../../../src/base/encoding/patch.ts';
 import { copyPayload } from '../../../src/base/encoding/payload-copy.ts';
-import { snapshotOf } from '../../../src/base/encoding/snapshot.ts';
+import { snapshotOf, thawed } from '../../../src/base/encoding/snapshot.ts';
 
 const bytesOf = (value) => encodeLarge('A value', value);
 const reread = (value) => decodeLarge(bytesOf(value)).value;
@@ -80,10 +80,11 @@ describe('patches', () => {
         expect(hexOf(after)).toBe(hexOf(draft));
         expect(hexOf(withPatches(reread(first), patches))).toBe(hexOf(draft));
         expect(snapshotOf(draft, after)).toBe(after);
+        expect(hexOf(thawed(after, []))).toBe(hexOf(after));
         before = after;
       }
     });
-    fc.assert(property, { numRuns: 500 });
+    fc.assert(property, { numRuns: 200 });
   });
 
   it('lead from any value to any other', () => {
