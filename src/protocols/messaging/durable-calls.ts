@@ -40,6 +40,11 @@ export interface DurableCall {
   readonly beganAt: number;
   /** Its caller waits for the result, and not only for it to be stored. */
   readonly isAwaited: boolean;
+  /**
+   * Call it before the code runs or the start is sent. It returns an error if overload has refused the call meanwhile,
+   * which must then be dropped. Otherwise the call can no longer be refused.
+   */
+  readonly take?: (() => QuorateError | undefined) | undefined;
 }
 
 export interface StoredCall {
