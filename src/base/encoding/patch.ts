@@ -7,7 +7,7 @@
 import { attempt } from '../catching.ts';
 import { isQuorateError, QuorateError } from '../errors.ts';
 import type { Value } from '../value.ts';
-import { decodeLarge, encodeLarge } from './codec.ts';
+import { decodeLarge, encodeHeld, encodeLarge } from './codec.ts';
 import { type Fields, gettersField, noteField, noteOf, setNote } from './extensions.ts';
 import { defineField, isNumbered } from './field-names.ts';
 import { commonShape, type Entries, isSame, type Shape } from './snapshot.ts';
@@ -35,8 +35,19 @@ export function patchBetween(before: Value, after: Value, limit?: number): Uint8
   if (!isEditable(before, after)) return undefined;
   const edits: Value[] = [];
   compare(before, after, [], edits);
-  // The caller then encodes the whole value, whose error names the right place.
-  return attempt(() => encodeLarge('A patch', edits, limit), isQuorateError);
+  const encode = (): Uint8Array => {
+    const patch = encodeLarge('A patch', edits, limit);
+    for (let at = 0; at < edits.length; at += 3) assertShallow(edits[at], edits[at + 1] as Path, edits[at + 2]);
+    return patch;
+  };
+  // After an error the caller encodes the whole value, whose error names the right place.
+  return attempt(encode, isQuorateError);
+}
+
+/** Throws if an edit would leave a value that nests too deeply to be stored as a whole. */
+function assertShallow(kind: Value, path: Path, argument: Value): void {
+  if (typeof argument !== 'object' && typeof argument !== 'bigint') return;
+  encodeHeld(path.slice(kind === edit.splice ? 2 : 0).reduce((inner) => [inner], argument));
 }
 
 const isLongText = (value: Value): value is Text =>

@@ -135,6 +135,12 @@ describe('patches', () => {
     expect(patchBetween({ list: [-1, -2] }, after, 1_000)).toBeUndefined();
   });
 
+  it('leave no value that nests too deeply to be stored as a whole', () => {
+    const nested = (levels) => Array.from({ length: levels }).reduce((inner) => [inner], 1);
+    expect(patchBetween(nested(60), nested(64))).toBeDefined();
+    expect(patchBetween(nested(60), nested(65))).toBeUndefined();
+  });
+
   it('that do not fit are refused, and reach no prototype', () => {
     const edits = fc.array(fc.tuple(fc.nat(5), fc.array(fc.oneof(name, fc.nat(2)), { maxLength: 4 }), value));
     const patch = fc.oneof(

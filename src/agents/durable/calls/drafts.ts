@@ -3,7 +3,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { attempt } from '../../../base/catching.ts';
 import { isChangeOfFrozen } from '../../../base/collections/frozen.ts';
-import { copyPayload } from '../../../base/encoding/payload-copy.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { NonRetryableError } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
@@ -27,7 +26,7 @@ export const newDraft = (memory: Memory, execution: () => Execution | undefined,
 /** Returns what a draft would commit, for comparing it with another. */
 export function changesIn({ state, lists }: Draft): Value {
   const added = [...lists].map(([name, { from, items }]) => [name, { from, items: items.flat() }]);
-  return { state, lists: Object.fromEntries(added) } as Value;
+  return { state: state?.fields, lists: Object.fromEntries(added) } as Value;
 }
 
 /**
@@ -36,7 +35,7 @@ export function changesIn({ state, lists }: Draft): Value {
  * step ran, so older kinds only log it.
  */
 export function withCheckedSteps(flow: MeshFlow, draft: Draft, execution: Execution): MeshFlow {
-  const copy = (): unknown => attempt(() => copyPayload(draft.state), isQuorateError);
+  const copy = (): unknown => attempt(() => draft.state?.snapshot(), isQuorateError);
   const progress = (): number => draft.uses + execution.state.delivered;
   const { memory } = draft;
   const explained = async (work: (context: StepContext) => unknown, context: StepContext): Promise<unknown> => {

@@ -7,8 +7,11 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { attempt } from '../../../base/catching.ts';
-import { freezeAll, freezeOne, partsOf } from '../../../base/collections/frozen.ts';
+import { freezeAll, isChangeOfFrozen } from '../../../base/collections/frozen.ts';
+import { getOrInsert } from '../../../base/collections/maps.ts';
+import type { Fields } from '../../../base/encoding/extensions.ts';
 import { copyPayload } from '../../../base/encoding/payload-copy.ts';
+import { snapshotOf } from '../../../base/encoding/snapshot.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import type { Warn } from '../../../base/reporting/warn-once.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
@@ -16,7 +19,7 @@ import { isPlainObject, kindOfId } from '../../../crdt/registry/record.ts';
 import { isBindingKey } from '../../../protocols/messaging/durable-calls.ts';
 import { currentCall } from '../../../protocols/messaging/invocation.ts';
 import { type Answer, maxValueBytes } from '../../../protocols/store/declare.ts';
-import { decodeStored, type Sent } from '../../../protocols/store/store.ts';
+import type { Sent } from '../../../protocols/store/store.ts';
 import { currentSubject } from '../../../work/streams/current-work.ts';
 import type { AgentLists } from '../../api/lists.ts';
 import type { KindConfig } from '../kinds/kind-options.ts';
@@ -25,9 +28,10 @@ import { ListHandle, type ListParts } from '../lists/list-handle.ts';
 import { StoredLists } from '../lists/stored-lists.ts';
 import type { ListEdit } from '../states/commands.ts';
 import { FencedStore, type Made } from '../states/fenced-store.ts';
-import { encodeState, type StateStore } from '../states/state-store.ts';
+import type { StateStore } from '../states/state-store.ts';
 import { missingIn, type OpenedState, openState, readVersioned, storedState } from '../states/stored-form.ts';
 import { decodeMetadata, type Metadata } from '../states/terms.ts';
+import { DraftState, viewOf } from './draft-state.ts';
 import { lostChange } from './lost-changes.ts';
 
 export interface Draft {
@@ -40,21 +44,18 @@ export interface Draft {
   readonly lists: ListChanges;
   /** How often code outside of steps has asked for the state. */
   uses: number;
-  /** The draft's own state, which is copied from the committed one when it is first used. */
-  state?: object;
-  /** The objects that were copied for `state`. The code may add others, which stay its own. */
-  copies?: readonly object[];
+  /** The draft's own state, which is made when it is first used. */
+  state?: DraftState;
   /** The code has returned, so further changes would be lost. */
   hasReturned?: boolean;
   isOver?: boolean;
   /** Set if the draft only shows a state to such code, and is never stored. */
-  shownTo?: 'invited' | 'answer';
+  shown?: { readonly to: 'invited' | 'answer'; readonly state: object };
 }
 
 export interface Commit {
-  /** The frozen state after the call, and its stored form. */
+  /** A snapshot of the state after the call. */
   readonly state: object;
-  readonly bytes: Uint8Array;
   readonly metadata: string;
   readonly changes: ListChanges;
   /** Whether an upload may have to come first. */
@@ -64,10 +65,8 @@ export interface Commit {
 }
 
 export const drafts = new AsyncLocalStorage<Draft>();
-/** A replay skips a finished step, and would lose its changes. So a step sees a frozen copy of the draft. */
-const copiesForSteps = new WeakMap<object, object>();
-
-const noBytes = new Uint8Array();
+/** A replay skips a finished step, and would lose its changes. So a step sees a snapshot of the draft. */
+const snapshotsForSteps = new WeakMap<object, object>();
 
 export class Memory {
   /** The agent's record, if the agent can sleep. Lists and durable methods need one. */
@@ -83,10 +82,10 @@ export class Memory {
   /** The state that code outside of drafts sees. Only a kind with `initialState` has one. */
   #state: object | undefined;
   #view: object | undefined;
-  /** The stored form of `#state`, once it is sealed. */
-  #sealed: Uint8Array | undefined;
-  /** The stored form of what a sleeping agent without durable methods has saved last, or has woken with. */
-  #saved: Uint8Array | undefined;
+  /** A snapshot of `#state`, once that is sealed. */
+  #sealed: object | undefined;
+  /** A snapshot of the stored form that a sleeping agent without durable methods has saved last, or has woken with. */
+  #saved: Value;
   /** The encoded metadata of the stored state. */
   #metadata = '';
   #storedVersion = 1;
@@ -131,7 +130,7 @@ export class Memory {
       );
     }
     this.#view = viewOf(
-      () => this.#visible(),
+      (read) => this.#visible(read),
       () => this.#assertWritable(),
     );
     if (isDefined) this.seal();
@@ -155,21 +154,22 @@ export class Memory {
     const state = this.#view !== undefined && given === this.#view ? (this.#visible() as Value) : given;
     const draft = this.#draft;
     if (draft !== undefined) {
-      draft.state = this.#checked(state);
+      this.#stateOf(draft).fields = this.#checked(state) as Fields;
       return;
     }
     if (this.#view !== undefined) this.#state = this.#checked(state);
     if (this.record === undefined) return this.#store.save(this.#stored(state));
-    const bytes = this.#encode(state);
+    const stored = this.#snapshot(state);
+    this.record.bytesToWrite(stored); // A state that is too large must not replace a save that waits.
     const metadata = this.#metadataOf(state);
-    if (this.#view !== undefined) this.#saved = bytes;
+    if (this.#view !== undefined) this.#saved = stored;
     const subject = currentSubject();
     if (this.#changes.size === 0)
-      return void (await this.record.write(() => ({ ...this.#writeOf(bytes, metadata), subject })));
+      return void (await this.record.write(() => ({ ...this.#writeOf(stored, metadata), subject })));
     const changes = copyOfChanges(this.#changes);
     this.#saving.add(changes);
     try {
-      await this.#write(bytes, metadata, changes, subject);
+      await this.#write(stored, metadata, changes, subject);
     } finally {
       this.#saving.delete(changes);
     }
@@ -177,13 +177,13 @@ export class Memory {
 
   /** Call it when the factory has returned. What that changes is not lost at sleep, because it runs at each wake. */
   onMade(): void {
-    if (this.record !== undefined && this.#sealed === undefined) this.#saved = this.#encodeIfValid();
+    if (this.record !== undefined && this.#sealed === undefined) this.#saved = this.#snapshotIfValid();
   }
 
   /** Call it when the agent has ended in good order. */
   warnIfUnsaved(): void {
     if (this.#sealed !== undefined || this.record?.isHeld !== true) return;
-    const isSame = this.#saved === undefined || Buffer.compare(this.#saved, this.#encodeIfValid() ?? noBytes) === 0;
+    const isSame = this.#saved === undefined || this.#saved === this.#snapshotIfValid();
     if (isSame && (this.#listParts?.stored.editsFor(this.#changes) ?? []).length === 0) return;
     this.#warn?.(
       `An agent of '${this.#config.name}' fell asleep with changes of its state or lists that it had not saved, and has lost them. Write await save(state) after each change, or use the actions of defineAgent.`,
@@ -193,14 +193,17 @@ export class Memory {
   /** Freezes the state, so that only drafts can be changed from now on. */
   seal(): void {
     if (this.#saving.size === 0) this.#changes.clear();
-    this.#sealed ??= this.#encode(freezeAll(this.#state, this.isStrict));
+    if (this.#sealed !== undefined) return;
+    const state = freezeAll(this.#state, this.isStrict);
+    // Only a factory can have put something into the state that a snapshot cannot hold.
+    this.#sealed = this.#config.isDefined ? state : (snapshotOf(state) as object);
   }
 
   /** Stores a state that was migrated, so that older code cannot take over a run of this code. */
   storeVersion(): Promise<void> | undefined {
     const { stateVersion } = this.#config;
     if (this.#storedVersion === stateVersion) return undefined;
-    const write = this.#writeOf(this.#encode(this.#state), this.#metadata);
+    const write = this.#writeOf(this.#stored(this.#sealed), this.#metadata);
     return (this.record as FencedStore)
       .write(() => write)
       .then(() => {
@@ -214,51 +217,53 @@ export class Memory {
   }
 
   /** Has a draft show a state that `stored` has returned, under this code or an earlier one. Default: the current one. */
-  showOnly(draft: Draft, to: NonNullable<Draft['shownTo']>, stored?: Value): void {
-    draft.shownTo = to;
-    if (stored === undefined) draft.state = this.#state as object;
-    else draft.state = freezeAll(this.#checked(openState(this.#config, stored).state), this.isStrict);
+  showOnly(draft: Draft, to: NonNullable<Draft['shown']>['to'], stored?: Value): void {
+    const opened = stored === undefined ? undefined : this.#checked(openState(this.#config, stored).state);
+    draft.shown = { to, state: freezeAll(opened, this.isStrict) ?? (this.#state as object) };
   }
 
   /** Returns undefined if the draft has no changes. Throws `UNSUPPORTED_VALUE`, `PAYLOAD_TOO_LARGE` and `INVALID_METADATA`. */
   prepare(draft: Draft): Commit | undefined {
-    if (draft.shownTo !== undefined) return undefined;
+    if (draft.shown !== undefined) return undefined;
     draft.hasReturned = true;
-    draft.copies?.forEach(freezeOne);
+    draft.state?.close();
     const { after } = draft;
-    const before = after?.bytes ?? (this.#sealed as Uint8Array);
-    const bytes = draft.state === undefined ? before : this.#encode(draft.state);
-    const isSame = Buffer.compare(bytes, before) === 0;
+    const record = this.record as FencedStore;
+    const before = after?.state ?? (this.#sealed as object);
+    const state = draft.state?.snapshot() ?? before;
     const changes: ListChanges = this.#listParts === undefined ? new Map() : copyOfChanges(draft.lists);
     const editsNow = (): ListEdit[] => this.#listParts?.stored.editsFor(changes) ?? [];
     const edits = editsNow();
-    if (isSame && edits.length === 0 && after === undefined) return undefined;
-    const metadata = isSame ? (after?.metadata ?? this.#metadata) : this.#metadataOf(draft.state);
-    const state = isSame
-      ? this.#baseOf(draft)
-      : freezeAll(readVersioned(decodeStored(bytes)).state as object, this.isStrict);
+    if (state === before && edits.length === 0 && after === undefined) return undefined;
+    const stored = this.#stored(state);
+    const bytes = edits.reduce((sum, [, , , items]) => sum + items.length, record.bytesToWrite(stored));
+    const metadata = state === before ? (after?.metadata ?? this.#metadata) : this.#metadataOfDraft(draft);
     const send = (ends: Sent): Promise<Answer> => {
       // The calls before this one may have been stored on their own meanwhile.
       const lists = after === undefined ? edits : editsNow();
       const onStored = (): void => {
         draft.isOver = true;
         this.#state = state;
-        this.#sealed = bytes;
+        this.#sealed = state;
         this.#changes.clear();
         this.#listParts?.stored.onStored(changes, lists);
       };
-      return (this.record as FencedStore).write(() => ({ ...this.#writeOf(bytes, metadata, onStored), lists, ends }));
+      return record.write(() => ({ ...this.#writeOf(stored, metadata, onStored), lists, ends }));
     };
-    const isLarge = edits.reduce((sum, [, , , items]) => sum + items.length, bytes.length) > maxValueBytes;
-    return { state, bytes, metadata, changes, isLarge, send };
+    return { state, metadata, changes, isLarge: bytes > maxValueBytes, send };
   }
 
-  /** Returns the state from which a draft begins. */
-  #baseOf({ after, isRunning }: Draft): object {
-    return after !== undefined && isRunning() ? after.state : (this.#state as object);
+  /** A function that rounds a date in place, with `setHours`, needs a copy of the fields that the call has not read. */
+  #metadataOfDraft({ state }: Draft): string {
+    try {
+      return this.#metadataOf(state?.fields);
+    } catch (error) {
+      if (!isQuorateError(error) || !isChangeOfFrozen(error.cause)) throw error;
+      return this.#metadataOf(freezeAll(copyPayload(state?.fields)));
+    }
   }
 
-  #writeOf(state: Uint8Array, metadata: string, onStored?: () => void) {
+  #writeOf(state: Value, metadata: string, onStored?: () => void) {
     const made: Made = [this.#config.metadataSource.edition, metadata];
     const noteStored = (): void => {
       onStored?.();
@@ -266,7 +271,7 @@ export class Memory {
       this.#metadata = metadata;
       this.onMetadata?.();
     };
-    return { state: decodeStored<Value>(state), metadata: made, onStored: noteStored };
+    return { state, metadata: made, onStored: noteStored };
   }
 
   #metadataOf(state: unknown): string {
@@ -275,7 +280,7 @@ export class Memory {
   }
 
   /** The edits are made when their turn comes, so that they leave out what earlier saves have stored. */
-  #write(state: Uint8Array, metadata: string, changes: ListChanges, subject: string | undefined): Promise<Answer> {
+  #write(state: Value, metadata: string, changes: ListChanges, subject: string | undefined): Promise<Answer> {
     const { stored } = this.#partsOfLists();
     return (this.record as FencedStore).write(() => {
       const lists = stored.editsFor(changes);
@@ -293,31 +298,33 @@ export class Memory {
     return draft?.memory === this && draft.isOver !== true ? draft : undefined;
   }
 
-  #visible(): object {
+  /** Returns the state as the calling code sees it, which is about to get the field `read`. */
+  #visible(read?: string | symbol): object {
     const draft = this.#draft;
     if (draft === undefined) return this.#state as object;
+    if (draft.shown !== undefined) return draft.shown.state;
     const step = draft.step();
-    if (step === undefined) {
-      draft.uses += 1;
-      return draft.state ?? this.#copyFor(draft);
+    if (step !== undefined) {
+      const { state } = draft;
+      return state ? getOrInsert(snapshotsForSteps, step, () => state.snapshot()) : (this.#state as object);
     }
-    if (draft.state === undefined) return this.#state as object;
-    if (!copiesForSteps.has(step))
-      copiesForSteps.set(step, freezeAll(copyPayload(draft.state) as object, this.isStrict));
-    return copiesForSteps.get(step) as object;
+    draft.uses += 1;
+    if (draft.hasReturned && this.isStrict) return draft.state?.fields ?? (this.#state as object);
+    const state = this.#stateOf(draft);
+    if (typeof read === 'string') state.thaw(read);
+    return state.fields;
   }
 
-  #copyFor(draft: Draft): object {
-    if (draft.hasReturned && this.isStrict) return this.#state as object;
-    draft.state = copyPayload(this.#baseOf(draft)) as object;
-    if (this.isStrict) draft.copies = partsOf(draft.state);
+  #stateOf(draft: Draft): DraftState {
+    const { after, isRunning } = draft;
+    draft.state ??= new DraftState(after && isRunning() ? after.state : (this.#sealed as object), this.isStrict);
     return draft.state;
   }
 
   #assertWritable(): void {
     if (this.#sealed === undefined) return;
     const draft = drafts.getStore();
-    if (draft?.shownTo !== undefined) throw lostChange(this.id, draft.shownTo);
+    if (draft?.shown !== undefined) throw lostChange(this.id, draft.shown.to);
     if (draft?.memory !== this) throw lostChange(this.id, this.#config.isDefined ? 'query' : 'plain');
     if (draft.step() !== undefined) throw lostChange(this.id, 'step');
     if (!draft.hasReturned) return;
@@ -330,12 +337,13 @@ export class Memory {
     return storedState(this.#config, state as Value, this.#removed);
   }
 
-  #encode(state: unknown): Uint8Array {
-    return encodeState(this.id, this.#stored(state));
+  /** Returns a snapshot of the stored form of a state that is no draft. */
+  #snapshot(state: unknown): Value {
+    return snapshotOf(this.#stored(state), this.#saved);
   }
 
-  #encodeIfValid(): Uint8Array | undefined {
-    return this.#state && attempt(() => this.#encode(this.#state), isQuorateError);
+  #snapshotIfValid(): Value {
+    return this.#state && attempt(() => this.#snapshot(this.#state), isQuorateError);
   }
 
   #checked(state: unknown): object {
@@ -362,30 +370,4 @@ export class Memory {
     };
     return this.#listParts;
   }
-}
-
-/**
- * Returns an object that has the fields of whatever `current` returns. A factory captures `state` once, while the
- * object behind it changes with each commit and differs in a draft.
- */
-function viewOf(current: () => object, assertWritable: () => void): object {
-  const writable = (): object => {
-    assertWritable();
-    return current();
-  };
-  // `console.log` looks past the traps of a proxy.
-  const target = { [Symbol.for('nodejs.util.inspect.custom')]: current };
-  return new Proxy(target, {
-    get: (_, name) => Reflect.get(current(), name),
-    has: (_, name) => Reflect.has(current(), name),
-    ownKeys: () => Reflect.ownKeys(current()),
-    getOwnPropertyDescriptor(_, name) {
-      const found = Reflect.getOwnPropertyDescriptor(current(), name);
-      return found && { ...found, configurable: true };
-    },
-    set: (_, name, value) => Reflect.set(writable(), name, value),
-    defineProperty: (_, name, descriptor) => Reflect.defineProperty(writable(), name, descriptor),
-    deleteProperty: (_, name) => Reflect.deleteProperty(writable(), name),
-    preventExtensions: () => false,
-  });
 }

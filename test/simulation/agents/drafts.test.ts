@@ -1,0 +1,65 @@
+/** A draft copies only the fields that its action reads, and programs cannot tell. */
+import { afterEach, expect, it } from 'vitest';
+import { defineAgent } from '../../../src/index.ts';
+import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
+
+let sim: SimulatedMesh;
+afterEach(() => sim.stop());
+
+async function hosted(options) {
+  sim = await simulateMesh({ nodes: 1 });
+  const state = { views: 0, due: new Date(90_000), notes: [{ text: 'a' }, { text: 'b' }] };
+  const kind = defineAgent({ name: 'book', state, queries: { all: ({ state }) => state }, ...options });
+  return sim.nodes[0].agents.host(kind).get('one');
+}
+
+it('gives an action plain data that it may change, however it reads a field', async () => {
+  const ways = {
+    field: (state) => state.notes,
+    spread: (state) => ({ ...state }).notes,
+    values: (state) => Object.values(state).at(-1),
+    descriptor: (state) => Object.getOwnPropertyDescriptor(state, 'notes').value,
+  };
+  const book = await hosted({
+    actions: {
+      mark({ state }, way) {
+        const notes = ways[way](state);
+        notes[0].text += '!';
+        return notes === state.notes && structuredClone(notes)[0].text;
+      },
+    },
+  });
+  for (const [index, way] of Object.keys(ways).entries()) expect(await book.mark(way)).toBe(`a!${'!'.repeat(index)}`);
+});
+
+it('keeps the parts that a call has not changed, and those of a call that throws', async () => {
+  const seen = [];
+  const book = await hosted({
+    actions: {
+      view: ({ state }) => ++state.views,
+      edit({ state }, text) {
+        state.notes[1].text = text;
+        if (text === 'bad') throw new Error('Refused.');
+      },
+    },
+    queries: { look: ({ state }) => seen.push(state.notes) },
+  });
+  await book.look();
+  await book.view();
+  await expect(book.edit('bad')).rejects.toThrow('Refused.');
+  await book.look();
+  await book.edit('good');
+  await book.look();
+  expect(seen.map((notes) => notes[1].text)).toEqual(['b', 'b', 'good']);
+  expect(seen[1]).toBe(seen[0]);
+  expect(seen[2][0]).toBe(seen[0][0]);
+});
+
+it('lets metadata round a date that the action has not read, without changing the state', async () => {
+  const book = await hosted({
+    metadata: ({ due, views }) => ({ minute: views > 0 ? due.setUTCSeconds(0) : 0 }),
+    actions: { view: ({ state }) => ++state.views },
+  });
+  await book.view();
+  expect(await book.all()).toMatchObject({ views: 1, due: new Date(90_000) });
+});
