@@ -9,10 +9,12 @@ import { Bench } from 'tinybench';
 
 type Figures = Readonly<Record<string, number | null>>;
 
-/** Parses `--json` and numeric `--name value` options with these defaults. Exits on any other argument. */
-export function benchArguments<const Defaults extends Readonly<Record<string, number>>>(
+type Options<Defaults> = { readonly [K in keyof Defaults]: Defaults[K] extends string ? string : number };
+
+/** Parses `--json` and `--name value` options with these defaults. Exits on any other argument. */
+export function benchArguments<const Defaults extends Readonly<Record<string, number | string>>>(
   defaults: Defaults,
-): { readonly json: boolean } & { readonly [K in keyof Defaults]: number } {
+): { readonly json: boolean } & Options<Defaults> {
   const names = Object.keys(defaults);
   try {
     const { values } = parseArgs({
@@ -22,17 +24,17 @@ export function benchArguments<const Defaults extends Readonly<Record<string, nu
       },
     });
     const given = values as Record<string, string | boolean | undefined>;
-    const numbers: Record<string, number> = {};
-    for (const name of names) {
-      const text = given[name];
-      const number = text === undefined ? defaults[name] : Number(text);
-      if (number === undefined || !Number.isFinite(number)) throw new Error(`--${name} must be a number.`);
-      numbers[name] = number;
-    }
-    return { json: given['json'] === true, ...(numbers as { [K in keyof Defaults]: number }) };
+    const options = names.map((name) => {
+      const value = given[name] ?? defaults[name];
+      if (typeof defaults[name] === 'string') return [name, value];
+      if (!Number.isFinite(Number(value))) throw new Error(`--${name} must be a number.`);
+      return [name, Number(value)];
+    });
+    return { json: given['json'] === true, ...(Object.fromEntries(options) as Options<Defaults>) };
   } catch (error) {
     console.error(error instanceof Error ? error.message : String(error));
-    console.error(`Options: --json ${names.map((name) => `--${name} <number, ${defaults[name]}>`).join(' ')}`);
+    const usages = names.map((name) => `--${name} <${typeof defaults[name]}, ${JSON.stringify(defaults[name])}>`);
+    console.error(`Options: --json ${usages.join(' ')}`);
     process.exit(2);
   }
 }

@@ -2,16 +2,17 @@
  * One Restate server with one partition. Restate pushes work, and has no queue to take from. So a queue is as many
  * virtual objects as the concurrency, each held up by a first call until the work begins.
  */
-import { EventEmitter, once } from 'node:events';
-import { writeFileSync } from 'node:fs';
-import { createServer, connect as dial } from 'node:http2';
-import type { AddressInfo } from 'node:net';
-import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
-import { freePort } from '../harness.ts';
-import { firstMissing, folderOf, load } from './installed.ts';
-import { hasOnlyLoopback } from './loopback.ts';
+import { EventEmitter } from 'node:events';
 import { inParallel, until } from './loops.ts';
+import {
+  freePorts,
+  ingressAt,
+  loadSdk,
+  missingForRestate,
+  serveHandlers,
+  startRestate,
+  urlsOnceUp,
+} from './restate-server.ts';
 import type { Ball, Client, Input, System } from './system.ts';
 
 interface Context {
@@ -23,49 +24,18 @@ interface Context {
   objectSendClient(definition: object, key: string): { hit(ball: Ball): void };
 }
 
-interface Library {
-  object(definition: object): unknown;
-  workflow(definition: object): unknown;
-  createEndpointHandler(options: object): () => void;
-}
-
 interface Lanes {
   readonly opened: PromiseWithResolvers<(input: Input) => void>;
   held: number;
   begun: number;
 }
 
-const serverPackage = `@restatedev/restate-server-${process.platform}-${process.arch}`;
-
 export const restate: System = {
-  missing: () =>
-    hasOnlyLoopback() ? firstMissing(['@restatedev/restate-sdk', serverPackage]) : 'a network namespace of its own',
+  missing: missingForRestate,
   async serve(place) {
-    const [fabric, admin, ingress] = [await freePort(), await freePort(), await freePort()];
-    const settings = Object.entries({
-      'base-dir': join(place.folder, 'data'),
-      'node-name': 'peers',
-      'listen-mode': 'tcp',
-      'bind-ip': '127.0.0.1',
-      'bind-port': fabric,
-      'advertised-host': '127.0.0.1',
-      'disable-telemetry': true,
-      'disable-prometheus': true,
-      'log-filter': 'error,octocrab=off',
-      'default-num-partitions': 1,
-      'admin.bind-address': `127.0.0.1:${admin}`,
-      'admin.disable-web-ui': true,
-      'ingress.bind-address': `127.0.0.1:${ingress}`,
-      'log-server.rocksdb-disable-wal-fsync': false,
-      'worker.invoker.inactivity-timeout': '10m',
-    }).map(([name, value]) => `${name} = ${JSON.stringify(value)}\n`);
-    writeFileSync(join(place.folder, 'restate.toml'), settings.join(''));
-    place.start(join(folderOf(serverPackage), 'bin/restate-server'), ['--no-logo', '-c', 'restate.toml'], {
-      env: { ...process.env, DO_NOT_TRACK: 'true' },
-    });
-    const urls = [admin, ingress].map((port) => `http://127.0.0.1:${port}`);
-    await until('Restate', async () => (await fetch(`${urls[1]}/restate/health`)).ok);
-    return urls.join();
+    const ports = await freePorts();
+    startRestate(place, place.folder, ports);
+    return (await urlsOnceUp(ports)).join();
   },
   connect,
 };
@@ -86,10 +56,8 @@ const player = {
   },
 };
 
-/** Serves the handlers, and tells Restate where they are. */
 async function deploy(admin: string, queues: ReadonlyMap<string, Lanes>): Promise<void> {
-  process.env['RESTATE_LOGGING'] = 'ERROR';
-  const { object, workflow, createEndpointHandler } = load<Library>('@restatedev/restate-sdk');
+  const { object, workflow } = loadSdk();
   const lanesOf = ({ key }: Context): Lanes => queues.get(key.split('-')[0] as string) as Lanes;
   const handlers = {
     async hold(context: Context): Promise<void> {
@@ -123,25 +91,14 @@ async function deploy(admin: string, queues: ReadonlyMap<string, Lanes>): Promis
     object({ name: 'lane', handlers }),
     workflow({ name: 'steps', handlers: { run } }),
   ];
-  const server = createServer(createEndpointHandler({ services })).listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const body = JSON.stringify({ uri: `http://127.0.0.1:${(server.address() as AddressInfo).port}` });
-  const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body };
-  await until('The deployment', async () => (await fetch(`${admin}/deployments`, request)).ok);
+  await serveHandlers(admin, services);
 }
 
 async function connect(urls: string): Promise<Client> {
   const [admin = '', ingress = ''] = urls.split(',');
   const queues = new Map<string, Lanes>();
   await deploy(admin, queues);
-  // One HTTP/2 connection costs the client less than `fetch`.
-  const session = dial(ingress);
-  async function post(path: string, body: unknown = null): Promise<string> {
-    const request = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/json' });
-    const [[headers], answer] = await Promise.all([once(request.end(JSON.stringify(body)), 'response'), text(request)]);
-    if (headers[':status'] >= 300) throw new Error(`Restate answered ${path} with ${headers[':status']}: ${answer}`);
-    return answer;
-  }
+  const post = ingressAt(ingress);
   await until('The first answer', () => post('/lane/ready/end').then(() => true));
   let runs = 0;
   return {
