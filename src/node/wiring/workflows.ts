@@ -36,8 +36,9 @@ const guards = guardsOf<JournalCommand>({
     creates: ({ id, agent }) => [agent?.[0] ?? id],
     ended: ofEndedStart,
   },
-  // `joinGuards` checks the start of each of its calls.
+  // `joinGuards` checks the start of each of their calls.
   'journal.record': open,
+  'journal.queue': open,
   'journal.append': byRun,
   'journal.hold': byRun,
   'journal.tell': byRun,

@@ -96,6 +96,10 @@ export class MeshInfrastructure implements Infrastructure, CallPolicy {
     return this.#protects ? this.#parts.repeats : undefined;
   }
 
+  mayRefuse(attempt: AttemptInfo): boolean {
+    return this.#parts.breakers.mayRefuse(attempt) || this.#parts.limiters.mayRefuse(attempt);
+  }
+
   needsRecord(attempt: AttemptInfo): boolean {
     return this.#parts.breakers.needsRecord(attempt) || this.#parts.limiters.needsRecord(attempt);
   }

@@ -49,6 +49,8 @@ export interface CallPolicy {
   admit(attempt: AttemptInfo): AttemptEnd | undefined | Promise<AttemptEnd | undefined>;
   /** Reports whether `admit` needs the record of an agent that is not registered now. The attempt then waits for it. */
   needsRecord?(attempt: AttemptInfo): boolean;
+  /** Reports whether a breaker or a limit may apply to the attempt. */
+  mayRefuse(attempt: AttemptInfo): boolean;
   /** Undefined while the policy refuses nothing. */
   readonly repeats?: Repeats | undefined;
 }

@@ -140,7 +140,7 @@ describe('commits', () => {
     const { book } = all;
     for (const name of ['slow', ...'abcde']) await book.sign.start(name);
     const queued = await count(() => all.sim.advance(100));
-    expect([queued.commands['states.write'], queued.queries]).toEqual([6, {}]);
+    expect([queued.commands['states.write'], queued.queries]).toEqual([2, {}]);
     const names = Array.from({ length: 200 }, (_, n) => `${n}`);
     const flood = await count(() => all.signAll(['slow', ...names]));
     expect(flood.commands['journal.start']).toBeLessThan(60);

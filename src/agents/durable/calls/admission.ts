@@ -38,7 +38,7 @@ export interface Receiver {
   readonly agent: AgentId;
   readonly method: string;
   /** The breakers and limits of this node, if it has any. A dry run does not ask them. */
-  readonly policy?: Pick<CallPolicy, 'admit'> | undefined;
+  readonly policy?: Pick<CallPolicy, 'admit' | 'mayRefuse'> | undefined;
 }
 
 export type Verdict = { readonly value: unknown; readonly misfit?: undefined } | { readonly misfit: string };
@@ -65,6 +65,10 @@ export async function admit(receiver: Receiver, execution: Execution, flow: Flow
     return verdict.value;
   });
 }
+
+/** Returns whether a breaker or a limit decides about the message. It must then know the outcomes of all earlier ones. */
+export const isRegulated = ({ agent, method, policy }: Omit<Receiver, 'config'>): boolean =>
+  policy?.mayRefuse({ agent, method, deadlineAt: Number.POSITIVE_INFINITY, signal: undefined }) === true;
 
 export async function checkInput({ config, agent, method }: Receiver, message: unknown): Promise<Verdict> {
   const { methods } = config.metadata as { methods?: Record<string, { input?: StandardSchemaV1 }> };

@@ -16,7 +16,7 @@ import type { Homes } from '../../../work/homes/homes.ts';
 import { notOwner, type RunEnd } from '../../../work/workflows/failures.ts';
 import type { Entry, Written } from '../../../work/workflows/journal/commands.ts';
 import { accepted } from '../../../work/workflows/journal/refusals.ts';
-import { foundSchema, type NextCall } from '../../../work/workflows/journal/replies.ts';
+import { foundSchema, type NextCall, queuedSchema, type WaitingCall } from '../../../work/workflows/journal/replies.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import { traceReceiver } from '../../../work/workflows/run/spans.ts';
 import type { Assignment, OwnedRuns } from '../../../work/workflows/worker/owned-runs.ts';
@@ -24,13 +24,15 @@ import type { WorkflowWorker } from '../../../work/workflows/worker/workflow-wor
 import { type Commit, drafts, type Memory } from '../../shared/instance/memory.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import { type FencedStore, resentUntil } from '../../shared/states/fenced-store.ts';
-import { admit, type Receiver } from './admission.ts';
+import { admit, isRegulated, type Receiver } from './admission.ts';
 import { admitQuestion, answersMethod } from './answers.ts';
+import type { Begun } from './batch.ts';
 import { BesideRuns } from './beside-runs.ts';
-import { type Begun, BriefCalls } from './brief-calls.ts';
+import { BriefCalls } from './brief-calls.ts';
 import { changesIn, newDraft, withCheckedSteps } from './drafts.ts';
 import { type Arrival, Intake, startOf, termsOf } from './intake.ts';
 import { type InvitedInput, invitationFor } from './invited.ts';
+import { StoredCalls } from './stored-calls.ts';
 
 /** By `KIND.ACTION`: what its last call on this node was like. An action that has needed its token keeps that mark. */
 export type Habits = Map<string, 'brief' | 'long' | 'needsToken'>;
@@ -71,7 +73,7 @@ export class AgentRunner {
   events = 0;
   readonly #parts: RunnerParts;
   readonly #slots = new Semaphore(maxSteps);
-  /** One stored call or the calls of one round, and any invitations and questions. */
+  /** One stored call or the calls of one batch, and any invitations and questions. */
   readonly #executions = new Set<Execution>();
   #invitations: BesideRuns | undefined;
   /** The executions whose code has returned. */
@@ -84,6 +86,8 @@ export class AgentRunner {
   #closing: PromiseWithResolvers<void> | undefined;
   readonly #intake = new Intake((calls) => this.#briefCalls.storeSome(calls));
   readonly #briefCalls: BriefCalls;
+  /** Made for the first call of an eager action. */
+  #storedCalls: StoredCalls | undefined;
   #end: 'agent-gone' | 'agent-deleted' | undefined;
   /** Agreed time less local time, as far as the entries of the journal show. */
   #offsetMs = Number.NEGATIVE_INFINITY;
@@ -96,7 +100,7 @@ export class AgentRunner {
       isBrief: (workflow) => this.#isBrief(workflow),
       mayChange: () => this.committing !== undefined || this.#calls.length > 0,
       prepare: (arrival, after) => this.#prepareTentative(arrival, after),
-      start: (arrival, at) => this.#start(arrival, at).then(arrival.stored.resolve, arrival.stored.reject),
+      start: (arrivals, at) => this.#startAll(arrivals, at),
       commit: (command, changes) => this.#record(command, changes),
     });
     parts.record.signal.addEventListener('abort', () => this.#stopExecutions(), { once: true });
@@ -198,9 +202,26 @@ export class AgentRunner {
     });
   }
 
-  async #start(arrival: Arrival, at: number | undefined): Promise<undefined> {
-    const { id, workflow, input } = arrival;
-    const { trace, subject } = arrival.call;
+  /** See `BriefCallsParts.start`. If the calls cannot share a command, each gets its own, and so its own answer. */
+  async #startAll(arrivals: readonly Arrival[], at: number | undefined): Promise<void> {
+    const { firstRun, store } = this.#parts.record;
+    const mayShare = arrivals.length > 1 && firstRun === undefined && store.client.isKnownToSupport('sharedCommits');
+    const settle = async (calls: readonly Arrival[]): Promise<boolean> => {
+      try {
+        if (!(await this.#start(calls, at))) return false;
+        for (const { stored } of calls) stored.resolve(undefined);
+      } catch (error) {
+        for (const { stored } of calls) stored.reject(error);
+      }
+      return true;
+    };
+    if (mayShare && (await settle(arrivals))) return;
+    for (const arrival of arrivals) await settle([arrival]);
+  }
+
+  /** Returns false if the validators refuse several calls. The refusal of a single one is thrown. */
+  async #start(arrivals: readonly Arrival[], at: number | undefined): Promise<boolean> {
+    const { id, input } = arrivals[0] as Arrival;
     const { worker, owned, config, memory, record } = this.#parts;
     const { id: agent, token: hold, signal } = record;
     if (this.#isDeleted) throw rejected(agent, 'agent-deleted');
@@ -209,9 +230,11 @@ export class AgentRunner {
     record.firstRun = undefined;
     if (firstRun !== undefined && worker.store.clock.now() < firstRun.until) {
       owned.adopt({ ...firstRun, agent: { id: agent, token: hold } }, firstRun.claimed);
-      if (firstRun.id === id && Buffer.compare(firstRun.input, input) === 0) return;
+      if (firstRun.id === id && Buffer.compare(firstRun.input, input) === 0) return true;
     }
-    const command = startOf(config, record, arrival, at);
+    const calls = arrivals.map((arrival) => ({ start: startOf(config, record, arrival, at) }));
+    const only = calls.length === 1 ? calls[0]?.start : undefined;
+    const command = only ?? { kind: 'journal.queue', calls };
     let answer: Answer;
     try {
       await memory.storeVersion();
@@ -220,15 +243,19 @@ export class AgentRunner {
       if (this.#isDeleted) throw rejected(agent, 'agent-deleted');
       throw signal.aborted ? unknownOutcome(agent, 'agent-gone') : error;
     }
+    if (!answer.ok && only === undefined) return false;
     if (!answer.ok && answer.code === 'STALE_TOKEN') throw rejected(agent, 'agent-gone');
     const claimed = accepted(answer, {
       NOT_FOUND: () => `Agent '${agent}' was deleted, and with it run '${id}'. A new call needs a new key.`,
       ALREADY_EXISTS: () => `The idempotency key of run '${id}' was used with another message. Use a new key.`,
     });
-    owned.adopt({ id, workflow, input, trace, subject, agent: { id: agent, token: hold } }, claimed);
+    const claims = only === undefined ? parseReply(queuedSchema, claimed) : [claimed];
+    for (const [index, { id, workflow, input, call }] of arrivals.entries())
+      owned.adopt({ id, workflow, input, trace: call.trace, subject: call.subject, agent: record }, claims[index]);
+    return true;
   }
 
-  /** See `BriefCallsParts.commit`. The ordinary start that follows a refusal tells the caller its reason. */
+  /** See `BriefCallsParts.commit`. After a refusal, each call is stored in the ordinary way, which tells the reason. */
   async #record(command: Sent, changes: Commit | undefined): Promise<Answer | undefined> {
     const { context, record, onCallEnding } = this.#parts;
     if (this.#end !== undefined || !record.isHeld) return undefined;
@@ -264,7 +291,7 @@ export class AgentRunner {
 
   /** See `OwnedRunsParts.tentativeOf`. */
   tentativeOf({ id }: Assignment, entries: readonly Entry[] | undefined): Execution | undefined {
-    return this.#briefCalls.tentativeOf(id, entries);
+    return this.#briefCalls.tentativeOf(id, entries) ?? this.#storedCalls?.tentativeOf(id, entries);
   }
 
   /** Returns undefined if the run is meant for another instance. */
@@ -276,16 +303,17 @@ export class AgentRunner {
     if (this.#begins === 'none' || (this.#begins === 'invitations' && !isInvitation)) return undefined;
     const begun = this.#prepare(assignment, undefined, async () => {
       // A read may bring this run before the answer to the previous one's end is here.
-      await this.#briefCalls.round;
+      await this.#briefCalls.batch;
       await record.saving;
       if (!isQuestion) await memory.storeVersion();
     });
-    this.#awaited.get(assignment.id)?.(begun.execution);
-    this.#awaited.delete(assignment.id);
     if (isInvitation) {
       this.#invitations ??= new BesideRuns(record.store.clock);
       this.#invitations.add(begun.execution);
-    } else this.#briefCalls.onAssigned(assignment.workflow, begun);
+    } else {
+      this.#briefCalls.onAssigned(assignment.workflow, begun);
+      this.#storedCalls?.onAssigned(begun);
+    }
     return begun.execution;
   }
 
@@ -297,6 +325,29 @@ export class AgentRunner {
       { id, workflow, version, token: agent.token, mark: 0, hasNamedKeys: true, subject, agent },
       after,
     );
+  }
+
+  #prepareFollower(call: WaitingCall, after: Commit | undefined): Begun | undefined {
+    const { record: agent, policy } = this.#parts;
+    const { id, workflow, version, number: mark, hasNamedKeys, subject } = call;
+    const isMessage = call.isMessage || undefined;
+    if (!this.#isBrief(workflow)) return undefined;
+    if (isMessage && isRegulated({ agent: agent.id, method: this.#methodOf(workflow), policy: policy() }))
+      return undefined;
+    return this.#prepare(
+      { id, workflow, version, token: agent.token, mark, hasNamedKeys, subject, isMessage, agent },
+      after,
+    );
+  }
+
+  #needStoredCalls(): StoredCalls {
+    this.#storedCalls ??= new StoredCalls({
+      config: this.#parts.config,
+      record: this.#parts.record,
+      prepare: (call, after) => this.#prepareFollower(call, after),
+      commit: (command, changes) => this.#record(command, changes),
+    });
+    return this.#storedCalls;
   }
 
   #prepare(assignment: Assignment, after: Commit | undefined, untilReady?: () => Promise<void>): Begun {
@@ -348,9 +399,12 @@ export class AgentRunner {
       changes: () => changesIn(draft),
       sendEnd: (command) => this.#sendEnd(begun, command),
       onNext: round === undefined ? this.#onNext : undefined,
+      preview: traits?.eager ? this.#needStoredCalls().previewLength : undefined,
     });
     const begun: Begun = { execution, draft, rested: rested.promise };
     this.#executions.add(execution);
+    this.#awaited.get(assignment.id)?.(execution);
+    this.#awaited.delete(assignment.id);
     execution.over.listen(() => {
       this.#executions.delete(execution);
       if (execution.state.needsAssignment && !execution.state.isAssigned) habits.set(workflow, 'needsToken');
@@ -359,16 +413,22 @@ export class AgentRunner {
     return begun;
   }
 
-  readonly #onNext = (next: NextCall, date: number, sentAt: number): void => {
+  readonly #onNext = (next: NextCall, date: number, sentAt: number, calls: readonly WaitingCall[] = []): void => {
     const { context, owned } = this.#parts;
     if (next === 'none') this.#briefCalls.onFree(date, sentAt);
-    else context.run(owned.take, owned, next);
+    else {
+      const [, , , token] = next;
+      this.#storedCalls?.onPreview({ token, date, calls });
+      context.run(owned.take, owned, next);
+    }
   };
 
-  async #sendEnd({ execution, commit }: Begun, command: Sent): Promise<Answer | undefined> {
+  async #sendEnd(begun: Begun, command: Sent): Promise<Answer | undefined> {
+    const { execution, commit } = begun;
     this.#ending.add(execution);
     this.#parts.context.run(this.#parts.onCallEnding, undefined);
-    const answer = commit && (await this.#commit(commit, { ...command, commits: true }));
+    let answer = this.#storedCalls && (await this.#storedCalls.sendEnd(begun, command));
+    answer ??= commit && (await this.#commit(commit, { ...command, commits: true }));
     // The run was cancelled or taken away, or a copy of the command has ended it. A plain append finds out which.
     return answer?.ok && answer.value !== undefined ? answer : undefined;
   }

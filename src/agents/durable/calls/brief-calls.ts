@@ -1,11 +1,9 @@
 /**
- * Stores a call together with its end, where that is safe. A call is *brief* if its code ends at once, and uses no step,
- * wait or command. Only the code can tell, so its run is *tentative*: it begins before its start is stored. In a *round*,
- * the calls that wait together run one after the other, each on the changes of the one before, and share a command.
+ * Stores the calls that reach an agent, with as few commands as is safe. Brief calls (`batch.ts`) run first, and are
+ * stored together with their ends. Other calls that wait together can share the command that starts them.
  *
  * Invariants:
- * - A call is tentative at most once, and only while its agent is known to have no open call. The validators check that.
- * - Nothing that a tentative call has done is visible through the mesh until it is stored.
+ * - A call runs before it is stored at most once, and only while its agent has no open call. The validators check that.
  * - A tentative call that is not brief, or is refused, gets an ordinary start. Its execution goes on with the answer.
  */
 
@@ -15,29 +13,17 @@ import { within } from '../../../base/runtime/waiting.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import { parseReply, type Sent } from '../../../protocols/store/store.ts';
 import { notOwner } from '../../../work/workflows/failures.ts';
-import { type Entry, maxRecorded, messagesIn, type Written } from '../../../work/workflows/journal/commands.ts';
+import { type BriefEnd, type Entry, maxRecorded } from '../../../work/workflows/journal/commands.ts';
 import { callersSchema } from '../../../work/workflows/journal/replies.ts';
-import { bytesOfMessages, maxReleased } from '../../../work/workflows/journal/rows/message.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
-import type { Commit, Draft } from '../../shared/instance/memory.ts';
+import type { Commit } from '../../shared/instance/memory.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import type { FencedStore } from '../../shared/states/fenced-store.ts';
+import { Batch, type Begun, batchBytes, batchMs, finish, hasEnded, mayGoOn, type Tentative } from './batch.ts';
 import { type Arrival, startOf } from './intake.ts';
 
-/** One execution of a call. */
-export interface Begun {
-  readonly execution: Execution;
-  readonly draft: Draft;
-  /** Resolves when the code first rests: with its `ended` or `failing` entry, if the call is brief. */
-  readonly rested: Promise<Written | undefined>;
-  /** What the call has changed, once its code has returned. */
-  commit?: Commit | undefined;
-}
-
-interface Tentative extends Omit<Begun, 'rested'> {
+interface Unstored extends Tentative {
   readonly arrival: Arrival;
-  readonly at: number;
-  readonly end: Written | undefined;
 }
 
 export interface BriefCallsParts {
@@ -49,15 +35,12 @@ export interface BriefCallsParts {
   readonly mayChange: () => boolean;
   /** Returns an execution that has not started. */
   readonly prepare: (arrival: Arrival, after: Commit | undefined) => Begun;
-  /** Sends an ordinary start, and settles the arrival. */
-  readonly start: (arrival: Arrival, at?: number) => Promise<void>;
+  /** Sends ordinary starts, and settles the arrivals. */
+  readonly start: (arrivals: readonly Arrival[], at?: number) => Promise<void>;
   /** Sends a command with the changes. Resolves with undefined if it cannot be stored, and rejects if the agent is lost. */
   readonly commit: (command: Sent, changes: Commit | undefined) => Promise<Answer | undefined>;
 }
 
-/** A round takes no further call after this time, or this size of messages and results. Its first caller is waiting. */
-const roundMs = 10;
-const roundBytes = 16 * 1024;
 /** A call waits for this many others. With fewer, the queue of an agent with many callers would never become empty. */
 const maxWaits = 2;
 /** Each wait lasts about this many commits at most, so no call depends on the end of another to be stored. */
@@ -66,8 +49,8 @@ const commitsPerWait = 8;
 const trustedMs = 30_000;
 
 export class BriefCalls {
-  /** Set during a round. No other call of the agent may be sent or run meanwhile. */
-  round: Promise<void> | undefined;
+  /** Set during a batch. No other call of the agent may be sent or run meanwhile. */
+  batch: Promise<void> | undefined;
   readonly #parts: BriefCallsParts;
   /** The last answer, if it has shown that the agent has no open call. The times are on the monotonic clock. */
   #free: { readonly date: number; readonly sentAt: number; readonly heardAt: number } | undefined;
@@ -106,8 +89,7 @@ export class BriefCalls {
   /** Returns the execution of a tentative call, if the validators have started its run just as its code has seen it. */
   tentativeOf(id: string, entries: readonly Entry[] | undefined): Execution | undefined {
     const tentative = this.#starting;
-    if (tentative?.arrival.id !== id || entries?.[0]?.at !== tentative.at || tentative.execution.isOver)
-      return undefined;
+    if (tentative === undefined || !mayGoOn(tentative, id, entries)) return undefined;
     this.#starting = undefined;
     return tentative.execution;
   }
@@ -116,9 +98,9 @@ export class BriefCalls {
   async storeSome(calls: readonly Arrival[]): Promise<number> {
     const first = calls[0] as Arrival;
     for (let waits = 0; waits < maxWaits && this.#isWorthWaiting(first); waits++) {
-      const busy = this.round ?? this.#ending;
+      const busy = this.batch ?? this.#ending;
       if (busy === undefined) break;
-      await within(this.#parts.record.store.clock, roundMs + commitsPerWait * this.#commitMs, busy);
+      await within(this.#parts.record.store.clock, batchMs + commitsPerWait * this.#commitMs, busy);
       // A call that has outlasted a wait is slow, so further waits for it gain nothing.
       if (this.#ending === busy) this.#ending = undefined;
     }
@@ -126,15 +108,16 @@ export class BriefCalls {
       await this.#lookUp(calls);
     const at = first.isNew && this.#mayRunFirst(first) ? this.#dateIfFree() : undefined;
     if (at === undefined) {
-      await this.#start(first);
-      return 1;
+      const together = this.#startingTogether(calls);
+      await this.#start(together);
+      return together.length;
     }
     const over = Promise.withResolvers<void>();
-    this.round = over.promise;
+    this.batch = over.promise;
     try {
       return await this.#store(await this.#run(calls, at));
     } finally {
-      this.round = undefined;
+      this.batch = undefined;
       over.resolve();
     }
   }
@@ -149,12 +132,12 @@ export class BriefCalls {
   }
 
   #mayRunFirst({ call, workflow, input, isNew }: Arrival): boolean {
-    return call.isAwaited === true && isNew !== false && input.length <= roundBytes && this.#parts.isBrief(workflow);
+    return call.isAwaited === true && isNew !== false && input.length <= batchBytes && this.#parts.isBrief(workflow);
   }
 
-  /** Returns the agreed date if a round may begin. The wall clock says where that is within the last round trip. */
+  /** Returns the agreed date if a batch may begin. The wall clock says where that is within the last round trip. */
   #dateIfFree(): number | undefined {
-    if (this.#free === undefined || this.round !== undefined || this.#starts > 0) return undefined;
+    if (this.#free === undefined || this.batch !== undefined || this.#starts > 0) return undefined;
     // A read may have brought a later call before that answer arrived.
     if (this.#parts.mayChange()) return undefined;
     const { clock } = this.#parts.record.store;
@@ -166,12 +149,34 @@ export class BriefCalls {
     return Math.max(earliest, Math.min(latest, Math.floor(clock.wallNow())));
   }
 
-  async #start(arrival: Arrival): Promise<void> {
+  /**
+   * Returns the first call, and those that can share its start. A subject's calls are started one by one, because a
+   * burst would otherwise reach its limit of open work sooner.
+   */
+  #startingTogether(calls: readonly Arrival[]): readonly Arrival[] {
+    const first = calls.slice(0, maxRecorded);
+    let bytes = 0;
+    const other = first.findIndex((arrival) => {
+      const { id, input, call, attends } = arrival;
+      bytes += id.length + input.length;
+      const fits = bytes <= batchBytes && (call.subject ?? attends) === undefined;
+      return !fits || !this.#gainsFromEarlyStart(arrival) || call.take?.() !== undefined;
+    });
+    return other < 0 ? first : first.slice(0, Math.max(1, other));
+  }
+
+  /** A caller who waits for the result gains only if the call can then share the end of the stored calls before it. */
+  #gainsFromEarlyStart(arrival: Arrival): boolean {
+    if (arrival.call.isAwaited !== true) return true;
+    return this.#ending !== undefined && this.#mayRunFirst(arrival) && !this.#hasBacklog;
+  }
+
+  async #start(arrivals: readonly Arrival[]): Promise<void> {
     this.#starts += 1;
-    if (this.round !== undefined) await this.round;
+    if (this.batch !== undefined) await this.batch;
     const { clock } = this.#parts.record.store;
     const sentAt = clock.now();
-    await this.#parts.start(arrival);
+    await this.#parts.start(arrivals);
     this.#commitMs = clock.now() - sentAt;
     this.#starts -= 1;
     this.#free = undefined;
@@ -188,38 +193,22 @@ export class BriefCalls {
   }
 
   /** Runs the code of the first calls. All but the last that it returns are brief. */
-  async #run(calls: readonly Arrival[], at: number): Promise<Tentative[]> {
-    const { clock, self: node } = this.#parts.record.store;
-    const until = clock.now() + roundMs;
-    const tentative: Tentative[] = [];
-    let bytes = 0;
+  async #run(calls: readonly Arrival[], at: number): Promise<Unstored[]> {
+    const batch = new Batch(this.#parts.record.store, at);
+    const tentative: Unstored[] = [];
     for (const arrival of calls) {
-      if (!arrival.isNew || !this.#mayRunFirst(arrival)) break;
-      if (tentative.length > 0) clock.hold?.();
+      if (!arrival.isNew || !this.#mayRunFirst(arrival) || arrival.call.take?.() !== undefined) break;
       arrival.isNew = false;
-      const after = tentative.at(-1)?.commit;
-      const begun = this.#parts.prepare(arrival, after);
-      begun.execution.startTentatively({ kind: 'started', at, node, name: arrival.call.trace, value: arrival.input });
-      const end = await begun.rested;
-      tentative.push({
-        execution: begun.execution,
-        draft: begun.draft,
-        commit: begun.commit ?? after,
-        arrival,
-        at,
-        end,
-      });
-      bytes += arrival.input.length + (end?.value?.length ?? 0);
-      const sends = end && messagesIn(end);
-      if (sends !== undefined) bytes += Math.max(bytesOfMessages(sends), (sends.length * roundBytes) / maxReleased);
-      if (end === undefined || tentative.length === maxRecorded || bytes > roundBytes || clock.now() > until) break;
+      const start = { at, trace: arrival.call.trace, input: arrival.input };
+      tentative.push({ ...(await batch.run(this.#parts.prepare(arrival, batch.commit), start)), arrival });
+      if (!batch.isOpen || tentative.length === maxRecorded) break;
     }
     return tentative;
   }
 
   /** Records the brief calls up to the first that is refused, and starts the next. Returns how many it has settled. */
-  async #store(tentative: readonly Tentative[]): Promise<number> {
-    const brief = tentative.filter(({ end }) => end !== undefined);
+  async #store(tentative: readonly Unstored[]): Promise<number> {
+    const brief = tentative.filter(hasEnded);
     let stored = brief.length > 1 && (await this.#record(brief)) ? brief.length : 0;
     while (stored < brief.length && (await this.#record(brief.slice(stored, stored + 1)))) stored += 1;
     const [next, ...later] = tentative.slice(stored);
@@ -228,22 +217,17 @@ export class BriefCalls {
     for (const { execution } of later) execution.stop(notOwner());
     this.#starting = next;
     this.#free = undefined;
-    await this.#parts.start(next.arrival, next.execution.isOver ? undefined : next.at);
+    await this.#parts.start([next.arrival], next.execution.isOver ? undefined : next.at);
     this.#starting?.execution.stop(notOwner());
     this.#starting = undefined;
     return stored + 1;
   }
 
   /** Stores brief calls with one command, and settles them. Returns false if the validators have refused it. */
-  async #record(brief: readonly Tentative[]): Promise<boolean> {
+  async #record(brief: readonly (Unstored & { readonly end: BriefEnd })[]): Promise<boolean> {
     const { config, record, commit } = this.#parts;
-    const { clock, self: node } = record.store;
-    const calls = brief.map(({ arrival, at, end }) => ({
-      start: startOf(config, record, arrival, at),
-      state: stateAfter(end),
-      value: end?.value,
-      ...(end !== undefined && 'sends' in end && { sends: end.sends }),
-    }));
+    const { clock } = record.store;
+    const calls = brief.map(({ arrival, at, end }) => ({ start: startOf(config, record, arrival, at), ...end }));
     const command = { kind: 'journal.record', calls };
     const sentAt = clock.now();
     let answer: Answer | undefined;
@@ -259,15 +243,11 @@ export class BriefCalls {
     if (!answer?.ok) return false;
     // The answer to a resent save has no date.
     if (typeof answer.value === 'number' && this.#free !== undefined) this.onFree(answer.value, sentAt);
-    for (const { arrival, execution, draft, at, end } of brief) {
-      const state = stateAfter(end);
-      const ended: Entry = { kind: 'ended', at, node, name: state };
-      draft.isOver = true;
-      execution.finish(state === 'done' ? [ended] : [{ kind: 'failing', at, node }, ended]);
-      arrival.stored.resolve({ head: { id: arrival.id, workflow: arrival.workflow, state }, outcome: end?.value });
+    for (const call of brief) {
+      const { id, workflow, stored } = call.arrival;
+      finish(call);
+      stored.resolve({ head: { id, workflow, state: call.end.state }, outcome: call.end.value });
     }
     return true;
   }
 }
-
-const stateAfter = (end: Written | undefined): 'done' | 'failed' => (end?.kind === 'ended' ? 'done' : 'failed');

@@ -59,7 +59,12 @@ export class DurableHost implements DurableRuns {
   /** The commands and timers of a limit are not effects of the run that meets it, so they get this host's context. */
   readonly #policy = (): Receiver['policy'] => {
     const { policy } = this.#messaging;
-    return policy && { admit: (attempt) => this.#context.run(policy.admit, policy, attempt) };
+    return (
+      policy && {
+        admit: (attempt) => this.#context.run(policy.admit, policy, attempt),
+        mayRefuse: (attempt) => policy.mayRefuse(attempt),
+      }
+    );
   };
 
   runnerOf(agent: AgentId): AgentRunner | undefined {

@@ -102,7 +102,11 @@ export class Intake {
 
   async #storeAll(calls: Arrival[]): Promise<void> {
     try {
-      while (calls.length > 0) calls.splice(0, await this.#storeSome(calls));
+      while (calls.length > 0) {
+        const refusal = calls[0]?.call.take?.();
+        if (refusal === undefined) calls.splice(0, await this.#storeSome(calls));
+        else calls.shift()?.stored.reject(refusal);
+      }
     } catch (error) {
       for (const { stored } of calls.splice(0)) stored.reject(error);
     }

@@ -89,7 +89,7 @@ export function joinGuards(guards: Guards): Check<AnyCommand> {
 function callsIn(command: JournalCommand | StatesCommand): readonly { readonly start: JournalCommand }[] {
   if (command.kind === 'states.take') return command.call === undefined ? [] : [command.call];
   const inner = command.kind === 'states.write' ? command.ends : command;
-  return inner?.kind === 'journal.record' ? inner.calls : [];
+  return inner?.kind === 'journal.record' || inner?.kind === 'journal.queue' ? inner.calls : [];
 }
 
 /** Only the root stores which kinds have homes. This fences the nodes that have not heard of one. */

@@ -47,6 +47,14 @@ export class Breakers {
     return attempt.insteadOf === undefined ? end : this.#countingFallback(attempt.insteadOf, end);
   }
 
+  /** See `CallPolicy.mayRefuse`. */
+  mayRefuse(attempt: AttemptInfo): boolean {
+    const matching = this.#byCriteria.filter(
+      ({ agents }) => agents.includes(knownOf(this.#tools, attempt.agent)) !== false,
+    );
+    return [...(this.#byAgent.get(attempt.agent) ?? []), ...matching].some((breaker) => breaker.covers(attempt));
+  }
+
   /** See `CallPolicy.needsRecord`. */
   needsRecord(attempt: AttemptInfo): boolean {
     return this.#byCriteria.some(

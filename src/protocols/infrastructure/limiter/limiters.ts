@@ -127,6 +127,11 @@ export class Limiters {
     return undefined;
   }
 
+  /** See `CallPolicy.mayRefuse`. */
+  mayRefuse(attempt: AttemptInfo): boolean {
+    return this.#onCalls.some((limiter) => this.#applies(limiter, attempt) !== false);
+  }
+
   /** See `CallPolicy.needsRecord`. */
   needsRecord(attempt: AttemptInfo): boolean {
     return this.#onCalls.some((limiter) => this.#applies(limiter, attempt) === undefined);

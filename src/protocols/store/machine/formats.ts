@@ -100,6 +100,8 @@ export const featureFormats = {
   delayIndex: 10,
   /** The validators also say for which barrier, vote, auction or round a run waits. */
   gatherings: 10,
+  /** One command can start several calls of an agent, or end several that are stored. */
+  sharedCommits: 10,
   /** The move to a format calls each reducer's `upgraded`. */
   upgradeHooks: 10,
 } as const;

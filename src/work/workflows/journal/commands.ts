@@ -205,6 +205,18 @@ export type Control = (typeof controls)[number];
 /** [name, oldest version, latest version], and the retention of ended runs if the user chose one. */
 const served = v.strictTuple([name, whole(1), whole(1), v.optional(whole(1))]);
 
+/** How a durable call has ended that has used no step. */
+const briefEnd = v.strictObject({ state: v.picklist(['done', 'failed']), value, sends: sent });
+export type BriefEnd = v.InferOutput<typeof briefEnd>;
+
+/** The most waiting calls that end together with the one before them. */
+export const maxFollowers = 64;
+
+/** `number` is that of the run. With `commits`, the save that comes with the command has changes of this call. */
+const follower = v.strictObject({ number: whole(1), ...briefEnd.entries, commits: flag });
+export type Follower = v.InferOutput<typeof follower>;
+export const followers = since(10, v.optional(v.pipe(v.array(follower), v.maxLength(maxFollowers))));
+
 const appendCommand = (entry: v.GenericSchema<unknown, Written>) =>
   v.strictObject({
     kind: v.literal('journal.append'),
@@ -216,6 +228,10 @@ const appendCommand = (entry: v.GenericSchema<unknown, Written>) =>
     /** If this ends a durable call, the answer brings the agent's next one in the place of an event. */
     claim: since(9, flag),
     terms: since(9, v.optional(terms)),
+    /** With `claim`: the answer also shows up to this many calls behind the next one (`preview.ts`). */
+    preview: since(10, v.optional(whole(1, maxFollowers))),
+    /** The waiting calls that end after this one, all or none (`followers.ts`). */
+    followers,
   });
 
 const addsInvitee = since(9, v.literal('invitees.add'));
@@ -264,17 +280,23 @@ export const startCommand = v.strictObject({
   ),
 });
 
-/** The most calls in one `journal.record`. */
+/** The most calls in one `journal.record` or `journal.queue`. */
 export const maxRecorded = 32;
 
 /** Stores durable calls that have ended without a step, all or none. The answer is the agreed date. */
 export const recordCommand = v.strictObject({
   kind: since(9, v.literal('journal.record')),
   calls: v.pipe(
-    v.array(v.strictObject({ start: startCommand, state: v.picklist(['done', 'failed']), value, sends: sent })),
+    v.array(v.strictObject({ start: startCommand, ...briefEnd.entries })),
     v.minLength(1),
     v.maxLength(maxRecorded),
   ),
+});
+
+/** Starts durable calls without a subject in this order, all or none. The answer lists the answers to their starts. */
+const queueCommand = v.strictObject({
+  kind: since(10, v.literal('journal.queue')),
+  calls: v.pipe(v.array(v.strictObject({ start: startCommand })), v.minLength(1), v.maxLength(maxRecorded)),
 });
 
 /** Begins a wait that takes something with `command`. The answer is the length of the journal. */
@@ -293,6 +315,7 @@ const holdCommand = (kind: v.GenericSchema<string>) =>
 const otherCommands = v.variant('kind', [
   startCommand,
   recordCommand,
+  queueCommand,
   /** Starts the run `as` with the input of the run `id`, and with the outcomes of its first `reused` calls. */
   v.strictObject({
     kind: v.literal('journal.rerun'),

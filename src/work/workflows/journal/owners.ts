@@ -230,7 +230,7 @@ export function enqueueQuestion(change: Change, run: Run, agent: string): void {
   }
 }
 
-function giveToHolder({ rows, context, date }: Change, run: Run, agent: string, isClaimed: boolean): void {
+export function giveToHolder({ rows, context, date }: Change, run: Run, agent: string, isClaimed: boolean): void {
   const hold = validHoldOf(rows, agent);
   if (hold === undefined) return;
   run.owner = hold.node;

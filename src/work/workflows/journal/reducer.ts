@@ -47,6 +47,7 @@ import {
 } from './commands.ts';
 import { cancel, cancelChildren, doDeferredWork } from './deferred-work.ts';
 import { answerDoubt, doubtAllLocks } from './doubts.ts';
+import { endFollower } from './followers.ts';
 import { free, hold, settleHolding } from './holdings.ts';
 import { invitations } from './invitations.ts';
 import {
@@ -67,6 +68,7 @@ import {
   tellOwner,
   unpark,
 } from './owners.ts';
+import { previewOf } from './preview.ts';
 import { answerTo } from './queries.ts';
 import { refused, tooMany } from './refusals.ts';
 import { expire, forget, hasKey, isAwaited, unschedule } from './retention.ts';
@@ -90,7 +92,7 @@ import { firstOpenOf } from './rows/turns.ts';
 import { events, labelOf } from './rows/waits.ts';
 import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
-import { continueAsNew, invalidateSources, recordCalls, rerun, start, startCall } from './starts.ts';
+import { continueAsNew, invalidateSources, queueCalls, recordCalls, rerun, start, startCall } from './starts.ts';
 import { rest, restingSince } from './worker-leases.ts';
 
 type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` };
@@ -133,10 +135,11 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
       case 'journal.start':
         return command.parent === undefined ? 'new' : 'open';
       case 'journal.record':
+      case 'journal.queue':
       case 'journal.rerun':
         return 'new';
       case 'journal.append':
-        return command.entries.every(alwaysFits) ? 'end' : 'open';
+        return command.entries.every(alwaysFits) && !command.followers?.some(({ sends }) => sends) ? 'end' : 'open';
       case 'journal.hold':
         return 'open';
       case 'journal.tell':
@@ -255,7 +258,9 @@ function valuesIn(command: JournalCommand): readonly (Uint8Array | undefined)[] 
   if (command.kind === 'journal.start') return [command.input];
   if (command.kind === 'journal.record') return command.calls.flatMap(({ start, value }) => [start.input, value]);
   if (command.kind === 'journal.tell') return [command.value];
-  return command.kind === 'journal.append' ? command.entries.map(({ value }) => value) : [];
+  if (command.kind === 'journal.queue') return command.calls.map(({ start }) => start.input);
+  if (command.kind !== 'journal.append') return [];
+  return [...command.entries, ...(command.followers ?? [])].map(({ value }) => value);
 }
 
 function perform(change: Change, node: NodeId, command: JournalCommand): Answer {
@@ -264,6 +269,8 @@ function perform(change: Change, node: NodeId, command: JournalCommand): Answer 
       return command.agent ? startCall(change, node, command, command.agent) : start(change, node, command);
     case 'journal.record':
       return recordCalls(change, node, command);
+    case 'journal.queue':
+      return queueCalls(change, node, command);
     case 'journal.attend':
       return attend(change, node, command);
     case 'journal.share':
@@ -321,10 +328,11 @@ function notOwnedBy(
 }
 
 function append(change: Change, node: NodeId, run: Run, command: Command<'append'>): Answer {
-  const { id, token, entries, commits, claim } = command;
+  const { id, token, entries, commits, claim, preview, followers } = command;
   const { rows, context, date } = change;
   const refusal = notOwnedBy(change, node, run, { token });
-  if (commits && (refusal !== undefined || run.undoing !== undefined)) return refused('CONFLICT', { id });
+  if ((commits || followers) && (refusal !== undefined || run.undoing !== undefined))
+    return refused('CONFLICT', { id });
   if (refusal !== undefined) return refusal;
   if (command.terms !== undefined && run.sender !== undefined) noteTerms(rows, run, command.terms);
   const from = run.length;
@@ -338,8 +346,14 @@ function append(change: Change, node: NodeId, run: Run, command: Command<'append
   if (entries.some((entry) => 'timeoutMs' in entry)) watchTimeouts(change, run);
   followUp(change); // Those who watch this run should find its children cancelled.
   if (entries.some(({ kind }) => news.has(kind))) context.emit(runTopic(id), true);
+  for (const follower of followers ?? []) {
+    if (!endFollower(change, node, run, follower, command.terms)) return refused('CONFLICT', { id });
+    followUp(change);
+  }
   if (!claim || run.agent === undefined || run.ended === undefined) return done([from, run.length, date]);
-  return done([from, run.length, date, claimNext(change, run.agent)]);
+  const next = claimNext(change, run.agent);
+  if (preview === undefined || !Array.isArray(next)) return done([from, run.length, date, next]);
+  return done([from, run.length, date, next, previewOf(rows, run.agent, preview)]);
 }
 
 /** Gives an agent's next call to its holder without an event. Returns a `NextCall`, or undefined if none can begin. */

@@ -1,7 +1,7 @@
 /** What the journal answers, as its clients check it. */
 
 import * as v from 'valibot';
-import { bytes, integer, node } from '../../../protocols/store/declare.ts';
+import { bytes, integer, node, row } from '../../../protocols/store/declare.ts';
 import { entryRow, flag, states } from './commands.ts';
 import { askingRound } from './rows/attestation.ts';
 
@@ -121,5 +121,22 @@ export const claimedSchema = v.optional(
 /** The call that an agent's holder has claimed, or `none` if the agent has no open call. */
 export type NextCall = OwnedRow | 'none';
 const nextCall = v.optional(v.union([v.literal('none'), ownedRow]));
-/** [index of the first appended entry, new length of the journal, agreed time, the answer to `claim`]. */
-export const appendedSchema = v.strictTuple([integer, integer, v.number(), nextCall]);
+/** A call in a preview. The last three fields are those of its `started` entry. */
+export const waitingRow = row({
+  number: integer,
+  id: v.string(),
+  workflow: v.string(),
+  version: integer,
+  subject: v.optional(v.string()),
+  hasNamedKeys: v.boolean(),
+  isMessage: v.boolean(),
+  at: v.number(),
+  trace: v.optional(v.string()),
+  input: bytes(),
+});
+export type WaitingCall = v.InferOutput<typeof waitingRow.schema>;
+const preview = v.optional(v.array(waitingRow.schema));
+/** [index of the first appended entry, new length of the journal, agreed time, the answers to `claim` and `preview`]. */
+export const appendedSchema = v.strictTuple([integer, integer, v.number(), nextCall, preview]);
+/** The answer to each start of a `journal.queue`. */
+export const queuedSchema = v.array(v.any());

@@ -3,11 +3,12 @@
 import { digestOfStored, isSameStored } from '../../../base/encoding/same-value.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { peerIn } from '../../../base/links/users.ts';
+import type { Value } from '../../../base/value.ts';
 import { type Answer, done, mayOpenWork } from '../../../protocols/store/declare.ts';
 import { isDeleted, newcomers, noteUse, tombstones } from '../../gone.ts';
 import { holderToken, recordLeaseMs } from '../../holds.ts';
 import { dropRun } from './agent-changes.ts';
-import { type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
+import { type BriefEnd, type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
 import { cancelChildren } from './deferred-work.ts';
 import { type Attends, noteInvitation } from './invitations.ts';
 import { assign, end, enqueue, isDropped, release, tellOwner } from './owners.ts';
@@ -140,6 +141,23 @@ export function startCall(
   return run.owner === node ? claimed(run, run.token, run.startedAt) : done();
 }
 
+export function queueCalls(
+  change: Change,
+  node: NodeId,
+  { calls }: JournalCommand & { kind: 'journal.queue' },
+): Answer {
+  const claims: Value[] = [];
+  for (const { start } of calls) {
+    const { id, agent, subject, attends } = start;
+    if (agent === undefined || (subject ?? attends) !== undefined) return refused('INVALID_ARGUMENT', { id });
+    const answer = startCall(change, node, start, agent);
+    if (!answer.ok) return answer;
+    claims.push(answer.value);
+    change.runs.save();
+  }
+  return done(claims);
+}
+
 /** Returns whether code that began before its call was stored has had the right state, and about the right date. */
 const mayHaveBegun = ({ rows, date }: Change, agent: string, { at }: Start): boolean =>
   at !== undefined && Math.abs(date - at) <= recordLeaseMs && firstOpenOf(rows, agent) === undefined;
@@ -178,7 +196,8 @@ export function recordCalls(
   { calls }: JournalCommand & { kind: 'journal.record' },
 ): Answer {
   const { rows, runs, context, date } = change;
-  for (const { start, state, value, sends } of calls) {
+  for (const call of calls) {
+    const { start } = call;
     const { id, subject, hasBegun } = start;
     if (start.agent === undefined || subject !== calls[0]?.start.subject) return refused('INVALID_ARGUMENT', { id });
     const [agent, hold] = start.agent;
@@ -188,17 +207,27 @@ export function recordCalls(
     if (!isNew || !isInTurn || !isAllowed) return refused('CONFLICT', { id });
     const run = createCall(change, node, start, start.at);
     revive(change, agent);
-    const at = Math.max(date, run.startedAt);
     run.token = context.nextToken();
     add(rows, run, { kind: 'started', at: run.startedAt, node, name: start.trace, value: start.input });
     add(rows, run, { kind: 'taken', at: run.startedAt, node });
-    if (state === 'failed') add(rows, run, { kind: 'failing', at, node, value });
-    add(rows, run, { kind: 'ended', at, node, name: state, value });
-    if (sends !== undefined && state === 'done') change.mail.sendAtEnd(change, run, sends);
+    addBriefEnd(change, node, run, call, Math.max(date, run.startedAt));
     keep(change, run);
     runs.saveOne(run);
   }
   return done(date);
+}
+
+/** Adds the last entries of a call that has used no step, and sends its messages. */
+export function addBriefEnd(
+  change: Change,
+  node: NodeId,
+  run: Run,
+  { state, value, sends }: BriefEnd,
+  at: number,
+): void {
+  if (state === 'failed') add(change.rows, run, { kind: 'failing', at, node, value });
+  add(change.rows, run, { kind: 'ended', at, node, name: state, value });
+  if (sends !== undefined && state === 'done') change.mail.sendAtEnd(change, run, sends);
 }
 
 /** Gives a run its subject and agent. The keys of a durable call have its number, so its id need not be remembered. */

@@ -293,9 +293,9 @@ export class Execution implements Tenure {
     this.tell({ type: 'loaded', isAssigned: true });
   }
 
-  /** Runs the code of a run that is not stored yet. It has no effect until `confirm`, `finish` or `stop` is called. */
-  startTentatively(started: Entry): void {
-    this.journal.learn(0, [started, { kind: 'taken', at: started.at, node: started.node }]);
+  /** Runs the code of a run that is not assigned yet. It has no effect until `confirm`, `finish` or `stop` is called. */
+  startTentatively(started: Entry, date: number): void {
+    this.journal.learn(0, [started, { kind: 'taken', at: date, node: started.node }]);
     this.tell({ type: 'loaded', isAssigned: false });
   }
 
@@ -305,8 +305,9 @@ export class Execution implements Tenure {
     this.tell({ type: 'assigned', mark });
   }
 
-  /** Ends a tentative run that has been stored whole, with these last entries. */
+  /** Ends a tentative run whose end has been stored, with these last entries. */
   finish(last: readonly Entry[]): void {
+    this.journal.hasSentEnd = true;
     this.journal.learn(this.state.entries.length, last, true);
   }
 

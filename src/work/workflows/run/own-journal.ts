@@ -289,7 +289,7 @@ export class OwnJournal {
 
   async #append(entries: readonly Written[]): Promise<void> {
     const { run, over, clock } = this.#tenure;
-    const { store, id, token, sendEnd, onNext, terms } = run;
+    const { store, id, token, sendEnd, onNext, preview, terms } = run;
     const claim = onNext !== undefined && entries.some(({ kind }) => kind === 'ended');
     const command = {
       kind: 'journal.append',
@@ -297,6 +297,7 @@ export class OwnJournal {
       token,
       entries: entries.map(asSent),
       ...(claim && { claim }),
+      ...(claim && preview !== undefined && { preview }),
       ...(terms && { terms }),
     };
     const sentAt = store.clock.now();
@@ -309,7 +310,7 @@ export class OwnJournal {
     }
     answer ??= await store.client.repeat(command, { ...retryForever, signal: over.share() });
     over.throwIfAborted();
-    const [from, length, at, next] = parseReply(
+    const [from, length, at, next, waiting] = parseReply(
       appendedSchema,
       answer.ok ? answer.value : accepted(answer, refusalsOf(id)),
     );
@@ -323,7 +324,7 @@ export class OwnJournal {
       const stored = added.map((entry) => entryOf(entry, at, store.self));
       this.learn(from, stored, true);
     }
-    if (next !== undefined) onNext?.(next, at, sentAt);
+    if (next !== undefined) onNext?.(next, at, sentAt, waiting);
     if (this.#entries.length < length) await this.read(length);
   }
 

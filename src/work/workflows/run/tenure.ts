@@ -16,7 +16,7 @@ import type { StepContext, StepOptions } from '../calls.ts';
 import { notOwner } from '../failures.ts';
 import type { FlowServices, WaitingRun } from '../flow-services.ts';
 import type { Entry, Written } from '../journal/commands.ts';
-import type { Head, NextCall } from '../journal/replies.ts';
+import type { Head, NextCall, WaitingCall } from '../journal/replies.ts';
 import type { AskingRound } from '../journal/rows/asked.ts';
 import type { Terms } from '../journal/rows/message.ts';
 import type { CallTerms } from './core/calls.ts';
@@ -95,7 +95,11 @@ export interface OwnedRun extends RunTerms, Pick<Head, 'workflow'> {
   /** May send the command that ends the run well, as part of another. Without an answer, it is sent as usual. */
   readonly sendEnd?: ((command: Sent) => Promise<Answer | undefined> | undefined) | undefined;
   /** If set, the end of the run claims the next call of its agent. The command was sent at `sentAt`, and ran at `date`. */
-  readonly onNext?: ((next: NextCall, date: number, sentAt: number) => void) | undefined;
+  readonly onNext?:
+    | ((next: NextCall, date: number, sentAt: number, waiting?: readonly WaitingCall[]) => void)
+    | undefined;
+  /** How many of the calls that wait behind the next one `onNext` wants to see. */
+  readonly preview?: number | undefined;
   /** Receives what a dry run finds (`dry-run.ts`). */
   readonly onVerdict?: ((verdict: Verdict) => void) | undefined;
   /** A dry run throws here when its code is about to send a message outside of a step. */
@@ -140,7 +144,7 @@ export interface Tenure extends Pick<WaitingRun, 'rest'> {
   write(entry: Written): Promise<void> | undefined;
   /** Returns a promise if a command that the code sends between steps must wait. It rejects if the run is lost. */
   beforeEffect(): Promise<void> | undefined;
-  /** Returns a promise while the run is not stored, because a read would miss the run and the calls before it. */
+  /** Returns a promise while the run is tentative, because a read could miss the run and the calls before it. */
   beforeRead(): Promise<unknown> | undefined;
   onEntry(entry: Entry): void;
   warn(error: unknown): void;

@@ -41,7 +41,7 @@ export interface OwnedRunsParts {
   readonly ofAgents?: true;
   /** Returns an execution that has not started, or undefined if this node does not want the run. */
   readonly execute: (assignment: Assignment) => Execution | undefined;
-  /** Returns the execution that began before the run was stored, if it may go on with these entries. */
+  /** Returns the execution that began before the run was assigned, if it may go on with these entries. */
   readonly tentativeOf?: (assignment: Assignment, entries: readonly Entry[] | undefined) => Execution | undefined;
 }
 

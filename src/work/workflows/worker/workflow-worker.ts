@@ -48,7 +48,7 @@ export interface WorkerParts {
 type Hosting = Pick<Definition, 'code' | 'slots' | 'optimistic' | 'patches'> &
   Pick<
     HostedRun,
-    'context' | 'agreedNow' | 'onEntry' | 'sendEnd' | 'mayLookAhead' | 'onFirstRest' | 'onNext' | 'terms'
+    'context' | 'agreedNow' | 'onEntry' | 'sendEnd' | 'mayLookAhead' | 'onFirstRest' | 'onNext' | 'preview' | 'terms'
   > & {
     /** Called when the code has returned or continues as new. If it throws, the run fails. */
     readonly beforeEnd?: () => void;
@@ -381,6 +381,7 @@ export class WorkflowWorker {
       sendEnd,
       onFirstRest: hosting.onFirstRest,
       onNext: hosting.onNext,
+      preview: hosting.preview,
       terms: hosting.terms,
       round,
       questions: round && this.#questions,

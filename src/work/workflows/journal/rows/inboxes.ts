@@ -34,13 +34,17 @@ export function moveInboxes(change: Change): void {
   change.inboxes.clear();
 }
 
+/** Returns the subject of a message, if the subjects of its kind take turns. */
+export const laneOf = (rows: RowReader, { agent, subject }: Run): string | undefined =>
+  subject !== undefined && rows.has(kindsWithTurns, [kindAbove(agent as string)]) ? subject : undefined;
+
 /** Gives a message the place of its arrival. It goes to the end if a later call has begun, or if calls take turns. */
 export function joinQueue({ rows, runs, context }: Change, message: Run): void {
   const [agent] = inboxOf(message);
-  const takesTurns = message.subject !== undefined && rows.has(kindsWithTurns, [kindAbove(agent)]);
-  if (takesTurns || rows.first(turns, [agent]) !== undefined) {
+  const lane = laneOf(rows, message);
+  if (lane !== undefined || rows.first(turns, [agent]) !== undefined) {
     message.place = context.nextToken();
-    takeTurn(rows, message, takesTurns ? message.subject : undefined);
+    takeTurn(rows, message, lane);
     return;
   }
   const number = firstOpenOf(rows, agent);

@@ -20,15 +20,25 @@ export function takeTurn(rows: Rows, run: Run, subject?: string): void {
   const first = rows.first(turns, [agent])?.[0][1];
   // The calls of a deleted agent keep their turns until they are gone, and must not come before this one.
   if ((first ?? subject) === undefined || rows.has(dropped, [agent])) return;
-  const lastOf = (lane: string): number => rows.first(lanes, [agent, lane], last)?.[0][2] ?? 0;
-  // A message may be older than the calls that have the last turn, so it cannot share that.
-  const distance = run.sender === undefined ? 0 : 1;
-  run.turn =
-    subject === undefined
-      ? (rows.first(turns, [agent], last)?.[0][1] as number) + distance
-      : Math.max(first ?? 0, lastOf(subject), lastOf('')) + 1;
+  run.turn = turnAfter(run, subject, first, (lane) => lastTurnOf(rows, agent, lane));
   rows.put(turns, [agent, run.turn, number], true, payerOf(run));
   rows.put(lanes, [agent, subject ?? '', run.turn, number], true, payerOf(run));
+}
+
+/** Returns the last turn in a lane, or without one in the whole queue. It is 0 if there is none. */
+export const lastTurnOf = (rows: RowReader, agent: string, lane: string | undefined): number =>
+  (lane === undefined ? rows.first(turns, [agent], last)?.[0][1] : rows.first(lanes, [agent, lane], last)?.[0][2]) ?? 0;
+
+/** Returns the turn of a new call in a queue that has this `first` turn, and these last ones. */
+export function turnAfter(
+  { sender }: Run,
+  subject: string | undefined,
+  first: number | undefined,
+  lastOf: (lane: string | undefined) => number,
+): number {
+  if (subject !== undefined) return Math.max(first ?? 0, lastOf(subject), lastOf('')) + 1;
+  // A message may be older than the calls that have the last turn, so it cannot share that.
+  return lastOf(undefined) + (sender === undefined ? 0 : 1);
 }
 
 export function endTurn(rows: Rows, { agent, subject = '', turn, number }: Run): void {

@@ -9,7 +9,7 @@ import type { Patches } from './patches.ts';
 export type Phase =
   /** The journal is being read, and the code has not begun. */
   | 'loading'
-  /** The code runs before its start is stored, and has no effect. If it ends at once, one command stores both. */
+  /** The code runs before the run is assigned, and has no effect. If it ends at once, it needs no assignment. */
   | 'tentative'
   /** The code retraces the recorded calls. It may have changed since, so it has no effect. A dry run stays here. */
   | 'replaying'
@@ -30,7 +30,7 @@ export type Transition = 'begin' | 'try' | 'assign' | 'retrace' | 'end' | 'refus
 /** A transition that a phase does not list leaves the run in that phase. */
 export const transitions: Readonly<Record<Phase, Partial<Record<Transition, Phase>>>> = {
   loading: { begin: 'replaying', try: 'tentative', refuse: 'stuck', undo: 'undoing', stop: 'over' },
-  // Only a stored run can be stuck, so the code runs again once it is.
+  // Only an assigned run can be stuck, so the code runs again once it is.
   tentative: { assign: 'running', refuse: 'over', stop: 'over' },
   replaying: { retrace: 'running', refuse: 'stuck', fail: 'unwinding', stop: 'over' },
   running: { end: 'ending', refuse: 'stuck', fail: 'unwinding', stop: 'over' },

@@ -1,0 +1,32 @@
+/**
+ * Ends the *followers* of a durable call: waiting calls that the agent's host has run from a preview (`preview.ts`).
+ * Each leaves the rows that it would have left if it had been assigned, and then ended by a command of its own.
+ *
+ * A call that has arrived since the preview does not overtake them, just as it overtakes no other call that has begun.
+ */
+
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { type Follower, runTopic } from './commands.ts';
+import { end, giveToHolder, isDropped, saveQueues } from './owners.ts';
+import { isUntouched } from './preview.ts';
+import type { Change } from './rows/change.ts';
+import { noteTerms } from './rows/inboxes.ts';
+import type { Terms } from './rows/message.ts';
+import { isOutOfQueue, type Run } from './rows/run.ts';
+import { addBriefEnd } from './starts.ts';
+
+/** Returns false if the call cannot follow `leader`, for example because it was cancelled or paused meanwhile. */
+export function endFollower(change: Change, node: NodeId, leader: Run, follower: Follower, terms?: Terms): boolean {
+  const { rows, runs, context, date } = change;
+  const { agent } = leader;
+  if (agent === undefined || leader.isBeside || leader.ended === undefined) return false;
+  saveQueues(change);
+  const run = runs.get(follower.number);
+  if (run?.agent !== agent || !isUntouched(run) || isOutOfQueue(run) || isDropped(rows, run)) return false;
+  giveToHolder(change, run, agent, true);
+  if (terms !== undefined && run.sender !== undefined) noteTerms(rows, run, terms);
+  addBriefEnd(change, node, run, follower, date);
+  end(change, run);
+  context.emit(runTopic(run.id), true);
+  return true;
+}
