@@ -8,6 +8,7 @@ import { agentsService } from './wiring/agents.ts';
 import { betweenHomesService } from './wiring/between-homes.ts';
 import { coordinationService } from './wiring/coordination.ts';
 import { documentsService } from './wiring/documents.ts';
+import { foldingService } from './wiring/folding.ts';
 import { homeDirectoryService, homesService } from './wiring/homes.ts';
 import { announcementsService, infrastructureService } from './wiring/infrastructure.ts';
 import { joiningService } from './wiring/joining.ts';
@@ -42,6 +43,7 @@ const list = [
   streamsService,
   workflowsService,
   standInsService,
+  foldingService,
   // Stops before messaging, so that agents can move to other nodes while calls still work.
   agentsService,
   outboxService,

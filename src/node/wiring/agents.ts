@@ -44,10 +44,15 @@ const guards = guardsOf<StatesCommand | IndexCommand>({
   'states.release': open,
   'states.attend': open,
   'states.close': open,
+  // The reducer decides whose fold counts, and a demand changes no row.
+  'states.fold': open,
+  'states.demand': open,
 });
 
 type Needed = Needs<'platform' | 'hlc' | 'registry' | 'entries' | 'settled' | 'policies' | 'updateLog' | 'messaging'> &
-  Needs<'coordination' | 'homes' | 'infrastructure' | 'streams' | 'deadlocks' | 'workflows' | 'warn'>;
+  Needs<
+    'coordination' | 'homes' | 'infrastructure' | 'streams' | 'deadlocks' | 'workflows' | 'warn' | 'allReadPatches'
+  >;
 
 export const agentsService = defineService({
   name: 'agents',
@@ -103,7 +108,7 @@ function agentsOver(
     resumption: platform.resumption ?? noResumption,
     ...platform.states,
     client: coordination.store.client,
-    records: new HomeRecords(homes),
+    records: new HomeRecords(homes, parts.allReadPatches),
     suspects: coordination.store.suspects,
     status: () => coordination.coordination.status(),
     clock,

@@ -31,8 +31,9 @@ import {
   takenSchema,
 } from './commands.ts';
 import { FencedStore, listingOf, type Made, RecordHolder } from './fenced-store.ts';
+import { type LoadedState, loadState, querySaves } from './reading.ts';
 import { readVersioned } from './stored-form.ts';
-import { inRank, versionOf } from './version-vector.ts';
+import { inRank, isFenced, versionOf } from './version-vector.ts';
 
 /** The answer to `channels.delayedOf`. */
 const delayedOfAgent = v.object({
@@ -110,13 +111,15 @@ export type HoldResult =
 
 export class AgentRecords {
   readonly #store: Store;
+  readonly #allReadPatches: () => boolean;
   #holder: RecordHolder | undefined;
   #turns = 0;
   #attempts = 0;
   #hasStopped = false;
 
-  constructor(store: Store) {
+  constructor(store: Store, allReadPatches: () => boolean = () => true) {
     this.#store = store;
+    this.#allReadPatches = allReadPatches;
   }
 
   /**
@@ -141,7 +144,10 @@ export class AgentRecords {
     const { record, saves, input } = result;
     record.deletedAt = saves.find(({ state }) => state === undefined)?.savedAt ?? 0;
     try {
-      record.startWith(input && decodeStored(input), await this.#stateOf(kind, saves, options));
+      const { state, weight } = await this.#load(id, saves, options);
+      const only = saves.length === 1 ? saves.find(isFenced) : undefined;
+      const save = only && { savedAt: only.savedAt, size: sizeOf(only), overhead: weight };
+      record.startWith(input && decodeStored(input), state, save);
     } catch (error) {
       void record.release({ isUnfinished: true });
       // The agent was deleted while its state was loaded.
@@ -170,7 +176,15 @@ export class AgentRecords {
         });
       const { attempt, isDoubtful } = record;
       record.isDoubtful = true;
-      const command = { kind: 'states.take', turn: holder.turn, attempt, ...wanted };
+      // A spec names a state by the hash of its bytes, so a supervised run waits for the fold.
+      const readsPatches = !record.isSupervised && this.#store.client.isKnownToSupport('statePatches');
+      const command = {
+        kind: 'states.take',
+        turn: holder.turn,
+        attempt,
+        ...wanted,
+        ...(readsPatches && { readsPatches }),
+      };
       const answer = await send(command, record, within).catch((error: unknown) => {
         if (record !== undefined && isUnsent(error)) record.isDoubtful = isDoubtful;
         throw error;
@@ -206,8 +220,11 @@ export class AgentRecords {
     const lists = Object.fromEntries(parseReply(listsSchema, unwrap(answer)));
     const kept = { lists, ...(await this.#delayedOf(id, options)) };
     while (withState) {
-      const saves = parseReply(savesSchema, unwrap(await client.query({ kind: 'states.get', id }, options)));
-      const found = await this.#stateOf('', saves, { ...options }).then(readVersioned, ignoring(isReleased));
+      const saves = parseReply(savesSchema, await querySaves(client, { kind: 'states.get', id }, options));
+      const found = await this.#load(id, saves, { ...options }).then(
+        ({ state }) => readVersioned(state),
+        ignoring(isReleased),
+      );
       if (found !== undefined) return { ...kept, state: found.state, stateVersion: found.version };
     }
     return { ...kept, state: undefined, stateVersion: undefined };
@@ -229,11 +246,11 @@ export class AgentRecords {
     kind: string,
     { merge, signal }: TakeOptions,
   ): Promise<{ readonly version: string; load(): Promise<Value> }> {
-    const answer = await this.#store.client.query({ kind: 'states.get', id }, { signal });
-    const saves = parseReply(savesSchema, unwrap(answer)).filter((save) => save.kind === kind);
+    const answer = await querySaves(this.#store.client, { kind: 'states.get', id }, { signal });
+    const saves = parseReply(savesSchema, answer).filter((save) => save.kind === kind);
     return {
       version: versionOf(saves),
-      load: () => this.#stateOf(kind, saves, { merge, signal }),
+      load: async () => (await this.#load(id, saves, { merge, signal })).state,
     };
   }
 
@@ -310,26 +327,26 @@ export class AgentRecords {
   #open(): RecordHolder {
     if (this.#hasStopped) throw stopped();
     if (this.#holder?.isOver !== false)
-      this.#holder = new RecordHolder(this.#store, [this.#store.epoch, ++this.#turns]);
+      this.#holder = new RecordHolder(this.#store, [this.#store.epoch, ++this.#turns], this.#allReadPatches);
     return this.#holder;
   }
 
   /** Returns the state of the winning save, merged with the others. */
-  async #stateOf(kind: string, saves: readonly OrderedSave[], { merge, signal }: TakeOptions): Promise<Value> {
+  async #load(id: AgentId, saves: readonly OrderedSave[], { merge, signal }: TakeOptions): Promise<LoadedState> {
     const { client, onError } = this.#store;
     const [winner, ...losers] = inRank(saves);
-    if (winner?.state === undefined) return undefined;
-    let state = await client.loadValue<Value>(winner.state, { signal });
+    if (winner?.state === undefined) return { state: undefined, weight: 0 };
+    let { state, weight } = await loadState(client, id, winner, { signal });
     for (const loser of losers) {
       if (merge === undefined || loser.state === undefined) continue;
-      const other = await client.loadValue<Value>(loser.state, { signal });
+      const { state: other } = await loadState(client, id, loser, { signal });
       try {
         state = merge(decodeStored(encodeLarge('A merged state', state)), other);
       } catch (error) {
-        onError(error, `merge of the kind '${kind}'`);
+        onError(error, `merge of the kind '${winner.kind}'`);
       }
     }
-    return state;
+    return { state, weight };
   }
 }
 

@@ -1,7 +1,7 @@
 /** The commands, queries and answers for saved states and for the records of strong agents. */
 
 import * as v from 'valibot';
-import { valueBytes } from '../../../base/encoding/value-reference.ts';
+import { maxLargeValueBytes, valueBytes } from '../../../base/encoding/value-reference.ts';
 import {
   bytes,
   bytesOf,
@@ -55,6 +55,20 @@ const save = v.strictObject({
   /** The encoded state, or a reference to it. */
   state: v.optional(storedValue),
 });
+const fencedSave = v.pipe(
+  v.strictObject({ savedAt: whole(1), lineage: versionVectorSchema, state: storedValue }),
+  v.check((given) => isFenced(given)),
+);
+/** A save as a patch to the fenced save `after`, whose lineage it continues. `size` is that of the whole state. */
+const patchedSave = v.strictObject({
+  savedAt: whole(1),
+  after: whole(1),
+  patch: storedValue,
+  size: whole(1, maxLargeValueBytes),
+});
+export type PatchedSave = v.InferOutput<typeof patchedSave>;
+/** Without this field, a request for a patched save is refused until its fold. */
+const readsPatches = since(10, v.optional(v.literal(true)));
 const need = v.picklist(['new', 'open']);
 const prefix = v.pipe(v.string(), v.maxLength(maxNameLength));
 /** The epoch of the process, and its count of incarnations. A later turn ends the node's earlier incarnation. */
@@ -109,15 +123,13 @@ const ofRecords = v.variant('kind', [
     listing: since(8, v.optional(listing)),
     /** The call that wakes the agent, and the date at which its sender has sent it. Its start gets the new token. */
     call: since(9, v.optional(v.strictObject({ start: startCommand, sentAt: whole() }))),
+    readsPatches,
   }),
   v.strictObject({
     kind: v.literal('states.write'),
     id: name,
     token: whole(),
-    save: v.pipe(
-      v.strictObject({ savedAt: whole(1), lineage: versionVectorSchema, state: storedValue }),
-      v.check((given) => isFenced(given)),
-    ),
+    save: v.union([fencedSave, since(10, patchedSave)]),
     need,
     lists: since(7, v.optional(v.pipe(v.array(listEdit), v.maxLength(maxLists)))),
     listing: since(8, v.optional(listing)),
@@ -147,6 +159,10 @@ const ofRecords = v.variant('kind', [
   }),
   /** Keeps the record of an agent that was started explicitly, even if it stores nothing. */
   v.strictObject({ kind: since(8, v.literal('states.keep')), id: name, of: name }),
+  /** A validator brings the whole state of a patched save. */
+  v.strictObject({ kind: since(10, v.literal('states.fold')), id: name, savedAt: whole(1), state: storedValue }),
+  /** Asks the validators to do so now. */
+  v.strictObject({ kind: since(10, v.literal('states.demand')), id: name }),
   v.strictObject({ kind: v.literal('states.delete'), id: name }),
   v.strictObject({ kind: v.literal('states.clear'), of: name, prefix, after: v.optional(name) }),
 ]);
@@ -174,7 +190,11 @@ export const commands = v.variant('kind', [...ofRecords.options, ...ofIndex.opti
 const probedIds = v.pipe(v.array(name), v.maxLength(maxProbedIds));
 
 export const queries = v.variant('kind', [
-  v.strictObject({ kind: v.literal('states.get'), id: name }),
+  v.strictObject({ kind: v.literal('states.get'), id: name, readsPatches }),
+  /** The base and the patches of a save. */
+  v.strictObject({ kind: since(10, v.literal('states.parts')), id: name, savedAt: whole(1) }),
+  /** The agents that have patches. */
+  v.strictObject({ kind: since(10, v.literal('states.chains')), after: v.optional(name) }),
   v.strictObject({ kind: v.literal('states.page'), prefix, after: v.optional(name) }),
   /** The answer has no bytes if `version` is still that of the filter. */
   v.strictObject({ kind: v.literal('states.filter'), version: whole() }),
@@ -182,7 +202,7 @@ export const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('states.records'), of: name, prefix, after: v.optional(name) }),
   v.strictObject({ kind: since(7, v.literal('states.lists')), id: name }),
   /** What a take would bring. */
-  v.strictObject({ kind: since(8, v.literal('states.peek')), id: name }),
+  v.strictObject({ kind: since(8, v.literal('states.peek')), id: name, readsPatches }),
   /** With the token 0, it is a read of a dry run, which holds nothing. */
   v.strictObject({
     kind: since(7, v.literal('states.items')),
@@ -223,6 +243,8 @@ export type CommandOf<Verb extends string> = Extract<Command | IndexCommand, { k
 export interface OrderedSave extends SaveName {
   readonly kind: string;
   readonly state?: Uint8Array | undefined;
+  /** If set, `state` only gives the size, and refers to no value. `loadState` reads such a save. */
+  readonly isPatched?: true | undefined;
 }
 
 export const sizeOf = ({ state }: Pick<OrderedSave, 'state'>): number => (state === undefined ? 0 : valueBytes(state));
@@ -230,7 +252,10 @@ export const sizeOf = ({ state }: Pick<OrderedSave, 'state'>): number => (state 
 // Schemas for clients.
 
 const next = v.optional(v.string());
-export const savesSchema = v.array(v.object(save.entries));
+export const savesSchema = v.array(v.object({ ...save.entries, isPatched: v.optional(v.literal(true)) }));
+export const partsSchema = v.object({ base: bytes(), patches: v.array(bytes()) });
+export const chainsSchema = v.array(v.tuple([v.string(), whole()]));
+export const foldRequestSchema = v.tuple([v.string(), whole(), v.optional(knownNode)]);
 export const pageSchema = v.object({ saves: v.array(v.tuple([v.string(), v.string(), whole()])), next });
 export const filterSchema = v.object({ version: whole(), bytes: v.optional(bytesOf(filterBytes)) });
 export const withdrawnSchema = v.tuple([v.string(), whole()]);

@@ -1,12 +1,12 @@
 /** The store of a strong or sleeping agent: one take of its record by this node, from the command until its release. */
 
 import * as v from 'valibot';
+import { snapshotOf } from '../../../base/encoding/snapshot.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { msToStamp } from '../../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import {
-  decodeStored,
   isExpected,
   type KeptLease,
   type LossReason,
@@ -21,6 +21,8 @@ import {
 import { holderTopic, type IncarnationId, recordLeaseMs } from '../../../work/holds.ts';
 import type { Claimed } from '../../../work/workflows/worker/owned-runs.ts';
 import { attendedSchema, type ListEdit, type Listing, withdrawnSchema } from './commands.ts';
+import { minPatchedBytes } from './patch-rows.ts';
+import { asPatch, type Encoded, type KnownSave, maxPatchedBytes } from './patching.ts';
 import { encodeState, SaveQueue, type StateStore } from './state-store.ts';
 import { defaultZone } from './terms.ts';
 import { fencedAfter, includes, maxStateBytes, type SaveName } from './version-vector.ts';
@@ -39,6 +41,8 @@ export type Made = readonly [edition: number, metadata: string];
 /** Returns undefined if there is nothing to list, so that the command is one that every format knows. */
 export const listingOf = ({ zone }: Pick<Store, 'zone'>, [edition, metadata]: Made): Listing | undefined =>
   zone === defaultZone && edition === 0 ? undefined : [zone, edition, metadata];
+
+const isPatchable = (size: number): boolean => size >= minPatchedBytes && size <= maxPatchedBytes;
 
 /** What one command stores. */
 interface Write {
@@ -94,7 +98,9 @@ export class FencedStore implements StateStore {
   #parents: readonly SaveName[] = [];
   #bytes = 0;
   /** The last result of `#encode`, until it is written. */
-  #encoded: { readonly state: Value; readonly bytes: Uint8Array } | undefined;
+  #encoded: Encoded | undefined;
+  /** The save that was stored or loaded last, if the next one can be a patch to it. */
+  #known: KnownSave | undefined;
   #start: readonly [input: Value, state: Value] | undefined;
 
   constructor(
@@ -124,11 +130,17 @@ export class FencedStore implements StateStore {
     return this.#queue.last;
   }
 
+  /** The stored state, if it can be patched. A write is quick if its snapshot shares parts with this one. */
+  get snapshot(): Value {
+    return this.#known?.snapshot;
+  }
+
   /** Makes the next save replace these saves too. That save may have as many `bytes`, even at the quota. */
   replace(saves: readonly SaveName[], bytes = 0): void {
     const others = this.#parents.filter((parent) => !saves.some((save) => includes(save, parent)));
     this.#parents = [...others, ...saves.map(({ savedAt, lineage }) => ({ savedAt, lineage }))];
     this.#bytes = Math.max(this.#bytes, bytes);
+    this.#remember(undefined);
   }
 
   /** Returns whether the state of the holder accounts for this save. */
@@ -136,7 +148,10 @@ export class FencedStore implements StateStore {
     return save.savedAt === 0 || this.#parents.some((parent) => includes(parent, save));
   }
 
-  startWith(input: Value, state: Value): void {
+  /** `save` is given if the state is exactly that of the agent's only save, and that is fenced. */
+  startWith(input: Value, state: Value, save?: Omit<KnownSave, 'snapshot'>): void {
+    // The agent's code may change `state` in place.
+    if (save !== undefined && isPatchable(save.size)) this.#remember({ ...save, snapshot: snapshotOf(state) });
     this.#start = [input, state];
   }
 
@@ -150,13 +165,15 @@ export class FencedStore implements StateStore {
 
   /** Resolves when a quorum has this state or a later one. Without a quorum, it waits as long as the lease lasts. */
   async save(state: Value): Promise<void> {
-    const snapshot = decodeStored<Value>(encodeState(this.id, state));
+    const snapshot = snapshotOf(state, this.snapshot);
+    // A state that is too large must not replace one that waits in the queue.
+    this.bytesToWrite(snapshot);
     await this.write(() => ({ state: snapshot }));
   }
 
   /** Returns how many bytes a `write` of this snapshot would send now. Throws `PAYLOAD_TOO_LARGE`. */
   bytesToWrite(state: Value): number {
-    return this.#encode(state).length;
+    return this.#encode(state).bytes.length;
   }
 
   /** Like `save`. `next` is called when its turn comes, unless a later write has replaced it. */
@@ -190,45 +207,71 @@ export class FencedStore implements StateStore {
     if (this.#holder.members.get(this.id) === this) this.#holder.members.delete(this.id);
   }
 
-  #encode(state: Value): Uint8Array {
-    if (this.#encoded === undefined || !Object.is(this.#encoded.state, state))
-      this.#encoded = { state, bytes: encodeState(this.id, state) };
-    return this.#encoded.bytes;
+  #encode(snapshot: Value): Encoded {
+    if (this.#encoded !== undefined && Object.is(this.#encoded.snapshot, snapshot)) return this.#encoded;
+    const known = this.#known;
+    const patch = known && this.#holder.mayPatch() ? asPatch(known, snapshot, this.store.clock.wallNow()) : undefined;
+    this.#encoded = patch ?? this.#asWhole(snapshot);
+    return this.#encoded;
   }
 
-  async #write({ state: snapshot, lists = [], metadata, ends, subject, onStored }: Write): Promise<Answer> {
-    const state = this.#encode(snapshot);
+  #asWhole(snapshot: Value): Encoded {
+    const bytes = encodeState(this.id, snapshot);
+    return { snapshot, bytes, size: bytes.length, overhead: 0 };
+  }
+
+  #remember(save: KnownSave | undefined): void {
+    this.#known = save !== undefined && isPatchable(save.size) ? save : undefined;
+    // A patch that was prepared meanwhile fits only the save before.
+    if (this.#encoded?.after !== undefined) this.#encoded = undefined;
+  }
+
+  async #write(write: Write): Promise<Answer> {
+    let encoded = this.#encode(write.state);
     this.#encoded = undefined;
-    const { clock } = this.store;
-    const { id, token, signal } = this;
-    const name = fencedAfter(this.#parents, msToStamp(clock.wallNow()));
+    const name = fencedAfter(this.#parents, msToStamp(this.store.clock.wallNow()));
     // A save that fails may still be stored, so the next one must be later.
     this.#parents = [name];
-    const grows = state.length > Math.max(this.#bytes, maxStateBytes) || lists.some(([, , count]) => count > 0);
-    const need = grows && ends === undefined ? 'new' : 'open';
-    const more = { ...(lists.length > 0 && { lists }), ...(ends && { ends }), ...subjectField(subject) };
-    const command = { kind: 'states.write', id, token, save: { ...name, state }, need, ...more };
-    const listing = metadata && listingOf(this.store, metadata);
-    const answer = await this.#send(command, listing, need).catch((error: unknown) => {
-      if (isQuorateError(error, 'STOPPED')) this.#holder.end('stopped');
-      throw signal.aborted ? signal.reason : error;
-    });
+    let answer = await this.#send(name, encoded, write);
+    // The patch does not fit what is stored, or needs room that the whole state would take from the former one.
+    if (encoded.after !== undefined && !answer.ok && ['REJECTED', 'LIMIT_EXCEEDED'].includes(answer.code)) {
+      encoded = this.#asWhole(write.state);
+      answer = await this.#send(name, encoded, write);
+    }
     if (!answer.ok && answer.code === 'STALE_TOKEN') {
       if (answer.data['isDeleted'] === true) this.lose('withdrawn');
       else this.#holder.end('expired');
-      throw signal.reason;
+      throw this.signal.reason;
     }
     if (!answer.ok && answer.code === 'CONFLICT') return answer;
     unwrap(answer);
-    this.#bytes = state.length;
-    onStored?.();
+    const { snapshot, size, overhead } = encoded;
+    this.#bytes = size;
+    // If `replace` has added a parent meanwhile, the next save needs a lineage of its own.
+    const isOnlyParent = this.#parents.every((parent) => parent === name);
+    this.#remember(isOnlyParent ? { snapshot, size, overhead, savedAt: name.savedAt } : undefined);
+    write.onStored?.();
     return answer;
   }
 
-  #send(command: Sent, listing: Listing | undefined, need: 'new' | 'open'): Promise<Answer> {
-    const { client } = this.store;
-    const options = { ...resentUntil(this.signal), need, hasManyValues: true };
-    return client.repeat(listing === undefined ? command : { ...command, listing }, options);
+  #send(
+    name: SaveName,
+    { bytes, size, after }: Encoded,
+    { lists = [], metadata, ends, subject }: Write,
+  ): Promise<Answer> {
+    const { id, token, signal } = this;
+    const grows = size > Math.max(this.#bytes, maxStateBytes) || lists.some(([, , count]) => count > 0);
+    const need = grows && ends === undefined ? 'new' : 'open';
+    const save = after === undefined ? { ...name, state: bytes } : { savedAt: name.savedAt, after, patch: bytes, size };
+    const listing = metadata && listingOf(this.store, metadata);
+    const more = { ...(lists.length > 0 && { lists }), ...(ends && { ends }), ...subjectField(subject) };
+    const command = { kind: 'states.write', id, token, save, need, ...more, ...(listing && { listing }) };
+    return this.store.client
+      .repeat(command, { ...resentUntil(signal), need, hasManyValues: true })
+      .catch((error: unknown) => {
+        if (isQuorateError(error, 'STOPPED')) this.#holder.end('stopped');
+        throw signal.aborted ? signal.reason : error;
+      });
   }
 
   async #release(isUnfinished: boolean): Promise<void> {
@@ -281,6 +324,8 @@ const closeMs = 1_000;
 /** One incarnation of this node as a holder of records. It begins with a take, and its lease keeps it alive. */
 export class RecordHolder {
   readonly turn: IncarnationId;
+  /** Returns whether the validators and all members know patched states. */
+  readonly mayPatch: () => boolean;
   /** The records that are held, or are being taken or released. */
   readonly members = new Map<AgentId, FencedStore>();
   readonly #store: Store;
@@ -290,7 +335,8 @@ export class RecordHolder {
   #isOver = false;
 
   /** The first command that names `turn` opens the incarnation at the validators. It must be sent after this call. */
-  constructor(store: Store, turn: IncarnationId) {
+  constructor(store: Store, turn: IncarnationId, allReadPatches: () => boolean) {
+    this.mayPatch = () => allReadPatches() && store.client.isKnownToSupport('statePatches');
     this.#store = store;
     this.turn = turn;
     this.#lease = store.sessions.keep({

@@ -20,9 +20,10 @@ export class HomeRecords {
   /** Only agents that sleep have a home, so the supervisor takes its records here. */
   readonly hold: AgentRecords['hold'];
   readonly #homes: Homes;
-  readonly #records = new PerHome(({ store }) => new AgentRecords(store));
+  readonly #records: PerHome<AgentRecords>;
 
-  constructor(homes: Homes) {
+  constructor(homes: Homes, allReadPatches: () => boolean) {
+    this.#records = new PerHome(({ store }) => new AgentRecords(store, allReadPatches));
     this.#homes = homes;
     this.hold = (...wanted) => this.at(homes.root).hold(...wanted);
   }

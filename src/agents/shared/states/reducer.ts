@@ -79,6 +79,8 @@ import {
 import { keyedMarks, kindMark } from './id-filter.ts';
 import { deleteLists, editLists, listsOf, pageOfItems, sweepLists } from './list-rows.ts';
 import { list } from './listing-rows.ts';
+import { chains, demandFold, isFoldTimer, onFoldTimer, pageOfChains } from './patch-rows.ts';
+import { addPatch, fold, partsOfSave } from './patched-saves.ts';
 import { backlogOf, describeKind, relist } from './relisting.ts';
 import {
   addToFilter,
@@ -91,12 +93,13 @@ import {
   type IsOfLink,
   inputs,
   pageOfSaves,
-  payerOfState,
+  payerAfter,
   published,
   putSave,
   removeOnlySave,
   type StoredSave,
   savesOf,
+  subjectOfBase,
 } from './saves.ts';
 import { pageOfCandidates, pageOfKinds } from './search-rows.ts';
 import { readVersioned } from './stored-form.ts';
@@ -130,7 +133,8 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
   quotaClassOf(command: Command | IndexCommand): QuotaClass {
     if (command.kind === 'states.take') return command.mode === 'create' ? 'new' : 'open';
     if (command.kind === 'states.write' && command.ends?.kind === 'journal.record') return 'new';
-    if (['states.keep', 'states.describe', 'states.relist'].includes(command.kind)) return 'open';
+    if (['states.keep', 'states.describe', 'states.relist', 'states.fold'].includes(command.kind)) return 'open';
+    if (command.kind === 'states.write') return command.need;
     return 'save' in command && command.save.state !== undefined ? command.need : 'end';
   }
 
@@ -140,6 +144,11 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
         return file(command, this.#agentRows, context);
       case 'states.write':
         return write(command, this.#isOfLink, context);
+      case 'states.fold':
+        return fold(command, context);
+      case 'states.demand':
+        demandFold(command.id, context);
+        return done();
       case 'states.trial':
         return noteTrial(command, context);
       case 'states.keep':
@@ -165,17 +174,18 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
   query(query: Query, rows: RowReader): Answer {
     switch (query.kind) {
       case 'states.get':
-        return done(published(savesOf(rows, query.id)));
+      case 'states.peek':
+        return read(query, rows);
+      case 'states.parts':
+        return partsOfSave(rows, query.id, query.savedAt);
+      case 'states.chains':
+        return done(pageOfChains(rows, query.after, pageIds));
       case 'states.filter':
         return done(filterOf(rows, query.version));
       case 'states.record':
         return done(recordOf(rows, query.id, savesOf(rows, query.id)));
       case 'states.lists':
         return done(listsOf(rows, query.id));
-      case 'states.peek': {
-        const { id } = query;
-        return done({ saves: published(savesOf(rows, id)), lists: listsOf(rows, id), input: rows.get(inputs, [id]) });
-      }
       case 'states.items': {
         const { id, token, list, start, end } = query;
         if (token !== 0 && validHoldOf(rows, id)?.token !== token) return refused('STALE_TOKEN', { id, token });
@@ -204,7 +214,8 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
   }
 
   expire(deadline: RowDeadline, context: RowContext): void {
-    if (deadline.kind === 'timer') onTimer(deadline, context);
+    if (isFoldTimer(deadline)) onFoldTimer(deadline, context);
+    else if (deadline.kind === 'timer') onTimer(deadline, context);
     else if (deadline.kind === 'spare') expireTombstone(deadline, context);
     else {
       forgetDeletion(deadline, context);
@@ -221,6 +232,13 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
   isBlank(rows: RowReader): boolean {
     return !hasSaves(rows);
   }
+}
+
+function read({ kind, id, readsPatches }: Query & { kind: 'states.get' | 'states.peek' }, rows: RowReader): Answer {
+  const saves = published(savesOf(rows, id));
+  // Every reader takes this code for trouble that passes.
+  if (!readsPatches && saves.some((save) => save.isPatched)) return refused('NO_QUORUM', { id, reason: 'not-folded' });
+  return done(kind === 'states.get' ? saves : { saves, lists: listsOf(rows, id), input: rows.get(inputs, [id]) });
 }
 
 /** Stores a save without a token. */
@@ -258,17 +276,24 @@ function write(command: CommandOf<'write'>, isOfLink: IsOfLink, context: RowComm
     return refused('STALE_TOKEN', { id, token, isDeleted });
   }
   const { kind } = hold;
-  const before = savesOf(rows, id);
+  const chain = 'patch' in save ? rows.get(chains, [id]) : undefined;
+  // The chain knows the last save, which spares a patch the row of its base.
+  const before = chain === undefined ? savesOf(rows, id) : [];
+  const lastAt = chain?.savedAt ?? Math.max(0, ...before.filter((other) => other.kind === kind).map(fencedAt));
   // This command is a duplicate, or a later save has overtaken it.
-  if (before.some((other) => other.kind === kind && fencedAt(other) >= save.savedAt)) return done();
-  const writer = writerOf(command, rows);
+  if (lastAt >= save.savedAt) return done();
+  const writer = { subject: writerOf(command, rows), isOfLink };
   // In an agent that users share, one save may have the changes of several.
   if (subject !== undefined && isNamedAfter(id, subject)) context.limitTo(subject);
-  const payer = { node: client, name: kind, share: shareOf(writer, 'agent', id) };
+  const payer = { node: client, name: kind, share: shareOf(writer.subject, 'agent', id) };
   if (lists && !editLists(id, lists, payer, context)) return refused('INVALID_ARGUMENT', { id });
-  putSave(id, { ...save, kind }, { before, subject: payerOfState(context, id, before, writer, isOfLink) }, context);
+  if ('state' in save) {
+    const isFirst = before.every(({ state }) => state === undefined);
+    const charged = isFirst ? writer.subject : payerAfter(rows, id, subjectOfBase(rows, id), writer);
+    putSave(id, { ...save, kind }, { before, subject: charged }, context);
+  } else if (!addPatch(id, kind, save, writer, context)) return refused('REJECTED', { id });
   list(kind, id, listing, context);
-  if (!before.some((other) => other.kind === kind && isFenced(other) && other.state !== undefined)) {
+  if ('state' in save && !before.some((other) => other.kind === kind && isFenced(other) && other.state !== undefined)) {
     noteUse(id, context);
     const isKeyed = hold.crashes !== undefined && id.startsWith(`${kind}/`);
     addToFilter([kindMark(kind), ...(isKeyed ? keyedMarks(kind) : [id])], { node: client, name: kind }, context);
@@ -344,6 +369,12 @@ function take(command: CommandOf<'take'>, { node, number: session }: Incarnation
   // The holder has given this attempt up, or the record was deleted.
   if (attempt < last || (attempt === last && hold === undefined)) return refused('NOT_FOUND', { id });
   const before = savesOf(rows, id);
+  if (!command.readsPatches && before.some((save) => save.isPatched)) {
+    demandFold(id, context);
+    context.commit();
+    // This is the code after which every host sends its take again.
+    return refused('UNKNOWN_OUTCOME', { id, reason: 'not-folded' });
+  }
   let started: Answer | undefined;
   if (hold === undefined || attempt > last) {
     const crashes = crashesOf(kind, id, context);

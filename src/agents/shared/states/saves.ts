@@ -5,6 +5,7 @@
  */
 
 import { isNamedAfter } from '../../../base/access/owned-ids.ts';
+import { encodeReference } from '../../../base/encoding/value-reference.ts';
 import { userIn } from '../../../base/links/users.ts';
 import {
   type Payer,
@@ -13,13 +14,15 @@ import {
   type RowContext,
   type RowDeadline,
   type RowReader,
+  type Rows,
   shareOf,
   table,
 } from '../../../protocols/store/declare.ts';
 import { forgetOrphan } from '../../../work/holds.ts';
-import { type OrderedSave, savedTopic } from './commands.ts';
+import { type OrderedSave, savedTopic, sizeOf } from './commands.ts';
 import { blockBytes, filterBytes, hasBits, positionOf, setBits } from './id-filter.ts';
 import { unlist } from './listing-rows.ts';
+import { chains, dropPatches, minPatchedBytes } from './patch-rows.ts';
 import { fencedAfter, fencedBranch, type VersionVector } from './version-vector.ts';
 
 /** How long a deletion is remembered, so that an earlier save that arrives late stays deleted. Milliseconds. */
@@ -63,8 +66,31 @@ function unpack(branch: number, [kind, savedAt, state, given, until]: Row): Stor
   return { kind, savedAt, ...(lineage && { lineage }), ...(state && { state }), ...(until !== undefined && { until }) };
 }
 
+const noHash = '0'.repeat(64);
+
+/** Returns the save that a row stands for. The base of a patched one is hidden, so nothing can take it for the state. */
+function saveIn(rows: RowReader, id: string, branch: number, row: Row): StoredSave {
+  const save = unpack(branch, row);
+  const chain = branch === fencedKey && sizeOf(save) >= minPatchedBytes ? rows.get(chains, [id]) : undefined;
+  if (chain === undefined) return save;
+  const state = encodeReference({ hash: noHash, bytes: chain.size });
+  return { ...save, ...fencedAfter([save], chain.savedAt), state, isPatched: true };
+}
+
+/** Returns the last fenced save that was stored whole. */
+export function baseOf(rows: RowReader, id: string): StoredSave | undefined {
+  const row = rows.get(saves, [id, fencedKey]);
+  return row && unpack(fencedKey, row);
+}
+
+export const subjectOfBase = (rows: Rows, id: string): string | undefined => rows.subjectOf(saves, [id, fencedKey]);
+
+export function putBase(id: string, base: StoredSave, payer: Payer, { rows }: RowContext): void {
+  rows.put(saves, [id, fencedKey], pack(base), payer);
+}
+
 export const savesOf = (rows: RowReader, id: string): readonly StoredSave[] => [
-  ...rows.range(saves, [id]).map(([[, branch], row]) => unpack(branch, row)),
+  ...rows.range(saves, [id]).map(([[, branch], row]) => saveIn(rows, id, branch, row)),
 ];
 
 /** Returns the saves as clients get them. */
@@ -92,7 +118,7 @@ export function pageOfSaves(rows: RowReader, prefix: string, after: string | und
   for (const [[id, branch], row] of rows.range(saves, [], range)) {
     if (!id.startsWith(prefix)) break;
     if (found.size === most && !found.has(id)) return { found, next: [...found.keys()].at(-1) };
-    found.set(id, [...(found.get(id) ?? []), unpack(branch, row)]);
+    found.set(id, [...(found.get(id) ?? []), saveIn(rows, id, branch, row)]);
   }
   return { found, next: undefined };
 }
@@ -100,19 +126,23 @@ export function pageOfSaves(rows: RowReader, prefix: string, after: string | und
 /** Returns whether a subject is that of a stored link. An application's own subjects may also begin with `link:`. */
 export type IsOfLink = (rows: RowReader, subject: string | undefined) => boolean;
 
+/** The subject whose call has changed a state. */
+export interface Writer {
+  readonly subject: string | undefined;
+  readonly isOfLink: IsOfLink;
+}
+
 /**
- * Returns the subject that pays for a state which `writer` saves. Nobody pays for what others may have added: a state is
- * a subject's only while no one else has saved it, or if the agent is named after that subject.
+ * Returns the subject that pays for a state after a change. Nobody pays for what others may have added: a state is a
+ * subject's only while no one else has saved it, or if the agent is named after that subject.
  */
-export function payerOfState(
-  { rows }: RowContext,
+export function payerAfter(
+  rows: RowReader,
   id: string,
-  before: readonly StoredSave[],
-  writer: string | undefined,
-  isOfLink: IsOfLink,
+  former: string | undefined,
+  { subject: writer, isOfLink }: Writer,
 ): string | undefined {
-  const former = rows.subjectOf(saves, [id, fencedKey]);
-  if (writer === former || before.every(({ state }) => state === undefined)) return writer;
+  if (writer === former) return writer;
   // A link that names no user counts as the server.
   const userOf = (one: string | undefined): string | undefined => (isOfLink(rows, one) ? userIn(one) : one);
   const subject = userOf(writer) === undefined ? former : writer;
@@ -137,10 +167,13 @@ export function putSave(
   const payer = { node, name: save.kind, share: shareOf(subject, 'agent', id) };
   const key = keyOf(id, save);
   const isElsewhere = (other: StoredSave): boolean => keyOf(id, other)[1] !== key[1];
-  for (const other of before) if (!stay.includes(other) && isElsewhere(other)) rows.delete(saves, keyOf(id, other));
+  for (const other of before) {
+    if (stay.includes(other) && isElsewhere(other)) continue;
+    if (isElsewhere(other)) rows.delete(saves, keyOf(id, other));
+    if (other.isPatched) dropPatches(id, other.savedAt, context);
+  }
   rows.put(saves, key, pack(save), payer);
-  if (context.features.saveEvents && save.savedAt > 0 && id.startsWith(`${save.kind}/`))
-    context.emit(savedTopic(save.kind), id);
+  if (save.savedAt > 0) announceSave(id, save.kind, context);
   if (save.until !== undefined) context.schedule({ at: save.until, key: id, kind: 'retention' }, payer);
   const isAlike = (other: StoredSave): boolean => exists(other) && other.kind === save.kind;
   if (before.length > 0 && exists(save) && before.every(isAlike)) return;
@@ -153,6 +186,10 @@ export function putSave(
     forgetOrphan(kind, id, context);
     unlist(kind, id, context);
   }
+}
+
+export function announceSave(id: string, kind: string, context: RowContext): void {
+  if (context.features.saveEvents && id.startsWith(`${kind}/`)) context.emit(savedTopic(kind), id);
 }
 
 export function removeOnlySave(id: string, save: StoredSave, context: RowCommandContext): void {

@@ -114,13 +114,19 @@ export class StateReplicator {
 
   /**
    * Makes the saves of the replicated store siblings of the agent's spec. Returns false if the validators do not
-   * answer.
+   * answer, or have to fold a state first.
    */
   async consult(id: AgentId): Promise<boolean> {
     const saves = await this.#orderedStates.read(id);
     const kind = this.#specs.newest(id)?.spec.kind;
     const { states, check } = this.#parts;
-    const ofKind = saves?.flatMap((save) => (save.kind === kind ? [states.savedOf(save)] : [])) ?? [];
+    const found = saves?.filter((save) => save.kind === kind) ?? [];
+    // A run that holds the record has made the patches itself.
+    if (found.some((save) => save.isPatched) && this.#specs.agents.get(id)?.run?.record?.isHeld !== true) {
+      await this.#orderedStates.demandFold(id);
+      return false;
+    }
+    const ofKind = found.filter((save) => !save.isPatched).map((save) => states.savedOf(save));
     if (ofKind.length > 0) {
       this.#specs.addSiblings(id, ofKind);
       check(id);
@@ -186,6 +192,7 @@ export class StateReplicator {
     // The state is in the replicated store after all, and the validators that have it are down.
     if (this.#orderedStates.has(id, spec)) return;
     const last = ordered?.findLast(({ kind }) => kind === spec.kind);
+    if (last?.isPatched) return this.#orderedStates.demandFold(id);
     const { state, stored } = last === undefined ? { state: undefined, stored: undefined } : states.savedOf(last);
     this.#specs.write(id, spec, { ...this.#specs.nextSave(id, spec, spec, state), stored, term: nextRun(spec.term) });
   }

@@ -13,6 +13,7 @@ import type { OrderingStatus } from '../../../protocols/store/status.ts';
 import { type CommandClient, isExpected, parseReply, unwrap } from '../../../protocols/store/store.ts';
 import { filterSchema, type OrderedSave, savesSchema, sizeOf } from '../../shared/states/commands.ts';
 import { IdFilter } from '../../shared/states/id-filter.ts';
+import { querySaves } from '../../shared/states/reading.ts';
 import { includes, maxStateBytes, type SaveName } from '../../shared/states/version-vector.ts';
 import type { OwnStore } from './own-store.ts';
 
@@ -141,11 +142,18 @@ export class OrderedStates {
   read(id: AgentId): Promise<readonly OrderedSave[] | undefined> {
     const { client } = this.#parts;
     return this.#ask(async (signal) => {
-      const answer = await client.query({ kind: 'states.get', id }, { signal, timeoutMs: readMs });
-      const saves = parseReply(savesSchema, unwrap(answer));
+      const answer = await querySaves(client, { kind: 'states.get', id }, { signal, timeoutMs: readMs });
+      const saves = parseReply(savesSchema, answer);
       keepNewest(this.#known, id, saves.map(knownOf), maxKnown);
       return saves;
     });
+  }
+
+  /** Asks the validators to fold a patched state, which no spec can name. The agent's saves must then be read again. */
+  async demandFold(id: AgentId): Promise<void> {
+    this.forget(id);
+    const command = { kind: 'states.demand', id };
+    await this.#ask(async (signal) => unwrap(await this.#parts.client.submit(command, { signal, timeoutMs: readMs })));
   }
 
   /**

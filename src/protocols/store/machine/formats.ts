@@ -94,6 +94,8 @@ export const featureFormats = {
   restingWorkers: 9,
   /** A vote, auction or barrier can disregard a deletion that came before it. */
   earlierDeletions: 10,
+  /** The state of an agent can be stored as a base with patches. */
+  statePatches: 10,
   /** A ban suspends alarms, and the messages that it ends stay owed. A message is rerun once. */
   debts: 10,
   /** Delayed messages are listed by agent, and a deleted agent's messages to itself are dropped. */

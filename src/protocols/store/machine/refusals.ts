@@ -30,6 +30,8 @@ const commonReasons = {
   revoked: 'the work of its subject has been ended',
   'lives-elsewhere': 'it lives on another node',
   'value-expired': 'a large value in it is no longer reserved',
+  'value-released': 'the value was replaced or deleted while it was being read. Read it again',
+  'not-folded': 'the state has patches, which the validators are about to fold. Try again',
 } as const;
 
 /** The quota. Clients have a sentence of their own for it. */

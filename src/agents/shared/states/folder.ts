@@ -1,0 +1,90 @@
+/**
+ * Folds patched states at a validator (`patch-rows.ts`). It needs no code of the agent's kind, so overwritten data is
+ * erased even if no host runs any more. It retries nothing, because the reducer asks again.
+ */
+import * as v from 'valibot';
+import { reportUnless } from '../../../base/catching.ts';
+import type { AgentId } from '../../../base/value.ts';
+import { isExpected, isReleased, type Store, unwrap } from '../../../protocols/store/store.ts';
+import { chainsSchema, foldRequestSchema } from './commands.ts';
+import { foldTopic } from './patch-rows.ts';
+import { loadState } from './reading.ts';
+import { encodeState } from './state-store.ts';
+
+/** Folds that run together share commits. Each holds a state in memory. */
+const maxFolding = 8;
+
+export class StateFolder {
+  readonly #store: Store;
+  /** The save up to which each agent is to be folded. */
+  readonly #waiting = new Map<AgentId, number>();
+  readonly #folding = new Set<AgentId>();
+  readonly #stopping = new AbortController();
+  readonly #unsubscribe: () => void;
+
+  constructor(store: Store) {
+    this.#store = store;
+    this.#unsubscribe = store.client.subscribe(foldTopic, {
+      onEvent: (request) => {
+        if (!v.is(foldRequestSchema, request)) return;
+        const [id, savedAt, asked = store.self] = request;
+        if (asked === store.self) this.#add(id, savedAt);
+      },
+      onGap: () => undefined, // Each request is repeated.
+    });
+  }
+
+  /** Folds all states now, without waiting to be asked. */
+  foldAll(): void {
+    this.#addAll().catch(this.#reporter('listing the patched states of agents'));
+  }
+
+  stop(): void {
+    this.#unsubscribe();
+    this.#waiting.clear();
+    this.#stopping.abort();
+  }
+
+  async #addAll(): Promise<void> {
+    const { client } = this.#store;
+    const { signal } = this.#stopping;
+    if (!(await client.supports('statePatches', { signal }))) return;
+    const pages = client.pages({ kind: 'states.chains' }, chainsSchema, (page) => page.at(-1)?.[0], { signal });
+    for await (const page of pages) for (const [id, savedAt] of page) this.#add(id, savedAt);
+  }
+
+  #add(id: AgentId, savedAt: number): void {
+    if (!this.#folding.has(id)) this.#waiting.set(id, savedAt);
+    this.#work();
+  }
+
+  #work(): void {
+    for (const [id, savedAt] of this.#waiting) {
+      if (this.#folding.size >= maxFolding) return;
+      this.#waiting.delete(id);
+      this.#folding.add(id);
+      void this.#fold(id, savedAt)
+        .catch(this.#reporter(`folding the state of agent ${id}`))
+        .then(() => {
+          this.#folding.delete(id);
+          this.#work();
+        });
+    }
+  }
+
+  async #fold(id: AgentId, savedAt: number): Promise<void> {
+    const { client } = this.#store;
+    const { signal } = this.#stopping;
+    const { state, weight } = await loadState(client, id, { savedAt, isPatched: true }, { signal });
+    if (weight === 0) return;
+    const command = { kind: 'states.fold', id, savedAt, state: encodeState(id, state) };
+    const answer = await client.submit(command, { signal, need: 'open' });
+    // With a conflict, another base came first, or more validators have to offer this one.
+    if (!answer.ok && answer.code !== 'CONFLICT') unwrap(answer);
+  }
+
+  #reporter(where: string): (error: unknown) => undefined {
+    const hasStopped = (): boolean => this.#stopping.signal.aborted;
+    return reportUnless(this.#store.onError, where, isExpected, isReleased, 'NOT_PERMITTED', hasStopped);
+  }
+}
