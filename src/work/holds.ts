@@ -6,7 +6,7 @@
  */
 import type { NodeId } from '../base/identity/node-id.ts';
 import type { RowCommandContext, RowContext, RowDeadline } from '../protocols/store/declare.ts';
-import { type Payer, type RowReader, table } from '../protocols/store/declare.ts';
+import { type Payer, type RowReader, type Rows, shareOf, table } from '../protocols/store/declare.ts';
 
 /** Time until the records of an unresponsive node are free. Locks and workflows use the same. Milliseconds. */
 export const recordLeaseMs = 10_000;
@@ -69,8 +69,10 @@ const withdrawn = table<[incarnation: number, id: string], number>('states.withd
 const orphans = table<[kind: string, id: string], number>('states.orphan');
 /** The agents with a durable call that can go on. Each is held, or an orphan. */
 const due = table<[id: string]>('states.due');
-/** The durable calls of each agent, and their descendants. The journal keeps both tables up to date. */
+/** The durable calls of each agent, and their descendants, unless they are in the journal's packed index. */
 export const runsOfAgent = table<[id: string, run: number]>('states.run');
+/** How many runs that index has of each agent, by subject or under `''`. The journal writes these three tables. */
+const runCounts = table<[id: string, subject: string], number>('states.runs');
 
 /** Returns the payer of a node's rows that belong to no single kind. */
 export const asHolder = (node: NodeId): Payer => ({ node, name: '' });
@@ -211,7 +213,23 @@ export function evict(from: string, hosts: readonly NodeId[], context: RowContex
   return undefined;
 }
 
-export const hasRuns = (rows: RowReader, agent: string): boolean => rows.first(runsOfAgent, [agent]) !== undefined;
+export const hasRuns = (rows: RowReader, agent: string): boolean =>
+  (rows.first(runCounts, [agent]) ?? rows.first(runsOfAgent, [agent])) !== undefined;
+
+/** Returns the first agent with runs whose id is at least `from`, and greater than `after`. */
+export function nextWithRuns(rows: RowReader, from: string, after: string | undefined): string | undefined {
+  const range: { from: [string]; after?: [string] } = { from: [from], ...(after !== undefined && { after: [after] }) };
+  const firsts = [rows.first(runCounts, [], range), rows.first(runsOfAgent, [], range)];
+  return firsts.flatMap((row) => row?.[0][0] ?? []).sort()[0];
+}
+
+/** The count is charged to the subject, so that a subject has a share in each agent that keeps one of its calls. */
+export function countRun(rows: Rows, agent: string, subject: string | undefined, step: 1 | -1, node: NodeId): void {
+  const key: [string, string] = [agent, subject ?? ''];
+  const count = (rows.get(runCounts, key) ?? 0) + step;
+  if (count === 0) rows.delete(runCounts, key);
+  else rows.put(runCounts, key, count, { node, name: '', share: shareOf(subject, 'agent', agent) });
+}
 
 export const isDue = (rows: RowReader, id: string): boolean => rows.has(due, [id]);
 

@@ -36,7 +36,7 @@ import {
   type RefTarget,
   type SendCheck,
 } from '../../protocols/messaging/ref.ts';
-import { newId, orderingArguments, orderingOptions } from '../../protocols/store/store.ts';
+import { newAscendingId, orderingArguments, orderingOptions } from '../../protocols/store/store.ts';
 import type { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
 import { inRun } from '../../work/workflows/run/tenure.ts';
 import type { WorkflowRun } from '../../work/workflows/workflows.ts';
@@ -163,7 +163,7 @@ const startArguments = v.object({
   ...orderingOptions,
 });
 
-const newKey = ({ parts }: Callee): string => newId(parts.workflows.root.worker.store);
+const newKey = ({ parts }: Callee): string => newAscendingId(parts.workflows.root.worker.store);
 
 /** The peer of a link keeps the keys of this mesh apart from all others. */
 function runIdAt({ parts: { links }, expect }: Callee, agent: AgentId, method: string, key: string): string {
@@ -231,11 +231,21 @@ async function callInStep(callee: Callee, message: unknown, options: CallOptions
   });
 }
 
+/**
+ * Hosts hash a tentative key, so its stamp does not reach the id of the run. An action is known to be durable, and gets
+ * a binding key instead. That must not make the router repeat a call which it would not repeat without a key.
+ */
+function withGeneratedKey(callee: Callee, method: string, options: CallOptions): CallOptions {
+  const isAction = callee.parts.kinds.factsOf(callee.kind)?.actions?.includes(method);
+  return isAction && options.retries === undefined
+    ? { ...options, idempotencyKey: generatedKey(newKey(callee)), retries: 0 }
+    : { ...options, idempotencyKey: generatedTentativeKey(newKey(callee)) };
+}
+
 /** Calls a method that may be durable. Only a durable one can be started, so a start shows that it may be sent again. */
 function callMaybeDurable(callee: Callee, message: unknown, options: CallOptions): Promise<unknown> {
-  const tentative = options.idempotencyKey === undefined && { idempotencyKey: generatedTentativeKey(newKey(callee)) };
   const { method = '' } = options;
-  const sent = { ...options, ...tentative };
+  const sent = options.idempotencyKey === undefined ? withGeneratedKey(callee, method, options) : { ...options };
   if (!method.endsWith(startSuffix)) return resent(callee, message, sent, [method + startSuffix]);
   return resent(callee, message, sent, []).catch((error: unknown) => {
     // No code of the method has run, so the cause is a refusal by the validators.

@@ -24,6 +24,9 @@ export const startSuffix = '.start';
 export const calledMethod = ({ agent, method }: { readonly agent: AgentId; readonly method: string }): string =>
   method.endsWith(startSuffix) && agent.includes('/') ? method.slice(0, -startSuffix.length) : method;
 
+/** Returns the eight hexadecimal digits with which an id of this date begins. They change every 16 seconds. */
+export const stampOf = (date: number): string => ((date / 2 ** 14) >>> 0).toString(16).padStart(8, '0');
+
 /** Returns a key that counts only if the method is durable. The caller may not know that. `key` is hexadecimal. */
 const tentativeKey = (key: string): string => `\t${key}`;
 

@@ -1,10 +1,13 @@
 /** The rules for runs and tasks. Users share a workflow or a queue, so what a client starts gets an id with its subject. */
 import { randomUUID } from 'node:crypto';
 import type { Need, Principal, Verbs } from '../../base/access/access.ts';
-import { agentOfRun, clientRunIdOf, taskKeyOf, workflowOfRun } from '../../base/access/owned-ids.ts';
+import { agentOfRun, clientRunIdOf, stampOf, taskKeyOf, workflowOfRun } from '../../base/access/owned-ids.ts';
 import { readLeaseId } from '../leases/lease.ts';
 import { allNames, needs } from '../operation.ts';
 import { demand } from './guard.ts';
+
+/** Returns a UUID that begins with the time, so that work of one time is adjacent in the validators' indexes. */
+const newKey = (): string => stampOf(Date.now()) + randomUUID().slice(8);
 
 /** They name other workflows and runs, or quote errors. */
 const hidden = [
@@ -47,7 +50,7 @@ export const startingRun = {
   ...needs('start', 'workflows', 'workflow'),
   hidden,
   confine<Input extends { readonly workflow: string; readonly id?: string }>(input: Input, client: Principal): Input {
-    const { workflow, id = randomUUID() } = input;
+    const { workflow, id = newKey() } = input;
     const isGranted = client.may({ verb: 'start', resource: 'runs', name: id });
     return { ...input, id: isGranted ? id : clientRunIdOf(client.subject, workflow, id) };
   },
@@ -60,8 +63,8 @@ export const rerunning = {
     const { id, as } = input;
     if (as !== undefined) demand(client, { verb: 'start', resource: 'runs', name: as });
     const workflow = workflowOfRun(client.subject, id);
-    if (workflow !== undefined) return { as: clientRunIdOf(client.subject, workflow, randomUUID()), ...input };
-    return agentOfRun(id) === undefined ? input : { as: id.replace(/[^:]+$/, randomUUID()), ...input };
+    if (workflow !== undefined) return { as: clientRunIdOf(client.subject, workflow, newKey()), ...input };
+    return agentOfRun(id) === undefined ? input : { as: id.replace(/[^:]+$/, newKey()), ...input };
   },
 };
 
@@ -94,7 +97,7 @@ export const addingTask = {
     if (['group', 'priority', 'attempts', 'backoffMs'].some((field) => field in input))
       demand(client, managing(input.queue));
     if (client.may(managing(input.queue))) return input;
-    return withOwnKeys({ key: randomUUID(), ...input, group: client.subject }, client);
+    return withOwnKeys({ key: newKey(), ...input, group: client.subject }, client);
   },
 };
 

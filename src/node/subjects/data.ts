@@ -17,7 +17,7 @@ export const runData: SubjectData = {
   stage: 'work',
   async *find(inventory) {
     const { subject } = inventory;
-    const runs = new Set(await Array.fromAsync(inventory.things('run'), ([id]) => id));
+    const runs = new Set((await Array.fromAsync(inventory.things('run'), ([id]) => id)).sort());
     // The journal's own index also has the workflows without a share.
     for await (const page of inventory.pages({ kind: 'journal.list', subject }, listSchema))
       for (const { id } of page.runs) runs.add(id);

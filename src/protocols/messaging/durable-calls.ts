@@ -120,7 +120,8 @@ export async function answerDurably(
     const { signal } = invocation;
     const result = (): Promise<unknown> => stored.result(signal);
     // The caller's own key may name a run that has long ended, and an invitation (`$`) runs beside other calls.
-    const isQueued = isBindingKey(key) ? () => runs.isQueued(agent, stored.run) : undefined;
+    const isOwnKey = key !== undefined && isBindingKey(key) && !isGeneratedKey(key);
+    const isQueued = isOwnKey ? () => runs.isQueued(agent, stored.run) : undefined;
     invocation.reply(
       await (method.startsWith('$') ? result() : results.inTurn(laneOf(invocation), signal, result, isQueued)),
     );

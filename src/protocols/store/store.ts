@@ -77,6 +77,19 @@ export type KnownAgent = Pick<AgentRecord, 'node' | 'zone'> & Partial<AgentRecor
 /** Returns a random unique id of 32 hexadecimal digits. */
 export const newId = ({ rng }: Pick<Store, 'rng'>): string => Buffer.from(rng.bytes(16)).toString('hex');
 
+/** The stamp in the last id that each node made up. */
+const stamps = new WeakMap<Store, number>();
+
+/**
+ * Returns 32 hexadecimal digits: a rising stamp that begins like `stampOf`, and 72 random bits. Ids that are made together
+ * are neighbours in the validators' indexes. The random bits keep them unique, whatever the clock does.
+ */
+export function newAscendingId(store: Store): string {
+  const stamp = Math.max((stamps.get(store) ?? 0) + 1, Math.floor(store.clock.wallNow()) * 1_024);
+  stamps.set(store, stamp);
+  return stamp.toString(16).padStart(14, '0').slice(-14) + Buffer.from(store.rng.bytes(9)).toString('hex');
+}
+
 /** The agents that may be asleep, and that a message wakes. */
 export interface Sleepers {
   has(agent: AgentId): boolean;

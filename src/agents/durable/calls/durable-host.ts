@@ -13,7 +13,7 @@ import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import type { AgentHandler } from '../../../protocols/messaging/messaging.ts';
 import { hasDurableMethods } from '../../../protocols/messaging/methods.ts';
 import { handlerFailed, rejected, unknownOutcome } from '../../../protocols/messaging/outcome.ts';
-import { newId } from '../../../protocols/store/store.ts';
+import { newAscendingId } from '../../../protocols/store/store.ts';
 import { type Homes, PerHome } from '../../../work/homes/homes.ts';
 import { decoded, isUnstorable, resultOf } from '../../../work/workflows/failures.ts';
 import type { HomeWorkflows } from '../../../work/workflows/home-workflows.ts';
@@ -130,7 +130,7 @@ export class DurableHost implements DurableRuns {
     try {
       const invited = method.startsWith('$') ? runner.acceptInvitation(call) : undefined;
       if (invited !== undefined) return this.#storedCall(call, await invited);
-      const id = runIdOf(agent, method, key ?? newId(this.#homes.root.store));
+      const id = runIdOf(agent, method, key ?? newAscendingId(this.#homes.root.store));
       return this.#storedCall(call, id, await runner.accept(id, call, this.#isNew(id, key)));
     } catch (error) {
       // The names in these two errors tell them from a handler that has run, and whose own call was refused.

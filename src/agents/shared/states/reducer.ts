@@ -54,11 +54,11 @@ import {
   isWithdrawn,
   lease,
   letGo,
+  nextWithRuns,
   onTimer,
   pageOfOrphans,
   putHold,
   recordLeaseMs,
-  runsOfAgent,
   validHoldOf,
   withdraw,
   withdrawnFrom,
@@ -526,7 +526,7 @@ function eraseGuests(
 ) {
   let id = after;
   for (let count = 0; count < pageIds; count++) {
-    id = context.rows.first(runsOfAgent, [], { from: [prefix], after: id === undefined ? undefined : [id] })?.[0][0];
+    id = nextWithRuns(context.rows, prefix, id);
     if (!id?.startsWith(prefix) || (last !== undefined && id > last)) return undefined;
     if (!savesOf(context.rows, id).some(exists)) erase(id, [], agentRows, context);
   }

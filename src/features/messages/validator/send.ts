@@ -5,6 +5,7 @@
  * end then only names their number, and deadlines *release* them in portions.
  */
 
+import { stampOf } from '../../../base/access/owned-ids.ts';
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import type { WholeEntry } from '../../../work/workflows/journal/commands.ts';
 import { isDropped } from '../../../work/workflows/journal/owners.ts';
@@ -17,24 +18,33 @@ import {
   messageIdOf,
   type Outgoing,
   type Sends,
+  stampIn,
+  withStamp,
 } from '../../../work/workflows/journal/rows/message.ts';
-import { payerOf, payerWith, type Run } from '../../../work/workflows/journal/rows/run.ts';
+import { isPacked, payerOf, payerWith, type Run } from '../../../work/workflows/journal/rows/run.ts';
 import { callees, type Letter, spent } from '../../../work/workflows/journal/rows/tables.ts';
 import type { Staging } from './commands.ts';
 import { post, releasePrefix, releaseStaged, releases, staged } from './post.ts';
 
+/**
+ * Derives the id of a message, which must be the same whenever the run sends it, even if the format has moved since.
+ *
+ * A message that arrives again after a restore gets a new run number and date. So its run uses neither, and passes on
+ * the stamp in its own id. It does so only if this home gave that stamp, which shows that the home had stamps by then.
+ */
+function idOf({ context }: Change, run: Run, { agent, method, route: { from } }: Outgoing, place: string): string {
+  const isMessage = run.sender !== undefined && run.rerunOf === undefined;
+  const id = messageIdOf(agent, method, [from, run.id, isMessage ? run.continued : run.number, place], from);
+  if (!isPacked(context, run)) return id;
+  if (!isMessage) return withStamp(id, stampOf(run.startedAt));
+  const stamp = run.sender?.home === from ? stampIn(run.id) : undefined;
+  return stamp === undefined ? id : withStamp(id, stamp);
+}
+
 /** Builds a run's message. `place` makes its id unique within the run. `call` is set if the run awaits the result. */
-export function callOf(
-  { rows }: Change,
-  run: Run,
-  outgoing: Outgoing,
-  place: string,
-  call?: number,
-): MessageOf<'call'> {
-  const { agent, method, input, route, unlessGone, isFinal, trace = entryAt(rows, run, 0).name } = outgoing;
-  // A message that arrives again after a restore gets a new run number, but must send under the same ids as before.
-  const life = run.sender === undefined || run.rerunOf !== undefined ? run.number : run.continued;
-  const id = messageIdOf(agent, method, [route.from, run.id, life, place], route.from);
+export function callOf(change: Change, run: Run, outgoing: Outgoing, place: string, call?: number): MessageOf<'call'> {
+  const { agent, method, input, route, unlessGone, isFinal, trace = entryAt(change.rows, run, 0).name } = outgoing;
+  const id = idOf(change, run, outgoing, place);
   const waiting = call === undefined ? undefined : ([run.number, call] as const);
   const since = run.sender?.since ?? Math.floor(run.startedAt);
   const ofSubject = run.subject !== undefined && { node: run.owner ?? run.starter, since };

@@ -104,6 +104,8 @@ export const featureFormats = {
   gatherings: 10,
   /** One command can start several calls of an agent, or end several that are stored. */
   sharedCommits: 10,
+  /** New runs are in the packed index and in one share for each subject, and the ids of their messages have stamps. */
+  packedIndex: 10,
   /** The move to a format calls each reducer's `upgraded`. */
   upgradeHooks: 10,
 } as const;

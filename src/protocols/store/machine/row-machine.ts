@@ -61,7 +61,7 @@ export class RowMachine {
   ) {
     this.#toMemory = toMemory;
     this.format = format;
-    this.store = new RowStore(tree, quotaBytes, () => featuresOf(this.format).subjects);
+    this.store = new RowStore(tree, quotaBytes, () => featuresOf(this.format));
     this.#deadlines = new Deadlines(this.store);
     this.#sequencer = sequencer;
     this.#values = new ValuesReducer(this.store.values);
@@ -77,7 +77,7 @@ export class RowMachine {
       this.#dates,
       new StorageReducer(this.store.totals, () => this.format),
       sessions,
-      new SubjectsReducer(),
+      new SubjectsReducer((...asked) => reducers.find((reducer) => reducer.runsOf)?.runsOf?.(...asked) ?? []),
     ];
     const all: AnyRowReducer[] = reducers.length === 0 ? [] : [...reducers, ...own];
     all.sort((a, b) => (a.name < b.name ? -1 : 1));

@@ -105,6 +105,8 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   upgraded?(before: Features, context: RowContext): void;
   /** The reducer that has the runs receives each `answer` of the others, in a transaction of its own. */
   onAnswer?(call: RunCall, value: Value, context: RowContext): void;
+  /** The same reducer lists the runs in a subject's common share. */
+  readonly runsOf?: RunsOfSubject;
   /** The reducer that keeps the agents answers `voiceOf` for the others. */
   voiceOf?(agent: string, rows: RowReader): Voice | undefined;
   /** The reducer that keeps the homes answers `isElsewhere` for the others. */
@@ -114,6 +116,13 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   /** Returns true if the rows hold no data of users, although the machine has granted no token. Default: true. */
   isBlank?(rows: RowReader): boolean;
 }
+
+/** Yields falling numbers below `before`. Those of the subject's runs come with the run. */
+export type RunsOfSubject = (
+  subject: string,
+  before: number,
+  rows: RowReader,
+) => Iterable<readonly [number: number, run: { readonly id: string } | undefined]>;
 
 export type AnyRowReducer = RowReducer<{ kind: string }, { kind: string }>;
 

@@ -4,8 +4,9 @@ import { referenceIn, type ValueReference } from '../../../base/encoding/value-r
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowValue } from '../../../storage/tree/page.ts';
 import type { RowTree } from '../../../storage/tree/row-tree.ts';
+import { type Features, featuresOf, newestFormat } from './formats.ts';
 import { type Key, type Payer, type RowReader, type Rows, type Table, table } from './rows.ts';
-import { Shares } from './shares.ts';
+import { chargedShare, Shares } from './shares.ts';
 import { encodedRow, heldRow, markIn, Tables, valueIn } from './tables.ts';
 
 /** The reducer whose rows make a large value exist. */
@@ -30,12 +31,12 @@ export class RowStore {
   readonly #tables: Tables;
   readonly #accounts: Accounts;
   readonly #shares: Shares;
-  readonly #hasShares: () => boolean;
+  readonly #features: () => Features;
   #committed: Totals;
 
-  /** `hasShares` says whether the present format charges subjects. */
-  constructor(tree: RowTree, quota: number, hasShares: () => boolean = () => true) {
-    this.#hasShares = hasShares;
+  /** `features` returns those of the present format. */
+  constructor(tree: RowTree, quota: number, features: () => Features = () => featuresOf(newestFormat)) {
+    this.#features = features;
     this.totals = noTotals(quota);
     this.#committed = { ...this.totals };
     this.#tables = new Tables(tree);
@@ -100,7 +101,8 @@ export class RowStore {
   #put(reducer: string, table: Table<Key, unknown>, key: Key, value: unknown, payer: Payer): void {
     const text = this.#tables.textOf(table, key);
     const whole = this.#accounts.of(reducer, payer);
-    const account = payer.share !== undefined && this.#hasShares() ? this.#shares.of(whole, payer.share) : whole;
+    const share = payer.share && chargedShare(payer.share, this.#features());
+    const account = share === undefined ? whole : this.#shares.of(whole, share);
     this.#replace(text, heldRow(2 * account, value) ?? this.#encode(reducer, account, value), account);
   }
 

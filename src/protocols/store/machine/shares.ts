@@ -3,7 +3,8 @@
  *
  * A row that a subject has caused is charged to a *share*: the part of an account that one subject has in one thing. A
  * share exists exactly while something is charged to it. So the shares are also the index of all that a subject has,
- * and no reducer keeps that in step.
+ * and no reducer keeps that in step. Only its runs are too many for that: they have one *common share*, without a name,
+ * and the journal lists them.
  *
  * Invariant: a subject's `Use` is the sum of its shares.
  */
@@ -11,6 +12,7 @@
 import { subjectOfLink } from '../../../base/links/links.ts';
 import { peerIn, subjectFrom } from '../../../base/links/users.ts';
 import { type Answer, refused } from './context.ts';
+import type { Features } from './formats.ts';
 import { type RowReader, type Share, type Sort, table } from './rows.ts';
 import type { Tables } from './tables.ts';
 
@@ -26,6 +28,12 @@ export const subjectsBySize = table<[bytes: number, subject: string]>('subjects.
 
 export const shareOf = (subject: string | undefined, sort: Sort, name: string, key = ''): Share | undefined =>
   subject === undefined ? undefined : [subject, sort, name, key];
+
+/** Returns the share that is charged for the rows of a thing, if any. */
+export function chargedShare(share: Share, { subjects, packedIndex }: Features): Share | undefined {
+  if (!subjects) return undefined;
+  return packedIndex && share[1] === 'run' ? [share[0], 'run', '', ''] : share;
+}
 
 export const sharedSorts = ['agent', 'stream', 'document'] as const;
 const mayBeShared = (sort: Sort): boolean => sharedSorts.some((one) => one === sort);
@@ -113,7 +121,7 @@ export function mayOpenWork(rows: RowReader, subject: string): boolean {
   return beyondLimits(rows, subject, use, [use[0] + 1, use[1] + 1, use[2]]) === undefined;
 }
 
-type Thing = readonly [name: string, key: string];
+export type Thing = readonly [name: string, key: string];
 
 /** Returns a subject's next thing of a sort. It has a share in the account of each node that has written it. */
 export function nextThing(rows: RowReader, subject: string, sort: Sort, after: Thing | undefined): Thing | undefined {

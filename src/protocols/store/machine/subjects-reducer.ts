@@ -1,10 +1,27 @@
 /** Sets the limits of subjects, and reports what they have. `shares.ts` does the counting. */
 import * as v from 'valibot';
 import { type Answer, done } from './context.ts';
-import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from './row-reducer.ts';
+import type {
+  QuotaClass,
+  RowCommandContext,
+  RowContext,
+  RowDeadline,
+  RowReducer,
+  RunsOfSubject,
+} from './row-reducer.ts';
 import { type RowReader, sorts } from './rows.ts';
 import { name, whole } from './shapes.ts';
-import { aliasesOf, limits, nextThing, sharedSorts, sharersOf, someSharers, subjectsBySize, useOf } from './shares.ts';
+import {
+  aliasesOf,
+  limits,
+  nextThing,
+  sharedSorts,
+  sharersOf,
+  someSharers,
+  subjectsBySize,
+  type Thing,
+  useOf,
+} from './shares.ts';
 import { since } from './since.ts';
 
 /** Limits lapse this long after they were last stated, so that a user who has gone leaves no row. */
@@ -47,6 +64,11 @@ export class SubjectsReducer implements RowReducer<Command, Query> {
   readonly name = 'subjects';
   readonly commands = since(8, commands);
   readonly queries = since(8, queries);
+  readonly #runsOf: RunsOfSubject;
+
+  constructor(runsOf: RunsOfSubject) {
+    this.#runsOf = runsOf;
+  }
 
   /** Each request of a client may wait for this, also one that frees space. */
   quotaClassOf(): QuotaClass {
@@ -72,7 +94,7 @@ export class SubjectsReducer implements RowReducer<Command, Query> {
         return done(largest.map(([[, subject]]) => subject).toArray());
       }
       case 'subjects.things':
-        return done(pageOfThings(rows, query));
+        return done(pageOfThings(thingsOf(rows, query, this.#runsOf)));
       case 'subjects.aliases':
         return done(pageOfSubjects(aliasesOf(rows, query.of, query.after)));
       case 'subjects.sharers':
@@ -92,14 +114,34 @@ function pageOfSubjects(all: Generator<string, void>): v.InferOutput<typeof subj
   return { subjects, next: subjects[maxLargest - 1] };
 }
 
-function pageOfThings(rows: RowReader, { of, sort, after }: Query & { kind: 'subjects.things' }) {
-  const things: [string, string][] = [];
-  for (let room = maxPageBytes; room > 0 && things.length < maxPageThings; ) {
-    const found = nextThing(rows, of, sort, things.at(-1) ?? after);
-    if (found === undefined) return { things };
-    const [named, key] = found;
-    things.push([named, key]);
-    room -= Buffer.byteLength(named + key);
+/** A position in the list of a subject's things, and the thing there, if any. */
+type Visited = readonly [cursor: Thing, thing: Thing | undefined];
+
+/** The runs of the common share come first. Their cursor has no name, and the number of a run as its key. */
+function* thingsOf(
+  rows: RowReader,
+  { of, sort, after }: Query & { kind: 'subjects.things' },
+  runsOf: RunsOfSubject,
+): Generator<Visited, void> {
+  let last: Thing | undefined = after;
+  if (sort === 'run' && !after?.[0]) {
+    const cursor = Number(after?.[1]);
+    for (const [number, run] of runsOf(of, Number.isSafeInteger(cursor) ? cursor : Number.MAX_SAFE_INTEGER, rows))
+      yield [['', String(number)], run && [run.id, '']];
+    last = ['', ''];
   }
-  return { things, next: things.at(-1) };
+  for (let one = nextThing(rows, of, sort, last); one !== undefined; one = nextThing(rows, of, sort, one))
+    yield [one, one];
+}
+
+function pageOfThings(all: Iterable<Visited>): { readonly things: readonly Thing[]; readonly next?: Thing } {
+  const things: Thing[] = [];
+  let [room, left] = [maxPageBytes, maxPageThings];
+  for (const [next, found] of all) {
+    if (found !== undefined) things.push(found);
+    room -= Buffer.byteLength(found?.join('') ?? '');
+    left -= 1;
+    if (room <= 0 || left === 0) return { things, next };
+  }
+  return { things };
 }

@@ -1,13 +1,14 @@
 /** What becomes of the runs of an agent when its record changes hands, or is deleted. */
 
-import { corrected, timeOfDate } from '../../../protocols/store/declare.ts';
-import { runsOfAgent } from '../../holds.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { corrected, type Payer, timeOfDate } from '../../../protocols/store/declare.ts';
 import { runTopic } from './commands.ts';
 import { end, hasLostRecord, type Loss, lose, tellOwner, turnsOf } from './owners.ts';
 import { forget } from './retention.ts';
 import { type Change, maxRunsAtOnce } from './rows/change.ts';
+import { historyOf } from './rows/history.ts';
 import { payerWith, type Run } from './rows/run.ts';
-import { dropped, queued, spent } from './rows/tables.ts';
+import { dropped, dropping, queued, spent } from './rows/tables.ts';
 import { droppedUpTo, firstOpenOf } from './rows/turns.ts';
 
 export const droppedPrefix = 'dropped ';
@@ -21,26 +22,36 @@ export function followRecord(change: Change, agent: string, how: Loss): void {
   change.agents.add(agent);
 }
 
+/** The group pays if the run has been deleted already. */
+const payerFor = (run: Run | undefined): Payer => (run ? payerWith(run) : { node: '' as NodeId, name: '' });
+
 /** None of the agent's runs or their descendants goes on. They are deleted in portions, and nothing is undone. */
 export function dropRuns(change: Change, agent: string): void {
   const { rows, runs } = change;
   for (const one of change.declared.parts) one.onAgentDeleted?.(change, agent);
-  const last = rows.first(runsOfAgent, [agent], { reverse: true })?.[0][1];
+  const [last, newest] = historyOf(rows, 'agent', agent).next().value ?? [];
   if (last === undefined) return;
   const first = firstOpenOf(rows, agent);
   const lastPlace = rows.first(queued, [agent], { reverse: true })?.[0][1] ?? 0;
-  rows.put(dropped, [agent], Math.max(last, lastPlace), payerWith(runs.get(last) as Run));
+  rows.put(dropped, [agent], Math.max(last, lastPlace), payerFor(newest && runs.get(last)));
+  if (rows.has(dropping, [agent])) rows.delete(dropping, [agent]);
   if (first !== undefined) dropRun(change, runs.get(first) as Run);
   dropSomeRuns(change, agent);
 }
 
 export function dropSomeRuns(change: Change, agent: string): void {
   const { rows, runs, context, time } = change;
-  const left = rows.range(runsOfAgent, [agent], { from: [agent, droppedUpTo(rows, agent)], reverse: true });
-  const portion = [...left.take(maxRunsAtOnce).map(([[, number]]) => runs.get(number) as Run)];
+  const before = rows.get(dropping, [agent]) ?? droppedUpTo(rows, agent) + 1;
+  const visited = historyOf(rows, 'agent', agent, before).take(maxRunsAtOnce).toArray();
+  const portion = visited.flatMap(([number, run]) => (run && runs.get(number)) ?? []);
   for (const run of portion) dropRun(change, run);
-  if (portion.length < maxRunsAtOnce) rows.delete(dropped, [agent]);
-  else context.schedule({ at: time, key: droppedPrefix + agent, kind: 'timer' }, payerWith(portion[0] as Run));
+  const [last] = visited[maxRunsAtOnce - 1] ?? [];
+  const payer = payerFor(portion[0]);
+  if (last === undefined) rows.delete(dropped, [agent]);
+  else context.schedule({ at: time, key: droppedPrefix + agent, kind: 'timer' }, payer);
+  if (!context.features.packedIndex) return;
+  if (last === undefined) rows.delete(dropping, [agent]);
+  else rows.put(dropping, [agent], last, payer);
 }
 
 export function dropRun(change: Change, run: Run): void {

@@ -5,7 +5,6 @@ import { valueBytes } from '../../../base/encoding/value-reference.ts';
 import { principalsOf, shortNameOf } from '../../../base/links/users.ts';
 import type { Value } from '../../../base/value.ts';
 import { type Answer, done, type RowReader, type Table } from '../../../protocols/store/declare.ts';
-import { runsOfAgent } from '../../holds.ts';
 import { activitiesOf } from './activity.ts';
 import { asHost, isLargeValue, isNote, type JournalQuery, maxWaitsShown, type WholeEntry } from './commands.ts';
 import { maxPageRows, pageOfOpenRuns } from './open-runs.ts';
@@ -16,11 +15,11 @@ import { keptFor } from './retention.ts';
 import { isAnswer, sealed } from './rows/asked.ts';
 import type { JournalWaits } from './rows/change.ts';
 import { entryAt, isResult, isShort } from './rows/entries.ts';
+import { historyOf } from './rows/history.ts';
 import { indexIn, waitIdOf } from './rows/questions.ts';
 import { agentOf, findRun, isHalted, isOwed, type Run, readRun, stateOf, subjectOf, unpackRun } from './rows/run.ts';
 import {
   beside,
-  bySubject,
   byWorkflow,
   entries,
   halted,
@@ -211,8 +210,8 @@ const matches = (
 type Section = readonly [index: Table<[name: string, run: number], unknown>, name: string];
 
 function runsOf(rows: RowReader, agent: string, query: Listing): Generator<readonly [number, Run | undefined], void> {
-  const indexes = query.open ? [queued, beside] : [runsOfAgent];
-  const sections = indexes.map((index): Section => [index, agent]);
+  if (!query.open) return historyOf(rows, 'agent', agent, query.after);
+  const sections = [queued, beside].map((index): Section => [index, agent]);
   return runsIn(rows, sections, query);
 }
 
@@ -237,11 +236,8 @@ function* runsIn(
 function* candidates(rows: RowReader, query: Listing): Generator<readonly [number, Run | undefined], void> {
   const { workflow, state, subject, after = Number.MAX_SAFE_INTEGER } = query;
   if (query.owed) yield* runsIn(rows, owedSections, query);
-  else if (subject !== undefined) {
-    for (const [[, number]] of rows.range(bySubject, [subject], { after: [subject, after], reverse: true })) {
-      yield [number, readRun(rows, number)];
-    }
-  } else if (isHalted(state)) {
+  else if (subject !== undefined) yield* historyOf(rows, 'requester', subject, after);
+  else if (isHalted(state)) {
     for (const [[, number], its] of rows.range(halted, [state], { after: [state, after], reverse: true })) {
       yield [number, (workflow ?? its) === its ? readRun(rows, number) : undefined];
     }

@@ -83,6 +83,7 @@ import {
   timeoutTimer,
   watchTimeouts,
 } from './rows/entries.ts';
+import { historyOf } from './rows/history.ts';
 import { noteTerms, stepAside } from './rows/inboxes.ts';
 import { takesLarge } from './rows/large-runs.ts';
 import { linePrefix } from './rows/lines.ts';
@@ -166,6 +167,10 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
 
   query(query: JournalQuery, rows: RowReader): Answer {
     return answerTo(query, rows, this.#declared.waits);
+  }
+
+  runsOf(subject: string, before: number, rows: RowReader): Iterable<readonly [number, Run | undefined]> {
+    return historyOf(rows, 'subject', subject, before);
   }
 
   onAnswer([number, call]: RunCall, value: Value, context: RowContext): void {

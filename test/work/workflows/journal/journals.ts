@@ -67,7 +67,7 @@ export class Journals {
   }
 
   /** Returns the items of all pages. */
-  all<Item>(query: object, field: 'runs' | 'entries' | 'rounds' | 'seats'): Item[] {
+  all<Item>(query: object, field: 'runs' | 'entries' | 'rounds' | 'seats' | 'things'): Item[] {
     const items: Item[] = [];
     for (let after: number | undefined, isFirst = true; isFirst || after !== undefined; isFirst = false) {
       const page = this.ask({ ...query, after } as Value) as unknown as Record<typeof field, Item[]> & {

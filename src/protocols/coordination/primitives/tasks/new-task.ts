@@ -3,7 +3,15 @@ import { hash } from 'node:crypto';
 import * as v from 'valibot';
 import { checkCall, invalid, numberFrom, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { compileCriteria } from '../../../../crdt/registry/criteria.ts';
-import { encodedWithin, encodeInput, givenName, type Store, startFields, subjectOption } from '../../../store/store.ts';
+import {
+  encodedWithin,
+  encodeInput,
+  givenName,
+  newAscendingId,
+  type Store,
+  startFields,
+  subjectOption,
+} from '../../../store/store.ts';
 import { maxAfter, maxAttempts, maxBackoffMs, maxCriteriaBytes, maxDelayMs, type NewTaskCommand } from './commands.ts';
 import type { NewTask } from './tasks.ts';
 
@@ -30,19 +38,6 @@ const newTaskArguments = v.object({
   backoffMs: v.optional(wholeFrom(0, maxBackoffMs)),
 });
 
-/** The stamp in the last key that each node made up. */
-const stamps = new WeakMap<Store, number>();
-
-/**
- * Returns 32 hexadecimal digits: a rising time stamp, and 72 random bits. Keys that are added together are then
- * neighbours in the validators' index, which changes a few of its pages instead of one for each task.
- */
-function newKey(store: Store): string {
-  const stamp = Math.max((stamps.get(store) ?? 0) + 1, Math.floor(store.clock.wallNow()) * 1_024);
-  stamps.set(store, stamp);
-  return stamp.toString(16).padStart(14, '0') + Buffer.from(store.rng.bytes(9)).toString('hex');
-}
-
 /** Returns a random id for `addId`. */
 export const newAddId = ({ rng }: Store): number => Buffer.from(rng.bytes(6)).readUIntBE(0, 6);
 
@@ -65,7 +60,7 @@ function checkCombination({ clock }: Store, { key, after, notBefore, delayMs, re
 export function newTaskCommand(store: Store, task: NewTask<unknown>): NewTaskCommand {
   checkCall('a task', newTaskArguments, task);
   checkCombination(store, task);
-  const { input, key = newKey(store), priority = 0, after = [], notBefore = 0 } = task;
+  const { input, key = newAscendingId(store), priority = 0, after = [], notBefore = 0 } = task;
   const { attempts = defaultAttempts, backoffMs = defaultBackoffMs } = task;
   compileCriteria(task.for);
   return {

@@ -2,17 +2,21 @@
 
 import type { Value } from '../../../../base/value.ts';
 import { type RowContext, type Rows, shareOf } from '../../../../protocols/store/declare.ts';
-import { runsOfAgent } from '../../../holds.ts';
+import { countRun, runsOfAgent } from '../../../holds.ts';
 import type { Kinded } from '../commands.ts';
 import { levelOfRun } from './large-runs.ts';
+import { updateIndex } from './packed-index.ts';
 import type { PartOf } from './part.ts';
 import {
   agentOf,
   canGoOn,
+  findWith,
+  hashesInIndex,
   hasInbox,
   inboxOf,
   isHalted,
   isOwed,
+  isPacked,
   isSame,
   ownerKeyOf,
   packRun,
@@ -91,7 +95,7 @@ export class Change {
     this.rows = context.rows;
     this.time = context.time;
     this.date = context.date;
-    this.runs = new Runs(context.rows);
+    this.runs = new Runs(context);
   }
 
   /** Only the runs of workflows have workers, so the call of an agent never reads this. */
@@ -178,16 +182,21 @@ interface Loaded {
 
 /** The runs that one change touches. Each head is read once and written once, with its indexes. */
 class Runs {
+  readonly #context: RowContext;
   readonly #rows: Rows;
   readonly #loaded = new Map<number, Loaded>();
 
-  constructor(rows: Rows) {
-    this.#rows = rows;
+  constructor(context: RowContext) {
+    this.#context = context;
+    this.#rows = context.rows;
   }
 
+  /** Finds a run from when it is first saved until it is saved as forgotten. */
   find(id: string): Run | undefined {
-    const number = this.#rows.get(numbers, [id]);
-    return number === undefined ? undefined : this.get(number);
+    return findWith(this.#rows, id, (number) => {
+      const run = this.get(number);
+      return run?.id === id && this.#loaded.get(number)?.keys.isKnown ? run : undefined;
+    });
   }
 
   get(number: number): Run | undefined {
@@ -239,14 +248,22 @@ class Runs {
     }
   }
 
-  #indexByOwner(run: Run, before: IndexKeys, now: IndexKeys): void {
+  /** `step` is 1 for a new run, and -1 for a forgotten one. The rows serve many runs, so no workflow pays for them. */
+  #indexPacked(run: Run, step: 1 | -1): void {
+    const payer = { node: run.starter, name: '' };
+    updateIndex(this.#rows, hashesInIndex(run), run.number, step, payer);
+    const agent = agentOf(run);
+    if (agent !== undefined) countRun(this.#rows, agent, run.subject, step, run.starter);
+  }
+
+  #indexByOwner(run: Run, before: IndexKeys, now: IndexKeys, packs: boolean): void {
     for (const [index, has, owner] of [
       [runsOfAgent, 'isKnown', agentOf(run)],
       [beside, 'isBeside', run.agent],
       [ready, 'isReady', run.agent],
       [bySubject, 'isKnown', subjectOf(run)],
     ] as const) {
-      if (owner === undefined || now[has] === before[has]) continue;
+      if (owner === undefined || now[has] === before[has] || (packs && has === 'isKnown')) continue;
       // So a subject has a share in each agent that keeps one of its calls.
       const payer = index === runsOfAgent ? payerWith(run, shareOf(run.subject, 'agent', owner)) : payerOf(run);
       if (now[has]) this.#rows.put(index, [owner, run.number], true, payer);
@@ -272,17 +289,20 @@ class Runs {
     const rows = this.#rows;
     const { number, id, workflow } = run;
     const payer = payerOf(run);
+    const packs = before.isKnown ? !now.isKnown && isPacked(this.#context, run) : this.#context.features.packedIndex;
     if (now.isKnown && !before.isKnown) {
-      rows.put(numbers, [id], number, payer);
+      if (packs) this.#indexPacked(run, 1);
+      else rows.put(numbers, [id], number, payer);
       rows.put(byWorkflow, [workflow, number], true, payer);
     } else if (before.isKnown && !now.isKnown) {
-      rows.delete(numbers, [id]);
+      if (packs) this.#indexPacked(run, -1);
+      else rows.delete(numbers, [id]);
       rows.delete(byWorkflow, [workflow, number]);
     }
     if (now.isOpen && !before.isOpen)
       rows.put(open, [number], workflow, payerWith(run, shareOf(run.subject, 'openRun', id)));
     else if (before.isOpen && !now.isOpen) rows.delete(open, [number]);
-    if ((agentOf(run) ?? run.subject) !== undefined) this.#indexByOwner(run, before, now);
+    if ((agentOf(run) ?? run.subject) !== undefined) this.#indexByOwner(run, before, now, packs);
     if (run.agent !== undefined) this.#indexQueue(run, run.agent, before, now);
     if (!isSame(before.halted, now.halted)) {
       if (before.halted !== undefined) rows.delete(halted, before.halted);

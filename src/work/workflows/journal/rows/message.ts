@@ -135,6 +135,11 @@ export function replyTo(id: string, { run: caller, call, far }: Sender): Omit<Me
 export const messageIdOf = (agent: string, method: string, origin: readonly (string | number)[], home = ''): string =>
   `${runIdOf(agent, method, JSON.stringify(origin))}${home === '' ? '' : 'h'}~m`;
 
+/** Puts a stamp (`stampOf`) in the place of the start of the hash in a message's id. 96 bits of the hash remain. */
+export const withStamp = (id: string, stamp: string): string => id.replace(/~[\da-f]{8}(?=[\da-f]{24}h?~m$)/, stamp);
+
+export const stampIn = (id: string): string | undefined => /:([\da-f]{8})[\da-f]{24}h?~m$/.exec(id)?.[1];
+
 /** Follows the workflow of a message where hosts read it. One that would not check the message finds no such action. */
 export const messageMark = ' (needs a newer host)';
 export const unmarked = (workflow: string): string => workflow.slice(0, -messageMark.length);

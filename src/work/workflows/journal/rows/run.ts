@@ -3,10 +3,11 @@
 import type { Dependent } from '../../../../base/dependent.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type Payer, type RowReader, shareOf } from '../../../../protocols/store/declare.ts';
+import { type Payer, type RowContext, type RowReader, shareOf } from '../../../../protocols/store/declare.ts';
 import { asHost } from '../commands.ts';
 import type { Head } from '../replies.ts';
 import type { Sender } from './message.ts';
+import { findUnder, hashOf } from './packed-index.ts';
 import { heads, numbers, part } from './tables.ts';
 
 export interface Run {
@@ -281,8 +282,18 @@ export function readRun(rows: RowReader, number: number): Run | undefined {
 }
 
 export function findRun(rows: RowReader, id: string): Run | undefined {
+  return findWith(rows, id, (number) => {
+    const run = readRun(rows, number);
+    return run?.id === id && !run.isForgotten ? run : undefined;
+  });
+}
+
+/** Returns the first run that `check` gives for a number which the indexes have under this id. */
+export function findWith(rows: RowReader, id: string, check: (number: number) => Run | undefined): Run | undefined {
+  const packed = findUnder(rows, hashInIndex('id', id), check);
+  if (packed !== undefined) return packed;
   const number = rows.get(numbers, [id]);
-  return number === undefined ? undefined : readRun(rows, number);
+  return number === undefined ? undefined : check(number);
 }
 
 export function stateOf(run: Run): Head['state'] {
@@ -364,6 +375,38 @@ export const agentOf = (run: Run): string | undefined => run.agent ?? run.forAge
 /** Returns the subject that has started a workflow itself, and not as a child or a durable call. */
 export const subjectOf = (run: Run): string | undefined =>
   (run.agent ?? run.parent) === undefined ? run.subject : undefined;
+
+/** What the packed index finds a run by. None of these may change once the run is saved, and the words are stored. */
+export const indexedBy = {
+  id: (run: Run): string => run.id,
+  agent: agentOf,
+  subject: (run: Run): string | undefined => run.subject,
+  requester: subjectOf,
+};
+export type IndexedBy = keyof typeof indexedBy;
+
+/**
+ * Returns digits that ids share if they were generated at about the same time: from the stamp in a key (`stampOf`), or
+ * from the counter in the id of a workflow's run. An id that only looks like one of these is found just as well.
+ */
+const periodOf = (id: string): string | undefined =>
+  (/:(?:auto\.)?[\da-f]{4}([\da-f]{4})/.exec(id) ?? /-[\da-f]{5}([\da-f]{4})[\da-f]{3}(?:\/|$)/.exec(id))?.[1];
+
+export const hashInIndex = (by: IndexedBy, value: string): number =>
+  hashOf(`${by} ${value}`, by === 'id' ? periodOf(value) : undefined);
+
+export function hashesInIndex(run: Run): number[] {
+  const hashes: number[] = [];
+  for (const by of Object.keys(indexedBy) as IndexedBy[]) {
+    const value = indexedBy[by](run);
+    if (value !== undefined) hashes.push(hashInIndex(by, value));
+  }
+  return hashes;
+}
+
+/** Returns whether a run began with the feature `packedIndex`. Other runs stay in the plain indexes until they expire. */
+export const isPacked = ({ rows, features }: RowContext, { id, number }: Run): boolean =>
+  features.packedIndex && rows.get(numbers, [id]) !== number;
 
 /** Returns whether a run has ended or is being undone. */
 export const hasStopped = ({ ended, undoing }: Run): boolean => (ended ?? undoing) !== undefined;

@@ -83,6 +83,7 @@ export const usedIds = table<[block: number], readonly number[]>('journal.used')
 
 // Indexes of runs. `Runs` derives them from the heads.
 
+/** This and `bySubject` have only the runs that are not in the packed index (`isPacked`). */
 export const numbers = table<[id: string], number>('journal.id');
 export const byWorkflow = table<[workflow: string, run: number]>('journal.workflow');
 /** See `subjectOf`. */
@@ -123,6 +124,8 @@ export interface Doubt {
 export const doubts = table<[run: number, call: number], Doubt>('journal.doubt');
 /** For a deleted agent whose runs are still being deleted: the highest of their numbers and places. */
 export const dropped = table<[agent: string], number>('journal.dropped');
+/** The number below which that deletion goes on. The packed index yields deleted runs for a while. */
+export const dropping = table<[agent: string], number>('journal.dropping');
 /** The ids of its recent calls, so that a caller who sends one again does not bring the agent back. */
 export const spent = table<[id: string]>('journal.spent');
 
