@@ -22,21 +22,22 @@ import { type Changes, type ChunkMedium, WriteBehindStore } from './write-behind
 /**
  * Opens the store. The file (0600) and its folder are created at the first write. Only one store may have a file open.
  * A cipher seals each record before SQLite sees it. Names stay plain, so they may hold only hashes and numbers.
+ * A write rewrites a page of the index for nearly every hash in it, so `gatherBytes` lets many changes share one.
  * Failures are `DATA_DIR_UNUSABLE`: with the system's error as the cause, or with `data.reason` 'damaged'.
  */
-export async function openChunkFile(file: string, cipher?: Cipher): Promise<ChunkStore> {
+export async function openChunkFile(file: string, cipher?: Cipher, gatherBytes = 0): Promise<ChunkStore> {
   const path = resolve(file);
   try {
     fenceOf(path)();
     const found = await ifThere(stat(path));
-    if (found === undefined) return new WriteBehindStore(new ChunkFile(path, cipher, undefined, 0));
+    if (found === undefined) return new WriteBehindStore(new ChunkFile(path, cipher, undefined, 0), gatherBytes);
     // A killed process may have left a write that can be read, but would not survive a power cut.
     const logBytes = (await ifThere(sync(`${path}-wal`))) ?? 0;
     await Snapshot.untilClosed(path);
     const medium = new ChunkFile(path, cipher, new Reader(path, cipher), found.size + logBytes);
     // The log may hold deleted chunks, so it must be emptied even if nothing is written.
     if (logBytes > 0) medium.startWriter();
-    return new WriteBehindStore(medium);
+    return new WriteBehindStore(medium, gatherBytes);
   } catch (error) {
     throw explain(path, error);
   }
@@ -73,8 +74,17 @@ export async function removeChunkFile(file: string): Promise<void> {
   }
 }
 
-const sealAll = (file: string, changes: Changes, cipher: Cipher): Changes =>
-  new Map(changes.entries().map(([name, bytes]) => [name, bytes && cipher.seal(bytes, placeOf(file, name))]));
+/** Encrypting this many chunks pauses the process for a few milliseconds. */
+const sealsPerTurn = 256;
+
+async function sealAll(file: string, changes: Changes, cipher: Cipher): Promise<Changes> {
+  const sealed = new Map<string, Uint8Array | undefined>();
+  for (const [name, bytes] of changes) {
+    sealed.set(name, bytes && cipher.seal(bytes, placeOf(file, name)));
+    if (sealed.size % sealsPerTurn === 0) await new Promise((resolve) => setImmediate(resolve));
+  }
+  return sealed;
+}
 
 const nothing: ChunkView = { get: () => undefined, has: () => false, names: () => [], close: async () => undefined };
 
@@ -118,6 +128,7 @@ class ChunkFile implements ChunkMedium {
 
   async write(changes: Changes): Promise<void> {
     try {
+      const records = this.#cipher === undefined ? changes : await sealAll(this.#path, changes, this.#cipher);
       this.#checkFiles();
       if (this.#reader === nothing) {
         if (changes.values().every((bytes) => bytes === undefined)) return;
@@ -125,7 +136,7 @@ class ChunkFile implements ChunkMedium {
         this.#reader = new Reader(this.#path, this.#cipher);
         this.#noteFiles();
       }
-      await this.startWriter().write(this.#cipher === undefined ? changes : sealAll(this.#path, changes, this.#cipher));
+      await this.startWriter().write(records);
       this.#checkFiles();
     } catch (error) {
       throw explain(this.#path, error);

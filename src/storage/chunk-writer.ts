@@ -23,6 +23,8 @@ interface Report {
 const tuning = {
   /** A longer log is copied into the file. */
   logBytes: 8 << 20,
+  /** A write of many chunks keeps up to this many changed pages in memory: for each, one of the table and the index. */
+  heldPages: 4096,
   /** A busy file keeps this many free pages, and a quarter of its size. */
   sparePages: 2048,
   /** Free pages are returned for this long at a time, with pauses as long. A write may have to wait for one such step. */
@@ -203,7 +205,7 @@ class Thread {
  * It may use nothing else from this module. Its functions are methods, because bundlers wrap other named functions.
  */
 function writeChunks(
-  { file, flags, shared, logBytes, sparePages, stepMs, idleMs, truncateMs }: Settings,
+  { file, flags, shared, logBytes, heldPages, sparePages, stepMs, idleMs, truncateMs }: Settings,
   report: (report: Report) => void,
   guard: (work: () => void) => void,
 ): (request: Request | 'close') => void {
@@ -229,14 +231,17 @@ function writeChunks(
   const zeros = Buffer.alloc(page.length);
   const thread = {
     write({ names, lengths, bytes }: Request): void {
-      database.exec('BEGIN IMMEDIATE');
+      // A page that leaves SQLite's cache before the commit is logged again at its next change.
+      database.exec(`PRAGMA cache_spill = ${Math.min(2 * names.length, heldPages) + 1}; BEGIN IMMEDIATE`);
+      // Deletes go first. The new chunks then fill the freed pages, which would otherwise be written as zeros.
+      for (const [index, name] of names.entries()) if (lengths[index] === -1) remove.run(name);
       let at = 0;
       for (const [index, name] of names.entries()) {
         const length = lengths[index] as number;
-        const chunk = new Uint8Array(bytes, at, Math.max(length, 0));
-        if (length < 0) remove.run(name);
-        else put.run(name, crc32(chunk), length === 0 ? null : chunk);
-        at += chunk.length;
+        if (length === -1) continue;
+        const chunk = new Uint8Array(bytes, at, length);
+        put.run(name, crc32(chunk), length === 0 ? null : chunk);
+        at += length;
       }
       database.exec('COMMIT');
       bytes.transfer(0); // Frees the memory now. This thread makes too little garbage for a timely collection.

@@ -1,6 +1,7 @@
 /** A `ChunkStore` on a medium that reads at once and writes slowly. Writes stay readable in memory until they are done. */
 import { OrderedMap } from '../base/collections/ordered-map.ts';
 import { QuorateError } from '../base/errors.ts';
+import { realClock } from '../base/runtime/clock.ts';
 import type { ChunkStore } from './chunk-store.ts';
 
 /** The new bytes by name. `undefined` deletes. */
@@ -12,11 +13,16 @@ export interface ChunkMedium extends Pick<ChunkStore, 'get' | 'has' | 'names' | 
   write(changes: Changes): Promise<void>;
 }
 
+/** A store that gathers changes writes them after this time at the latest, so that deleted bytes leave the disk. */
+const gatherMs = 2_000;
+
 /** Changes that are written together. */
 class Batch {
   readonly changes = new OrderedMap<Uint8Array | undefined>();
   /** Resolves when the write has succeeded or failed. */
   readonly over = Promise.withResolvers<void>();
+  /** Resolves when the batch should wait for no further changes. */
+  readonly due = Promise.withResolvers<void>();
   bytes = 0;
 
   set(name: string, bytes: Uint8Array | undefined): void {
@@ -28,12 +34,15 @@ class Batch {
 
 export class WriteBehindStore implements ChunkStore {
   readonly #medium: ChunkMedium;
+  readonly #gatherBytes: number;
   #writing: Batch | undefined;
   #waiting: Batch | undefined;
   #failure: { readonly error: unknown; isReported: boolean } | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(medium: ChunkMedium) {
+  /** With `gatherBytes`, changes wait until they are that many, or until a flush, so that they share one write. */
+  constructor(medium: ChunkMedium, gatherBytes = 0) {
+    this.#gatherBytes = gatherBytes;
     this.#medium = medium;
   }
 
@@ -57,11 +66,11 @@ export class WriteBehindStore implements ChunkStore {
   }
 
   put(name: string, bytes: Uint8Array): void {
-    this.#batch().set(name, bytes);
+    this.#set(name, bytes);
   }
 
   delete(name: string): void {
-    this.#batch().set(name, undefined);
+    this.#set(name, undefined);
   }
 
   names(after: string, limit: number): string[] {
@@ -85,6 +94,7 @@ export class WriteBehindStore implements ChunkStore {
   }
 
   async flush(): Promise<void> {
+    this.#waiting?.due.resolve();
     await (this.#waiting ?? this.#writing)?.over.promise;
     this.#throwFailure();
   }
@@ -95,6 +105,7 @@ export class WriteBehindStore implements ChunkStore {
   }
 
   async #close(): Promise<void> {
+    this.#waiting?.due.resolve();
     await (this.#waiting ?? this.#writing)?.over.promise;
     await this.#medium.close();
     if (this.#failure?.isReported === false) this.#throwFailure();
@@ -115,18 +126,24 @@ export class WriteBehindStore implements ChunkStore {
     }
   }
 
-  #batch(): Batch {
+  #set(name: string, bytes: Uint8Array | undefined): void {
     this.#check();
     if (this.#waiting === undefined) {
       this.#waiting = new Batch();
       // A microtask runs after the caller's synchronous code, whose writes must stay together.
       if (this.#writing === undefined) queueMicrotask(() => void this.#writeAll());
     }
-    return this.#waiting;
+    this.#waiting.set(name, bytes);
+    if (this.#waiting.bytes >= this.#gatherBytes) this.#waiting.due.resolve();
   }
 
   async #writeAll(): Promise<void> {
     for (let batch = this.#waiting; batch !== undefined; batch = this.#waiting) {
+      if (batch.bytes < this.#gatherBytes) {
+        const timer = realClock.after(gatherMs, batch.due.resolve);
+        await batch.due.promise;
+        timer.cancel();
+      }
       this.#writing = batch;
       this.#waiting = undefined;
       try {

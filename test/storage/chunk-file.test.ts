@@ -30,6 +30,10 @@ describe('the contract of chunk stores', () => {
   it('holds in a file', async () => {
     expect(await followsContract(() => openChunkFile(file), 1, 400)).toBeGreaterThan(0);
   });
+
+  it('holds in a file that gathers its changes', async () => {
+    expect(await followsContract(() => openChunkFile(file, undefined, 20_000), 2, 400)).toBeGreaterThan(0);
+  });
 });
 
 const chunk = (fill: number): Uint8Array => new Uint8Array(8_000).fill(fill);
@@ -39,6 +43,15 @@ async function fill(store: ChunkStore, count: number, value = 1): Promise<void> 
   for (let index = 0; index < count; index++) store.put(`c${index}`, chunk(value));
   await store.flush();
 }
+
+it('puts new chunks where those were that the same write deletes', async () => {
+  const store = await openChunkFile(file);
+  await fill(store, 100);
+  for (let index = 0; index < 100; index++) store.put(`new${index}`, chunk(2));
+  for (let index = 0; index < 100; index++) store.delete(`c${index}`);
+  await store.close();
+  expect(await sizeOf(file)).toBeLessThan(1.2 * 100 * chunk(2).length);
+});
 
 it('ends the thread of an idle file, and writes and closes as usual afterwards', async () => {
   const store = await openChunkFile(file);

@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest';
 import { OrderedMap } from '../../src/base/collections/ordered-map.ts';
 import { MemoryChunkStore } from '../../src/storage/chunk-store.ts';
-import { WriteBehindStore } from '../../src/storage/write-behind.ts';
+import { type Changes, WriteBehindStore } from '../../src/storage/write-behind.ts';
 
 it('lists a few names without looking at all the writes that wait', () => {
   const medium = Object.assign(new MemoryChunkStore(), { write: async () => undefined });
@@ -14,4 +14,23 @@ it('lists a few names without looking at all the writes that wait', () => {
   expect(store.names('0000', 3)).toEqual(['0001', '0003', '0004']);
   expect(lookups.mock.calls.length).toBeLessThan(20);
   lookups.mockRestore();
+});
+
+it('gathers changes until they are many, are flushed, or have waited two seconds', async ({ onTestFinished }) => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const writes: string[] = [];
+  const write = async (changes: Changes) => void writes.push([...changes.keys()].join(''));
+  const store = new WriteBehindStore(Object.assign(new MemoryChunkStore(), { write }), 100);
+  for (const name of 'abcd') {
+    store.put(name, new Uint8Array(40));
+    await vi.advanceTimersByTimeAsync(100);
+  }
+  expect(writes).toEqual(['abc']);
+  await store.flush();
+  store.delete('a');
+  await vi.advanceTimersByTimeAsync(2_100);
+  store.delete('b');
+  await store.close();
+  expect(writes).toEqual(['abc', 'd', 'a', 'b']);
 });

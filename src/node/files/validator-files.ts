@@ -18,6 +18,7 @@ import { salvageHashedChunks } from '../../storage/chunk-salvage.ts';
 import { MemoryChunkStore } from '../../storage/chunk-store.ts';
 import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { openFile } from '../../storage/file-system.ts';
+import type { PageBudget } from '../../storage/tree/page-budget.ts';
 import { createWhole, ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
 
 /** The validator state that a node persists across restarts. */
@@ -31,12 +32,20 @@ export interface ValidatorFiles extends StoreFiles {
   unreportedRestore?(): Promise<(() => Promise<void>) | undefined>;
 }
 
-export const validatorFiles = (dataDir: string | undefined, durable: boolean, cipher?: Cipher): ValidatorFiles => ({
+export const validatorFiles = (
+  dataDir: string | undefined,
+  durable: boolean,
+  cipher?: Cipher,
+  pageBudget?: PageBudget,
+): ValidatorFiles => ({
+  pageBudget,
   memory: groupMemory(dataDir),
   openLog: (definition) => openValidatorLog({ dataDir, durable }, definition, cipher),
   async openStore(definition, name) {
     if (!durable) return new MemoryChunkStore();
-    return openChunkFile(await storeFile(dataDir, definition, name), cipher);
+    // Pages need to be on disk only at a checkpoint. Encoded, they take about half of what the tree counts.
+    const gatherBytes = name === 'rows' && pageBudget !== undefined ? pageBudget.total.changedBytes / 2 : 0;
+    return openChunkFile(await storeFile(dataDir, definition, name), cipher, gatherBytes);
   },
   removeStore: async (definition, name) => removeChunkFile(await storeFile(dataDir, definition, name)),
   async salvageValues(definition, keepsDamaged) {

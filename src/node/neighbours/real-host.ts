@@ -15,7 +15,7 @@ import { lookAtDisk } from '../../storage/disk-room.ts';
 import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { loadOrCreateIdentity, nextEpoch } from '../../storage/key-file.ts';
 import { openLogFiles } from '../../storage/log-files.ts';
-import { areChunksInMemory, memoryBytes } from '../../storage/memory-room.ts';
+import { areChunksInMemory, memoryBytes, sharedPageBudget } from '../../storage/memory-room.ts';
 import { documentsIn } from '../files/document-file.ts';
 import { openGatekeeperFile } from '../files/gatekeeper-file.ts';
 import { groupDirectories } from '../files/group-directories.ts';
@@ -35,9 +35,11 @@ export async function realHost<Custom>(assembly: Assembly<Custom>, open?: Open):
     ? peerlessNetwork(identity.id)
     : await libp2pNetwork(assembly, identity, epoch);
   const { dataDir, coordination } = options;
+  // A site stays small even on a large machine, whose memory is meant for other programs.
+  const pageBudget = options.mode === 'hybrid' ? undefined : sharedPageBudget();
   const filesIn = async (directory: string | undefined): Promise<ValidatorFiles> => {
     if (directory !== undefined) await mkdir(directory, { recursive: true, mode: 0o700 });
-    return validatorFiles(directory, coordination.durable, cipher);
+    return validatorFiles(directory, coordination.durable, cipher, pageBudget);
   };
   const directories = dataDir === undefined ? undefined : groupDirectories(dataDir, options);
   const journal = await openJournal(assembly, cipher);

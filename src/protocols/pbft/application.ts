@@ -40,6 +40,8 @@ export interface Application {
   readonly work?: number;
   /** True if a snapshot costs only what has changed since the last. Heavy batches then bring checkpoints forward. */
   readonly isIncremental?: boolean;
+  /** True while a snapshot would have much to write. It may differ between replicas, and changes only their timing. */
+  readonly isSnapshotSlow?: boolean;
   /** True once the state shows that every validator accepts the unsigned messages of unsigned.ts. */
   readonly allowsUnsigned?: boolean;
   /** True once the state shows that every validator drops old replies (sessions.ts). */

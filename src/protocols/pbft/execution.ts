@@ -10,7 +10,7 @@ import { encodeMessage } from './encoding.ts';
 import { isValidator, primaryOf } from './group.ts';
 import type { Slot } from './log.ts';
 import { type Batch, type FetchBatch, type Message, nullBatch, type Request } from './messages.ts';
-import { noteExecuted, sliceCost } from './pacing.ts';
+import { batchesToCheckpoint, noteExecuted, sliceCost } from './pacing.ts';
 import { admit, hasFilled, passOnNow, removeExecuted } from './pending.ts';
 import { answerWaitingReads } from './reads.ts';
 import { executeBatch } from './replicated.ts';
@@ -84,6 +84,8 @@ function run(turn: Turn, batch: Batch): void {
   if (votes(state)) for (const { request, result } of results) reply(turn, request, result);
   report(turn, { kind: 'executed', seq, digest: batch.digest, batch, time: state.replicated.time, results });
   if (seq % parametersOf(state).checkpointInterval === 0) makeCheckpoint(turn);
+  // A checkpoint writes all changed pages at once. Ending the input lets the driver write most of them in slices first.
+  if (batchesToCheckpoint(state) === 1 && state.replicated.application.isSnapshotSlow === true) turn.spent += sliceCost;
 }
 
 /** A view must work for this many `requestTimeoutMs` before one doubling of the timeout is undone. */

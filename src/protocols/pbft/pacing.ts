@@ -34,6 +34,12 @@ export function noteExecuted(state: ReplicaState, batch: Batch, work: number): n
   return cost;
 }
 
+/** Returns how many batches are still to be executed before the next checkpoint is taken: at least 1. */
+export function batchesToCheckpoint(state: ReplicaState): number {
+  const { checkpointInterval } = parametersOf(state);
+  return checkpointInterval - (executedBy(state) % checkpointInterval);
+}
+
 export function fillToCheckpoint(state: ReplicaState): void {
   const { checkpointInterval } = parametersOf(state);
   state.fillTo = Math.ceil(executedBy(state) / checkpointInterval) * checkpointInterval;

@@ -9,13 +9,26 @@ function weightOf(page: Page): number {
 
 /** Two generations come close to "least recently used", and a hit in the young one costs a single lookup. */
 export class PageCache {
-  readonly #maxBytes: number;
+  #maxBytes: number;
+  /** The present limit. Only misses raise it, so pages that are written and never read again take no more memory. */
+  #allowedBytes: number;
   #young = new Map<Hash, Page>();
   #old = new Map<Hash, Page>();
   #youngBytes = 0;
 
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
+    this.#allowedBytes = maxBytes;
+  }
+
+  /** Shrinks the cache at once, or lets it grow. */
+  resize(maxBytes: number): void {
+    this.#maxBytes = maxBytes;
+    if (this.#allowedBytes <= maxBytes) return;
+    this.#allowedBytes = maxBytes;
+    this.#old.clear();
+    this.#young.clear();
+    this.#youngBytes = 0;
   }
 
   get(hash: Hash): Page | undefined {
@@ -33,13 +46,16 @@ export class PageCache {
     const cached = this.get(hash);
     if (cached !== undefined) return cached;
     const page = read(hash);
-    if (page !== undefined) this.add(hash, page);
+    if (page === undefined) return page;
+    // The page needs room in both generations.
+    this.#allowedBytes = Math.min(this.#allowedBytes + 2 * weightOf(page), this.#maxBytes);
+    this.add(hash, page);
     return page;
   }
 
   add(hash: Hash, page: Page): void {
     this.delete(hash);
-    if (this.#youngBytes > this.#maxBytes / 2) {
+    if (this.#youngBytes > this.#allowedBytes / 2) {
       this.#old = this.#young;
       this.#young = new Map();
       this.#youngBytes = 0;

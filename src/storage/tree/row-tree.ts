@@ -38,11 +38,17 @@ import { readPage } from './stored-pages.ts';
 
 type Row = [key: string, value: RowValue];
 
-export interface RowTreeOptions {
+export interface PageBuffers {
   /** The memory for decoded pages that have not changed. */
-  readonly cacheBytes?: number;
-  /** The bytes of changed pages that `spill` leaves in memory at most. */
-  readonly changedBytes?: number;
+  readonly cacheBytes: number;
+  /** `spill` writes changed pages when they exceed this many bytes. */
+  readonly changedBytes: number;
+}
+
+/** The default, which suits a small device. */
+export const smallBuffers: PageBuffers = { cacheBytes: 16 << 20, changedBytes: 1 << 20 };
+
+export interface RowTreeOptions extends Partial<PageBuffers> {
   /** The size of a page. Only tests set it, because it changes the root hash. */
   readonly pageBytes?: number;
 }
@@ -60,6 +66,9 @@ export interface TreeObserver {
 
 /** What writing a page costs besides its bytes, as bytes. */
 const pageOverhead = 2048;
+const costOf = (page: Page): number => page.size + pageOverhead;
+/** What one spill writes at most: about a hundred full pages, which take a few milliseconds. */
+const sliceBytes = 1 << 20;
 
 /** Values are not copied: neither those that go in nor those that come out may be modified. They stay valid. */
 export class RowTree {
@@ -68,7 +77,7 @@ export class RowTree {
   observer: TreeObserver | undefined;
   readonly #cache: PageCache;
   readonly #pageBytes: number;
-  readonly #maxChangedBytes: number;
+  #maxChangedBytes: number;
   #root: Child | undefined;
   #changes = 0;
   /** An estimate of the size of all changed pages, which `spill` corrects. */
@@ -79,14 +88,25 @@ export class RowTree {
 
   constructor(store: ChunkStore = new MemoryChunkStore(), options: RowTreeOptions = {}) {
     this.store = store;
-    this.#cache = new PageCache(options.cacheBytes ?? 16 << 20);
+    this.#cache = new PageCache(options.cacheBytes ?? smallBuffers.cacheBytes);
     this.#pageBytes = options.pageBytes ?? defaultPageBytes;
-    this.#maxChangedBytes = options.changedBytes ?? 1 << 20;
+    this.#maxChangedBytes = options.changedBytes ?? smallBuffers.changedBytes;
+  }
+
+  /** Sets new limits. Changed pages beyond them stay until the next spill. */
+  resize({ cacheBytes, changedBytes }: PageBuffers): void {
+    this.#cache.resize(cacheBytes);
+    this.#maxChangedBytes = changedBytes;
   }
 
   /** The root as it is now, without sealing. Only for reading, until the next change. */
   get top(): Child | undefined {
     return this.#root;
+  }
+
+  /** True if a seal might now have to write more than a slice. */
+  get isSealSlow(): boolean {
+    return this.#changedBytes > sliceBytes;
   }
 
   get(key: string): RowValue | undefined {
@@ -166,20 +186,29 @@ export class RowTree {
     return root;
   }
 
-  /** If many pages have changed, writes those that changed longest ago. Call it often, and `seal` stays short. */
-  spill(): void {
-    if (this.#changedBytes <= this.#maxChangedBytes || typeof this.#root !== 'object') return;
+  /**
+   * If too many pages have changed, writes a slice of those that changed longest ago, and returns true. Call it after
+   * each batch of changes, until it returns false. It allows one slice for each batch until the next seal, so the work
+   * of a seal is spread over the batches before it.
+   */
+  spill(batchesToSeal = Infinity): boolean {
+    const allowedBytes = Math.min(this.#maxChangedBytes, batchesToSeal * sliceBytes);
+    if (this.#changedBytes <= allowedBytes || typeof this.#root !== 'object') return false;
     const pages = [this.#root];
     for (const page of pages) for (const child of page.children ?? []) if (typeof child !== 'string') pages.push(child);
-    this.#changedBytes = 0;
-    for (const page of pages.sort((a, b) => b.touched - a.touched)) {
-      if (this.#changedBytes + page.size + pageOverhead > this.#maxChangedBytes * 0.75) {
-        this.#root = this.#write(this.#root, page.touched, true);
-        this.observer?.onSpilled();
-        return;
-      }
-      this.#changedBytes += page.size + pageOverhead;
+    this.#changedBytes = pages.reduce((sum, page) => sum + costOf(page), 0);
+    // Going below the limit keeps the next batch from counting all pages again.
+    const keptBytes = Math.max(allowedBytes * 0.75, this.#changedBytes - sliceBytes);
+    let until: number | undefined;
+    for (const page of pages.sort((a, b) => a.touched - b.touched)) {
+      if (this.#changedBytes <= keptBytes) break;
+      this.#changedBytes -= costOf(page);
+      until = page.touched;
     }
+    if (until === undefined) return false;
+    this.#root = this.#write(this.#root, until, true);
+    this.observer?.onSpilled();
+    return true;
   }
 
   /** Drops all changes, and continues from this root. Reads nothing yet. */
@@ -220,7 +249,7 @@ export class RowTree {
     if (typeof child === 'string') {
       this.#cache.delete(child);
       this.observer?.onReplaced(child);
-      this.#changedBytes += page.size + pageOverhead;
+      this.#changedBytes += costOf(page);
     }
     page.touched = this.#changes;
     return page;

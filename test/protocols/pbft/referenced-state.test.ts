@@ -119,6 +119,16 @@ describe('a replica whose stored state is damaged', () => {
   });
 });
 
+it('ends an input before the batch whose checkpoint would be slow, and asks to go on at once', () => {
+  const table = tableOf({ application: () => Object.assign(new Referring(), { isSnapshotSlow: true }) });
+  table.feed(2, { type: 'congestion', isCongested: true });
+  orderUpTo(table, 6, [0, 1]);
+  table.feed(2, { type: 'congestion', isCongested: false });
+  expect([table.executed()[2], table.states[2]?.wakeAt]).toEqual([3, table.now]);
+  table.feed(2, { type: 'wake' });
+  expect(table.executed()[2]).toBe(6);
+});
+
 describe('a primary', () => {
   const parameters = { checkpointInterval: 128, window: 256 };
   const batchesOf = (table: Table) =>

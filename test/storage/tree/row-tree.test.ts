@@ -127,6 +127,22 @@ describe('the row tree', () => {
     expect(readsWith(50_000)).toBeGreaterThan(1.9 * pages);
   });
 
+  it('takes more memory only for pages that it had to read, and gives it back at once', () => {
+    const tree = filledTree(2000, undefined, { cacheBytes: 50_000 });
+    tree.resize({ cacheBytes: 10 << 20, changedBytes: 1 << 20 });
+    const pages = namesOf(tree.store, tree.seal()).length;
+    const readsOfScan = () => {
+      const get = vi.spyOn(tree.store, 'get').mockClear();
+      rowsOf(tree);
+      return get.mock.calls.length;
+    };
+    const reads = Array.from({ length: 4 }, readsOfScan);
+    expect(reads[0]).toBeGreaterThan(0.9 * pages);
+    expect(reads[3]).toBe(0);
+    tree.resize({ cacheBytes: 50_000, changedBytes: 1 << 20 });
+    expect(readsOfScan()).toBeGreaterThanOrEqual(pages);
+  });
+
   it('encodes a deferred value only if it is there when its page is written', () => {
     const [tree, plain] = [new RowTree(), new RowTree()];
     const writeTo = vi.fn((target: Uint8Array, at: number) => target.set([1, 2], at));

@@ -13,5 +13,5 @@ export interface CheckpointStore {
   /** Called at the start, and when the record of a stable checkpoint is on disk. No restart needs an earlier state. */
   onStable(seq: number, reference: string | undefined): void;
   /** Called between batches. If writes have piled up, returns a promise, and execution waits for it. */
-  relieve(): Promise<void> | undefined;
+  relieve(batchesToCheckpoint: number): Promise<void> | undefined;
 }

@@ -15,6 +15,7 @@ import type { Effect, Input, Now, ReplicaEvent, Timing } from '../effects.ts';
 import { bytesOf, type Packet, type SendPacket, sendPackets } from '../encoding.ts';
 import { isValidator, primaryOf } from '../group.ts';
 import type { Message } from '../messages.ts';
+import { batchesToCheckpoint } from '../pacing.ts';
 import { restore } from '../recovery.ts';
 import { step } from '../replica.ts';
 import { executedBy, isSilent, type ReplicaSetup, type ReplicaState } from '../state.ts';
@@ -350,7 +351,8 @@ export class ReplicaDriver {
   #relieve(tookMs: number): void {
     if (!this.#running) return;
     this.#executingMs += tookMs;
-    const rest = this.#parts.checkpoints?.relieve() ?? (this.#executingMs < turnMs ? undefined : nextTurn());
+    const writing = this.#parts.checkpoints?.relieve(batchesToCheckpoint(this.#state));
+    const rest = writing ?? (this.#executingMs < turnMs ? undefined : nextTurn());
     if (rest === undefined) return;
     this.#executingMs = 0;
     this.#inputs.unshift({ type: 'congestion', isCongested: true });

@@ -166,7 +166,7 @@ class Replay {
       if (batch.time + batch.dateOffset > at) return false;
       executeBatch(state, batch, definition.parameters);
       (state.application as CoordinationMachine).takeEvents();
-      tree.spill();
+      while (tree.spill());
       const certified = this.#certified.get(state.executed);
       if (certified !== undefined && certified !== headDigest(takeSnapshot(state, definition.parameters).head)) {
         throw this.#damaged(

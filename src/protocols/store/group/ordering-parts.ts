@@ -72,6 +72,7 @@ export function lifecycleParts(parts: GroupOrderingParts, logsClosed: Promise<un
     ...parts,
     openLog: (definition) => logsClosed.then(() => openLog(definition)),
     stores: {
+      pageBudget: stores.pageBudget,
       openStore: (definition, name) => logsClosed.then(() => stores.openStore(definition, name)),
       removeStore: (definition, name) => stores.removeStore(definition, name),
       salvageValues: stores.salvageValues?.bind(stores),

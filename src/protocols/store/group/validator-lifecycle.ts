@@ -227,7 +227,12 @@ export class ValidatorLifecycle {
     const mustLoad = loadMachine !== undefined && (!hasCheckpoint || this.#met !== undefined);
     const machine = mustLoad ? await loadMachine(tree, this.#met) : makeMachine(tree);
     const servedAt = (): number => this.stores.servedAt;
-    const own = { hasPeers, servedAt, onDamage: () => this.#onDamagedChunk() };
+    const own = {
+      hasPeers,
+      servedAt,
+      pageBudget: this.#parts.stores.pageBudget,
+      onDamage: () => this.#onDamagedChunk(),
+    };
     return { tools, definition, machine, stores, pages, submit, ...own } satisfies Partial<ValidatorParts>;
   }
 

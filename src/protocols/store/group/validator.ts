@@ -35,7 +35,7 @@ import type { Stores } from './state/stores.ts';
 import type { GroupTools } from './traffic.ts';
 
 export interface ValidatorParts
-  extends Pick<RowReplicatorParts, 'pages' | 'servedAt' | 'hasPeers' | 'isSuspect' | 'inherited'> {
+  extends Pick<RowReplicatorParts, 'pages' | 'pageBudget' | 'servedAt' | 'hasPeers' | 'isSuspect' | 'inherited'> {
   readonly tools: GroupTools;
   readonly definition: GroupDefinition;
   /** The machine's tree is in `stores.rows`. */
@@ -456,6 +456,10 @@ export class EventfulApplication implements Application {
 
   get isIncremental(): boolean {
     return this.machine.hasRows;
+  }
+
+  get isSnapshotSlow(): boolean {
+    return this.machine.tree.isSealSlow;
   }
 
   get allowsUnsigned(): boolean {

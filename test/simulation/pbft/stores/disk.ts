@@ -3,6 +3,7 @@ import { QuorateError } from '../../../../src/base/errors.ts';
 import type { Clock, Rng } from '../../../../src/base/runtime/clock.ts';
 import type { StoreFiles, StoreName } from '../../../../src/protocols/store/group/state/stores.ts';
 import { type ChunkStore, isHash, MemoryChunkStore } from '../../../../src/storage/chunk-store.ts';
+import type { PageBudget } from '../../../../src/storage/tree/page-budget.ts';
 import { unusable } from '../../../../src/storage/whole-file.ts';
 import { type Changes, WriteBehindStore } from '../../../../src/storage/write-behind.ts';
 
@@ -12,6 +13,7 @@ export class FaultyDisk implements StoreFiles {
   /** What survives a crash. */
   readonly files = { rows: new MemoryChunkStore(), values: new MemoryChunkStore() };
   isFull = false;
+  pageBudget: PageBudget | undefined;
   /** The clock of the node's current process. Its timers end with it. */
   clock!: Clock;
   /** Called before and after each write. A crash in it loses the write, or only its acknowledgement. */

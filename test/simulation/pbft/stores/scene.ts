@@ -23,6 +23,8 @@ export interface SceneOptions {
   readonly validators: number;
   readonly f?: number;
   readonly maxWriteMs?: number;
+  /** The default is small, so that checkpoints and transfers happen all the time. */
+  readonly checkpointInterval?: number;
 }
 
 export class Scene implements Disposable {
@@ -40,9 +42,8 @@ export class Scene implements Disposable {
   crashesAt: (node: NodeId) => boolean = () => false;
   client!: GroupNode;
 
-  constructor({ seed, validators, f = 0, maxWriteMs = 10 }: SceneOptions) {
-    // Small, so that checkpoints and transfers happen all the time.
-    Object.assign(coordinationParameters, { checkpointInterval: 4, window: 8 });
+  constructor({ seed, validators, f = 0, maxWriteMs = 10, checkpointInterval = 4 }: SceneOptions) {
+    Object.assign(coordinationParameters, { checkpointInterval, window: 2 * checkpointInterval });
     this.rng = seededRng(seed);
     this.group = new GroupWorld({
       seed,
@@ -143,7 +144,7 @@ export class Scene implements Disposable {
       statusOf(id)?.stable === Math.max(...ids.map((one) => statusOf(one)?.executed ?? 0));
     for (let turn = 0; turn < 50 && !(ids.every(isLevel) && ids.every((id) => this.#isClean(id))); turn++) {
       if (!ids.some(isLevel)) await world.settled(this.write(1), 600_000);
-      await world.run(turn < 8 ? 1_000 : 20_000);
+      await world.run(turn < coordinationParameters.window ? 1_000 : 20_000);
     }
     expect(ids.map((id) => this.node(id).ordering.failure?.message)).toEqual(ids.map(() => undefined));
     expect(ids.filter((id) => !isLevel(id))).toEqual([]);

@@ -1,7 +1,9 @@
 /** Agreement with the state in stores: crashes at every write, damage, full disks, and peers that serve wrong pages. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import { GroupValidators } from '../../../../src/protocols/store/group/group-validators.ts';
+import { PageBudget } from '../../../../src/storage/tree/page-budget.ts';
+import type { RowTree } from '../../../../src/storage/tree/row-tree.ts';
 import { seeds } from '../../seeds.ts';
 import { damages } from './disk.ts';
 import { Scene } from './scene.ts';
@@ -42,6 +44,26 @@ test.each(seeds(12))('validators keep one state whatever their disks do, with se
   }
   await scene.finish();
 });
+
+test.each(seeds(2))(
+  'a validator with large buffers agrees with small ones, through a crash (seed %i)',
+  async (seed) => {
+    using scene = new Scene({ seed, validators: 3, checkpointInterval: 32 });
+    const large = (await scene.start())[seed % 3] as NodeId;
+    const budget = new PageBudget(2 ** 36, 2 ** 32);
+    const added = vi.spyOn(budget, 'add');
+    scene.diskOf(large).pageBudget = budget;
+    scene.crash(large);
+    await scene.restart(large);
+    await scene.world.until(() => added.mock.calls.length > 0, 60_000);
+    const spill = vi.spyOn(added.mock.lastCall?.[0] as RowTree, 'spill');
+    // So few pages change that only a near checkpoint makes this tree spill.
+    scene.crashesAt = (id) => id === large && spill.mock.results.some(({ value }) => value === true);
+    for (let round = 0; round < 12; round++) await scene.world.settled(scene.write(100, 3_000), 600_000);
+    expect(scene.isUp(large)).toBe(false);
+    await scene.finish();
+  },
+);
 
 describe.each([1, 3])('a crash of one of %i validators loses nothing', (validators) => {
   // Each write counts twice: before it is on disk, and after.

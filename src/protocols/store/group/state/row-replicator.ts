@@ -8,6 +8,7 @@ import { Alarm } from '../../../../base/runtime/alarm.ts';
 import { type Clock, pause } from '../../../../base/runtime/clock.ts';
 import type { ChunkExchange } from '../../../../p2p/chunks/chunk-exchange.ts';
 import type { Hash } from '../../../../storage/chunk-store.ts';
+import type { PageBudget } from '../../../../storage/tree/page-budget.ts';
 import { PageCollector } from '../../../../storage/tree/page-collector.ts';
 import type { RowTree } from '../../../../storage/tree/row-tree.ts';
 import { TreeCopier } from '../../../../storage/tree/tree-copier.ts';
@@ -17,6 +18,8 @@ import { beyondRepair } from './stores.ts';
 
 export interface RowReplicatorParts {
   readonly tree: RowTree;
+  /** Sizes the buffers of the tree while the replica runs. */
+  readonly pageBudget: PageBudget | undefined;
   readonly clock: Clock;
   readonly pages: Pick<ChunkExchange, 'fetch'>;
   /** When a peer last asked for a page, on the monotonic clock. */
@@ -81,11 +84,13 @@ export class RowReplicator implements CheckpointStore {
   /** Call it after the replica has started, and so has named all its checkpoints. */
   start(): void {
     this.#isRunning = true;
+    this.#parts.pageBudget?.add(this.#parts.tree);
     this.#scrubbing.set(this.#parts.clock.now() + firstScrubMs);
   }
 
   stop(): void {
     this.#isRunning = false;
+    this.#parts.pageBudget?.remove(this.#parts.tree);
     this.#collecting.cancel();
     this.#scrubbing.cancel();
   }
@@ -163,9 +168,12 @@ export class RowReplicator implements CheckpointStore {
     if (this.#isRunning) this.#collecting.setBy(now + gatherMs);
   }
 
-  relieve(): Promise<void> | undefined {
-    const { tree } = this.#parts;
-    tree.spill();
+  relieve(batchesToCheckpoint: number): Promise<void> | undefined {
+    const { tree, clock } = this.#parts;
+    if (tree.spill(batchesToCheckpoint)) {
+      // Each slice of pages gets its own turn of the event loop.
+      return pause(clock, 0).then(() => (this.#isRunning ? this.relieve(batchesToCheckpoint) : undefined));
+    }
     return tree.store.queuedBytes > maxQueuedBytes ? tree.store.flush() : undefined;
   }
 

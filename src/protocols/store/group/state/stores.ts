@@ -4,6 +4,7 @@ import { attempt } from '../../../../base/catching.ts';
 import { isError, QuorateError } from '../../../../base/errors.ts';
 import type { Clock } from '../../../../base/runtime/clock.ts';
 import { type ChunkStore, type Hash, hashOf, isDamage } from '../../../../storage/chunk-store.ts';
+import type { PageBudget } from '../../../../storage/tree/page-budget.ts';
 import { requireCounts } from '../../values/counted-chunks.ts';
 import type { GroupDefinition } from '../definition.ts';
 
@@ -12,6 +13,8 @@ export type StoreName = (typeof names)[number];
 export type Stores = Readonly<Record<StoreName, ChunkStore>>;
 
 export interface StoreFiles {
+  /** The memory for the pages of rows. Without it, their buffers are small, and the same on every machine. */
+  readonly pageBudget?: PageBudget | undefined;
   /** Opens a store beside the group's log. It is in memory if the log is. */
   openStore(definition: GroupDefinition, name: StoreName): Promise<ChunkStore>;
   /** Deletes a store that is closed. */
