@@ -4,7 +4,7 @@ import asyncio
 import json
 import secrets
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import timedelta
 
 import quorate
@@ -88,7 +88,7 @@ async def make(flow, agent, move):
         case ["total"]:
             return agent.state.total
         case _:
-            await change(agent, move)
+            return await change(agent, move)
 
 
 async def change(agent, move):
@@ -96,6 +96,9 @@ async def change(agent, move):
         case ["add", amount]:
             agent.state.total += amount
             await agent.lists.get("added").append(amount)
+        case ["write", line, length]:
+            agent.state.lines[line : line + 1] = ["x" * length]
+            return [len(text) for text in agent.state.lines]
         case ["join", team]:
             agent.state.team = team
         case ["send", receiver, script, *terms]:
@@ -118,6 +121,7 @@ async def change(agent, move):
 class State:
     total: int = 0
     team: str = ""
+    lines: list[str] = field(default_factory=list)
 
 
 @quorate.agent("member", clients=["act"], metadata=["team"], publish=["total"], **in_python(json.loads(sys.argv[1])))

@@ -4,6 +4,7 @@ import { alarms } from './clauses/alarms.ts';
 import { children } from './clauses/children.ts';
 import { deletion } from './clauses/deletion.ts';
 import { invitations } from './clauses/invitations.ts';
+import { largeStates } from './clauses/large-states.ts';
 import { messages } from './clauses/messages.ts';
 import { rounds } from './clauses/rounds.ts';
 import { search } from './clauses/search.ts';
@@ -22,4 +23,5 @@ export const clauses: Clauses = {
   ...messages,
   ...rounds,
   ...trials,
+  ...largeStates,
 };

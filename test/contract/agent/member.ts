@@ -63,6 +63,8 @@ export type Move =
 type Change =
   /** Changes the state and a list. */
   | readonly ['add', amount: number]
+  /** Makes a line of the state so many characters long. Results in the lengths of all lines. */
+  | readonly ['write', line: number, length: number]
   | readonly ['join', team: string]
   | readonly ['send', agent: string, script: Script, terms?: Delay]
   /** Appends to the agent's topic `news`. */
@@ -76,6 +78,7 @@ type Change =
 interface State {
   total: number;
   team: string;
+  lines: string[];
 }
 
 type OfAction = 'state' | 'lists' | 'alarms' | 'streams' | 'send' | 'subscribe' | 'unsubscribe';
@@ -189,6 +192,9 @@ async function change(player: Player, move: Change): Promise<unknown> {
       state.total += move[1];
       lists.get('added').push(move[1]);
       return undefined;
+    case 'write':
+      state.lines[move[1]] = 'x'.repeat(move[2]);
+      return state.lines.map((line) => line.length);
     case 'join':
       state.team = move[1];
       return undefined;
@@ -222,7 +228,7 @@ export const member = (name: string, options: Omit<HostOptions, 'replace'> & { r
   defineAgent({
     name,
     ...options,
-    state: { total: 0, team: '' },
+    state: { total: 0, team: '', lines: [] as string[] },
     metadata: ({ team }) => ({ team }),
     publish: ({ total }) => ({ total }),
     actions: { act: (context, script: Script): Promise<unknown[]> => play(context, script) },

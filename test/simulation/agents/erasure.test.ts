@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import type { Mesh } from '../../../src/node/mesh.ts';
+import { watchSaves } from '../../agents/shared/states/watch-saves.ts';
 import { NodesOnDisk } from './nodes-on-disk.ts';
 
 /** As docs/operations/storage.md promises. */
@@ -98,6 +99,27 @@ it('an idle node erases what was deleted, keeps the rest, and then writes nothin
     expect(await nodes.run(again.agents.get<Keeper>(kind, 'other').loaded())).toBe(`kept:${kind};`);
     expect((await nodes.run(again.documents.open(`${kind}/other`))).getMap().get('text')).toBe('kept');
   }
+});
+
+it('what a patch has overwritten is erased, although no host of the agent runs any more', async () => {
+  await using nodes = new NodesOnDisk(1, 1);
+  const mesh = await nodes.start(0);
+  define(mesh);
+  const lengths = [sizes.medium, sizes.large];
+  const keeper = ({ agents }: Mesh, length: number) => agents.get<Keeper>('sleeping', String(length));
+  for (const length of lengths) {
+    for (const text of [`secret:base/${length};`, `[secret:patch/${length};]`, ''])
+      await nodes.run(keeper(mesh, length).keep(text + '.'.repeat(length)));
+  }
+  await nodes.run(mesh.stop());
+  using saves = watchSaves();
+  const again = await nodes.start(0);
+  expect(nodes.find(/secret:patch/g)).not.toEqual([]);
+  await nodes.world.run(boundMs);
+  await expect.poll(() => nodes.find(secrets), forThread).toEqual([]);
+  expect(saves.count('fold')).toBe(2);
+  define(again);
+  for (const length of lengths) expect(await nodes.run(keeper(again, length).loaded())).toBe('.'.repeat(length));
 });
 
 it('a cluster erases without the lost host of the agents, which erases when it is back', async () => {

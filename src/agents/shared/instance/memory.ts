@@ -194,9 +194,13 @@ export class Memory {
   seal(): void {
     if (this.#saving.size === 0) this.#changes.clear();
     if (this.#sealed !== undefined) return;
-    const state = freezeAll(this.#state, this.isStrict);
+    const { isDefined } = this.#config;
+    const loaded = isDefined && this.isStrict ? this.record?.snapshot : undefined;
+    // Sharing parts with the record's snapshot keeps one copy in memory, and makes the first patch quick.
+    if (loaded !== undefined) this.#state = snapshotOf(this.#state, readVersioned(loaded).state, true) as object;
+    else freezeAll(this.#state, this.isStrict);
     // Only a factory can have put something into the state that a snapshot cannot hold.
-    this.#sealed = this.#config.isDefined ? state : (snapshotOf(state) as object);
+    this.#sealed = isDefined ? this.#state : (snapshotOf(this.#state) as object);
   }
 
   /** Stores a state that was migrated, so that older code cannot take over a run of this code. */
@@ -339,7 +343,7 @@ export class Memory {
 
   /** Returns a snapshot of the stored form of a state that is no draft. */
   #snapshot(state: unknown): Value {
-    return snapshotOf(this.#stored(state), this.#saved);
+    return snapshotOf(this.#stored(state), this.#saved ?? this.record?.snapshot);
   }
 
   #snapshotIfValid(): Value {

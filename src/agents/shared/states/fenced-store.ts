@@ -5,7 +5,7 @@ import { snapshotOf } from '../../../base/encoding/snapshot.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { msToStamp } from '../../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
-import type { Answer } from '../../../protocols/store/declare.ts';
+import { type Answer, maxValueBytes } from '../../../protocols/store/declare.ts';
 import {
   isExpected,
   type KeptLease,
@@ -150,8 +150,9 @@ export class FencedStore implements StateStore {
 
   /** `save` is given if the state is exactly that of the agent's only save, and that is fenced. */
   startWith(input: Value, state: Value, save?: Omit<KnownSave, 'snapshot'>): void {
-    // The agent's code may change `state` in place.
-    if (save !== undefined && isPatchable(save.size)) this.#remember({ ...save, snapshot: snapshotOf(state) });
+    // The agent's code may change `state` in place. Dates are frozen too, so that a strict kind can share the parts.
+    if (save !== undefined && isPatchable(save.size))
+      this.#remember({ ...save, snapshot: snapshotOf(state, undefined, true) });
     this.#start = [input, state];
   }
 
@@ -261,7 +262,9 @@ export class FencedStore implements StateStore {
   ): Promise<Answer> {
     const { id, token, signal } = this;
     const grows = size > Math.max(this.#bytes, maxStateBytes) || lists.some(([, , count]) => count > 0);
-    const need = grows && ends === undefined ? 'new' : 'open';
+    // The fold of a large value uploads a second one, for which its patches must leave the quota's reserve.
+    const needsReserve = after !== undefined && size > maxValueBytes;
+    const need = needsReserve || (grows && ends === undefined) ? 'new' : 'open';
     const save = after === undefined ? { ...name, state: bytes } : { savedAt: name.savedAt, after, patch: bytes, size };
     const listing = metadata && listingOf(this.store, metadata);
     const more = { ...(lists.length > 0 && { lists }), ...(ends && { ends }), ...subjectField(subject) };

@@ -32,6 +32,6 @@ export const search: Clauses = {
     await ada.act(['add', 3]);
     await interlude(ada);
     const details = await (stage.askStranger ?? stage.ask)((mesh) => mesh.agents.inspect(ada.id));
-    assert.deepEqual([details?.state, details?.lists], [{ total: 3, team: '' }, { added: 1 }]);
+    assert.deepEqual([details?.state, details?.lists], [{ total: 3, team: '', lines: [] }, { added: 1 }]);
   },
 };

@@ -1,0 +1,61 @@
+/** A node of the last release joins a mesh that has patched states already. */
+import { expect, it, vi } from 'vitest';
+import { StateFolder } from '../../src/agents/shared/states/folder.ts';
+import type { AgentContext, Mesh } from '../../src/index.ts';
+import { watchSaves } from '../agents/shared/states/watch-saves.ts';
+import { addressOf, directory, meet, node } from '../mesh/mesh-nodes.ts';
+import { released } from './released-mesh.ts';
+
+const kinds = { sleeping: { idleMs: 60_000 }, strong: { consistency: 'strong' } } as const;
+const agents = Object.keys(kinds).flatMap((kind) => [10_000, 100_000].map((length) => ({ kind, length })));
+
+function host(mesh: Mesh): Mesh {
+  const book = ({ state = { views: 0, text: '' }, save }: AgentContext<{ views: number; text: string }>) => ({
+    async view(length: number) {
+      state = { views: state.views + 1, text: 'x'.repeat(length) };
+      await save(state);
+      return state.views;
+    },
+  });
+  for (const [kind, options] of Object.entries(kinds)) mesh.agents.define(kind, book, options);
+  return mesh;
+}
+
+async function expectViews(mesh: Mesh, views: number): Promise<void> {
+  for (const { kind, length } of agents)
+    expect(await mesh.agents.get<{ view(length: number): number }>(kind, String(length)).view(length)).toBe(views);
+}
+
+it('it reads and runs them, and no patch is written while it is a member', async () => {
+  using saves = watchSaves();
+  const validator = await node({ dataDir: await directory(), coordination: { validators: ['self'] } });
+  const options = { bootstrap: [addressOf(validator)] };
+  const present = host(await node(options));
+  for (const views of [1, 2]) await expectViews(present, views);
+  expect(saves.count('patch')).toBe(4);
+
+  const old = await released(options);
+  await meet(old, present);
+  await expect.poll(() => saves.count('fold')).toBe(4);
+  expect((await old.agents.inspect('sleeping/10000'))?.state).toMatchObject({ views: 2 });
+  await expectViews(present, 3);
+  expect(saves.count('patch')).toBe(4);
+  host(old);
+  await present.stop();
+  await expectViews(old, 4);
+});
+
+it('its takes wait for the folds, if the validators have not made them when it joined', async () => {
+  using saves = watchSaves();
+  using _ = vi.spyOn(StateFolder.prototype, 'foldAll').mockReturnValue();
+  const validator = await node({ dataDir: await directory(), coordination: { validators: ['self'] } });
+  const options = { bootstrap: [addressOf(validator)] };
+  const present = host(await node(options));
+  for (const views of [1, 2]) await expectViews(present, views);
+  await present.stop();
+
+  const old = await released(options);
+  await expect(old.agents.inspect('sleeping/10000')).rejects.toMatchObject({ data: { reason: 'not-folded' } });
+  await expectViews(host(old), 3);
+  expect(saves.count('fold')).toBe(4);
+});
