@@ -19,6 +19,8 @@ const defaults = { seconds: 40, factor: 10, tokens: 100, users: 250, validators:
 const { json, seconds, factor, tokens, users, validators, calls } = benchArguments(defaults);
 const gapMs = 20;
 const answerMs = tokens * gapMs;
+/** A refusal that takes longer than this is of a call that was accepted at first. */
+const lateMs = 10_000;
 const seen = {
   modelCalls: 0,
   calls: 0,
@@ -27,6 +29,7 @@ const seen = {
   finished: 0,
   broken: 0,
   refused: 0,
+  refusedLate: 0,
   open: 0,
   sendingMs: 0,
 };
@@ -87,12 +90,15 @@ const counters = Array.from({ length: users }, (_, user) => kind.get(`${user}`))
 
 async function call(user: number = seen.calls % users): Promise<void> {
   seen.open++;
+  const began = performance.now();
   try {
     await counters[user]?.add(seen.calls++);
     seen.finished++;
   } catch (error) {
     if (!isQuorateError(error)) throw error;
-    seen[error.data['reason'] === 'overloaded' ? 'refused' : 'broken']++;
+    const isRefused = error.data['reason'] === 'overloaded';
+    seen[isRefused ? 'refused' : 'broken']++;
+    if (isRefused && performance.now() - began > lateMs) seen.refusedLate++;
   }
   seen.open--;
 }
@@ -150,7 +156,7 @@ const lastAnswerMs = await timed(untilAnswered);
 
 const figures = {
   ...(calls
-    ? { repeatedSteps: seen.repeatedSteps }
+    ? { repeatedSteps: seen.repeatedSteps, refusedLate: seen.refusedLate }
     : { repeatedModelCalls: seen.modelCalls - seen.finished - seen.broken }),
   brokenAnswers: seen.broken,
   bestPerSec,

@@ -220,6 +220,25 @@ it('refuses calls that come faster than they are stored, but not those of others
   expect(load.overload).toBeUndefined();
 });
 
+it.each([false, true])('never runs a call that it has refused in a backlog (eager: %s)', async (eager) => {
+  await using mesh = await createMesh();
+  const ran: number[] = [];
+  const kind = defineAgent({ name: 'notes', eager, actions: { note: (_, n: number) => void ran.push(n) } });
+  const one = mesh.agents.host(kind).get('one');
+  await one.note(-2);
+  const starts = holdCommands('journal.start');
+  const first = one.note.start(-1);
+  await eventually(() => expect(starts.count).toBe(1));
+  const numbers = Array.from({ length: 300 }, (_, n) => n);
+  const isHasty = (n: number): boolean => n % 7 === 3;
+  const calls = numbers.map((n) => (n < 100 ? one.note.start : one.note)(n, isHasty(n) ? { timeoutMs: 2_000 } : {}));
+  const hasty = calls.filter((_, n) => isHasty(n));
+  expect(await Promise.allSettled(hasty)).toMatchObject(hasty.map(() => ({ reason: overloaded })));
+  starts.release();
+  await Promise.all([first, ...calls.filter((_, n) => !isHasty(n))]);
+  expect(ran).toEqual([-2, -1, ...numbers.filter((n) => !isHasty(n))]);
+});
+
 it('works off a backlog of starts and awaited calls in order', async () => {
   await using mesh = await createMesh();
   const one = mesh.agents.host(list).get('one');

@@ -29,8 +29,9 @@ export class Lines {
       if (!slots.tryAcquire()) {
         meter.onJoined();
         await slots.acquire();
-        if (!isWanted()) return void meter.onDropped();
-        meter.onServed();
+        const isServed = isWanted();
+        meter.onLeft(isServed);
+        if (!isServed) return undefined;
       }
       return await job();
     } finally {
@@ -39,13 +40,12 @@ export class Lines {
     }
   }
 
-  /** Returns undefined unless the line is long. */
-  backlogOf(name: string): Backlog | undefined {
-    return this.#lines.get(name)?.meter.backlog;
+  meterOf(name: string): BacklogMeter | undefined {
+    return this.#lines.get(name)?.meter;
   }
 
   backlogs(): Backlog[] {
-    return [...this.#lines.keys()].flatMap((name) => this.backlogOf(name) ?? []);
+    return [...this.#lines.values()].flatMap(({ meter }) => meter.backlog ?? []);
   }
 
   #open(name: string): Line {

@@ -7,8 +7,8 @@ import {
   type Backlog,
   BacklogMeter,
   type Begin,
-  inSeries,
-  leastStandingMs,
+  burstMs,
+  longestRetryMs,
   maxWaiting,
   retryAfterMsOf,
 } from './admission.ts';
@@ -31,7 +31,7 @@ const takeSlots = 128;
 
 /** Many callers also keep a queue long, but then it moves quickly. */
 const isOverload = (backlog: Backlog | undefined): backlog is Backlog =>
-  backlog !== undefined && Math.min(backlog.standingMs, backlog.waitMs) >= leastStandingMs;
+  backlog !== undefined && Math.min(backlog.standingMs, backlog.waitMs) >= burstMs;
 
 export class LoadControl {
   /** This node's searches for sleeping agents on behalf of new work. */
@@ -40,6 +40,8 @@ export class LoadControl {
   readonly takes: Lines;
   /** The durable calls that are admitted, and wait to be stored. */
   readonly unstored: BacklogMeter;
+  /** Those of them that their agents have taken. They wait for the validators, as the call of an idle agent would. */
+  readonly storing: BacklogMeter;
   /** The durable calls that are admitted, and not yet answered. Their actions may be slow, so only their number counts. */
   readonly admitted: BacklogMeter;
   readonly #parts: LoadParts;
@@ -48,20 +50,28 @@ export class LoadControl {
   readonly #context = new OwnContext();
   readonly #onRelief = new Set<() => void>();
   #isTicking = false;
+  #turnBeganAt: number | undefined;
 
   constructor(parts: LoadParts) {
     this.#parts = parts;
-    this.#admission = new Admission(parts.clock.now());
+    this.#admission = new Admission(parts.clock);
     this.#slices = new Slices(parts, turnBudget.agents);
     this.searches = new Lines(parts.clock, searchSlots);
     this.takes = new Lines(parts.clock, takeSlots);
-    this.admitted = new BacklogMeter(parts.clock);
-    this.unstored = new BacklogMeter(parts.clock);
+    this.admitted = this.newMeter();
+    this.unstored = this.newMeter();
+    this.storing = this.newMeter();
+  }
+
+  newMeter(whole?: BacklogMeter): BacklogMeter {
+    return new BacklogMeter(this.#parts.clock, whole);
   }
 
   /** Whether work that another node could take should be left to it. */
   get isBusy(): boolean {
-    return this.#isTicking && (this.#admission.isOverloaded || this.#admission.isBehind(this.#parts.clock.now()));
+    return (
+      this.#isTicking && (this.#admission.overload !== undefined || this.#admission.isBehind(this.#parts.clock.now()))
+    );
   }
 
   get overload(): Overload | undefined {
@@ -69,7 +79,8 @@ export class LoadControl {
     // Wakes for other nodes show only in `takes`, and each sender may have too few to report them.
     const wakes = this.searches.backlogs().some(isOverload) ? this.searches : this.takes;
     const all: Overload[] = [...wakes.backlogs(), calls.backlog].filter(isOverload);
-    if (this.#admission.isOverloaded) all.push(this.#admission);
+    const unadmitted = this.#admission.overload;
+    if (unadmitted !== undefined) all.push(unadmitted);
     if (all.length === 0) return undefined;
     const waiting = all.reduce((sum, one) => sum + one.waiting, 0);
     return { waiting, waitMs: Math.max(...all.map(({ waitMs }) => waitMs)) };
@@ -104,22 +115,48 @@ export class LoadControl {
     return this.#admission.tryBegin();
   }
 
-  /** As `retryAfterMsOf`, for a new durable call. All open calls take memory, so they share one bound. */
-  retryAfterMs(patienceMs: number, waitsToBeStored = false): number | undefined {
-    const { backlog } = this.#admission;
-    const isFull = backlog.waiting + this.admitted.waiting >= maxWaiting;
-    const after = isFull ? this.admitted : waitsToBeStored ? this.unstored : undefined;
-    return this.retryAfterMsIn(inSeries(backlog, after?.backlog), patienceMs);
+  /** As `retryAfterMsIn`, for a new durable call, which passes this node's queues and those of its `lane`. */
+  retryAfterMs(patienceMs: number, ageMs = 0, lane: readonly BacklogMeter[] = []): number | undefined {
+    const { meter } = this.#admission;
+    // All open calls take memory, so they share one bound.
+    if (meter.waiting + this.admitted.waiting >= maxWaiting) return this.withJitter(longestRetryMs);
+    return this.retryAfterMsIn([...lane, meter, this.storing], patienceMs, ageMs);
   }
 
-  /** Likewise, for another queue. */
-  retryAfterMsIn(backlog: Backlog | undefined, patienceMs: number): number | undefined {
-    return backlog && this.#withJitter(retryAfterMsOf(backlog, patienceMs));
+  /** As `retryAfterMsOf`, for a call that must pass all these queues. They move at once, so the slowest decides. */
+  retryAfterMsIn(queues: readonly BacklogMeter[], patienceMs: number, ageMs = 0): number | undefined {
+    for (const queue of queues) {
+      const { backlog } = queue;
+      const ms = backlog && retryAfterMsOf(backlog, patienceMs, Math.max(ageMs, this.#turnMs()));
+      if (ms === undefined) continue;
+      queue.onArrived();
+      return this.withJitter(ms);
+    }
+    return undefined;
+  }
+
+  /** Returns the age of this turn of the event loop. Its calls count as made together, so any loop is one burst. */
+  #turnMs(): number {
+    const { clock } = this.#parts;
+    const now = clock.now();
+    if (this.#turnBeganAt === undefined) {
+      this.#turnBeganAt = now;
+      this.#context.run(clock.after, clock, 0, () => {
+        this.#turnBeganAt = undefined;
+      });
+    }
+    return now - this.#turnBeganAt;
+  }
+
+  /** Whether many calls have waited to be admitted or stored at any moment of the last `ms`. */
+  hadBacklogWithin(ms: number): boolean {
+    const time = this.#parts.clock.now() - ms;
+    return this.#admission.meter.wasLongSince(time) || this.unstored.wasLongSince(time);
   }
 
   /** Callers that are refused together must not return together. */
-  #withJitter(ms: number | undefined): number | undefined {
-    return ms && Math.ceil(ms * (0.5 + this.#parts.rng.float()));
+  withJitter(ms: number): number {
+    return Math.ceil(ms * (0.5 + this.#parts.rng.float()));
   }
 
   enqueue(begin: Begin): void {

@@ -2,7 +2,7 @@
 import { isQuorateError, QuorateError } from '../errors.ts';
 
 export function overloaded(agent: string, retryAfterMs: number): QuorateError {
-  const text = `The call to agent ${agent} was refused before it was stored: its node is overloaded. Try again after data.retryAfterMs, or add hosts.`;
+  const text = `The call to agent ${agent} was refused before it was stored: the agent or its node is overloaded. Try again after data.retryAfterMs, or spread the calls over more agents and hosts.`;
   // A stack would be the largest cost of a refusal, and shows only frames of this library.
   const { stackTraceLimit } = Error;
   Reflect.set(Error, 'stackTraceLimit', 0);

@@ -30,7 +30,7 @@ import { findMethod } from './methods.ts';
 import { handlerFailed, invalidMessage, noSuchMethod, rejected, streamedReply, unknownOutcome } from './outcome.ts';
 import type { SendOn } from './outgoing.ts';
 import type { Receipts } from './receipts.ts';
-import type { WaitingCalls } from './waiting-calls.ts';
+import { awaitsResult, type OpenCall, type WaitingCalls } from './waiting-calls.ts';
 
 export interface DispatcherOptions extends AgentQueuesOptions {
   /** Creates the `context.mesh` of a handler. */
@@ -155,24 +155,24 @@ export class Dispatcher implements RunHost {
   }
 
   #admit(invocation: Invocation, method: string): void {
-    const run = (): undefined => void this.context.run(this.#runDurably, this, invocation, method);
-    const refusal = this.waiting === undefined ? run() : this.waiting.admit(invocation, run);
+    const run = (call?: OpenCall): undefined => void this.context.run(this.#runDurably, this, invocation, method, call);
+    const refusal =
+      this.waiting === undefined ? run() : this.waiting.admit(invocation, awaitsResult(invocation, method), run);
     if (refusal !== undefined) this.#refuse(invocation, refusal);
   }
 
-  async #runDurably(invocation: Invocation, method: string): Promise<void> {
+  async #runDurably(invocation: Invocation, method: string, call: OpenCall | undefined): Promise<void> {
     invocation.arm();
-    this.waiting?.admitted.onJoined();
     try {
       for (let check = this.#nextCheck(invocation); check !== undefined; check = this.#nextCheck(invocation)) {
         if (!(await check) || !invocation.isWanted) return;
       }
-      const parts = { runs: this.durable as DurableRuns, results: this.#results, waiting: this.waiting };
+      const parts = { runs: this.durable as DurableRuns, results: this.#results, call };
       await answerDurably(parts, invocation, method, invocation.confirmedSender);
     } catch (error) {
       this.#refuse(invocation, handlerFailed(invocation.agent, method, error));
     } finally {
-      this.waiting?.admitted.onServed();
+      if (call !== undefined) this.waiting?.onEnded(invocation, call);
       invocation.disarm();
       invocation.end();
     }

@@ -12,7 +12,7 @@ import { type Invocation, senderOf } from './invocation.ts';
 import type { AgentHandler, MethodHandler } from './messaging.ts';
 import { durableCodeOf, findMethod } from './methods.ts';
 import { readTicket } from './receipts.ts';
-import { laneOf, type WaitingCalls } from './waiting-calls.ts';
+import { awaitsResult, laneOf, type OpenCall } from './waiting-calls.ts';
 
 /** Reports whether a key deduplicates calls of any method. A `tentativeKey` counts only for durable methods. */
 export const isBindingKey = (key: string | undefined): boolean => key !== undefined && !/^\t[\da-f]{16,}$/.test(key);
@@ -80,7 +80,7 @@ export function durableNameIn(
 interface AnswerParts {
   readonly runs: DurableRuns;
   readonly results: ResultWaits;
-  readonly waiting: WaitingCalls | undefined;
+  readonly call: OpenCall | undefined;
 }
 
 /**
@@ -88,17 +88,17 @@ interface AnswerParts {
  * none, but is resent until it is answered.
  */
 export async function answerDurably(
-  { runs, results, waiting }: AnswerParts,
+  { runs, results, call }: AnswerParts,
   invocation: Invocation,
   method: string,
   sender: string | undefined,
 ): Promise<void> {
   const { agent, trace, subject, hasBegun, cause, dependent, beganAt } = invocation;
   const key = sender ?? keyOf(invocation);
-  const isAwaited = method === invocation.method && (invocation.expectsReply || invocation.takesStream);
+  const isAwaited = awaitsResult(invocation, method);
   invocation.phase = 'running';
   try {
-    const storing = runs.accept({
+    const stored = await runs.accept({
       agent,
       method,
       key,
@@ -111,9 +111,9 @@ export async function answerDurably(
       isAwaited,
       message: invocation.message,
       trace: trace?.traceparent,
+      take: call?.take,
     });
-    waiting?.onStoring(invocation, storing);
-    const stored = await storing;
+    call?.onStored();
     invocation.dropMessage();
     if (!isAwaited) return invocation.reply(stored.run);
     if (stored.hasEnded) return invocation.reply(await stored.result());

@@ -7,15 +7,16 @@ const tickMs = 20;
 
 /** A processor that its jobs share. A job costs nothing for `quietMs`, and then the same throughout `jobMs`. */
 function nodeOf(perSec: number, jobMs: number, quietMs: number) {
-  const admission = new Admission(0);
   const room = (perSec * jobMs) / 1_000;
   const [quiet, ends]: [number[], number[]] = [[], []];
   let [now, progress, taken, begun] = [0, 0, 0, 0];
+  const admission = new Admission({ now: () => now });
   return (arrivals: () => number, ms: number) => {
     const seen = { finished: 0, refused: 0, mostHeld: 0, overtaken: 0 };
     for (const until = now + ms; now < until; admission.tick(now)) {
       for (let left = arrivals(); left > 0; left--) {
-        if (retryAfterMsOf(admission.backlog, userPatienceMs) !== undefined) {
+        if (retryAfterMsOf(admission.meter.backlog, userPatienceMs) !== undefined) {
+          admission.meter.onArrived();
           seen.refused++;
           continue;
         }
@@ -32,9 +33,9 @@ function nodeOf(perSec: number, jobMs: number, quietMs: number) {
       progress += tickMs * Math.min(1, room / ends.length);
       for (; (ends[0] ?? Infinity) <= progress; ends.shift()) seen.finished++;
       if (ends.length > 1.2 * room) admission.onBehind(now);
-      seen.mostHeld = Math.max(seen.mostHeld, admission.waiting + ends.length);
+      seen.mostHeld = Math.max(seen.mostHeld, admission.meter.waiting + ends.length);
     }
-    return { ...seen, isOverloaded: admission.isOverloaded, waiting: admission.waiting };
+    return { ...seen, isOverloaded: admission.overload !== undefined, waiting: admission.meter.waiting };
   };
 }
 
@@ -53,24 +54,25 @@ it.each(seeds(30))('stays near its best rate at ten times that load, and recover
   expect(run(times(0.5), 10_000)).toMatchObject({ refused: 0, waiting: 0, isOverloaded: false });
 });
 
-function queued(count: number, begin = () => true): Admission {
-  const admission = new Admission(0);
+function queued(count: number, begin = () => true, now = () => 0): Admission {
+  const admission = new Admission({ now });
   for (let n = 0; n < count; n++) admission.enqueue(() => begin());
   return admission;
 }
 
 it('refuses nothing for a burst, also after a blocked loop', () => {
-  const admission = queued(50_000);
-  expect(retryAfterMsOf(admission.backlog, userPatienceMs)).toBeUndefined();
-  for (let now = 8_000; admission.waiting > 0; now += 400) {
+  let now = 0;
+  const admission = queued(50_000, undefined, () => now);
+  expect(retryAfterMsOf(admission.meter.backlog, userPatienceMs)).toBeUndefined();
+  for (now = 8_000; admission.meter.waiting > 0; now += 400) {
     admission.tick(now);
-    expect(retryAfterMsOf(admission.backlog, 60_000)).toBeUndefined();
+    expect(retryAfterMsOf(admission.meter.backlog, 60_000)).toBeUndefined();
   }
 });
 
 it('bounds the queue for any patience', () => {
-  expect(retryAfterMsOf(queued(maxWaiting - 1).backlog, Infinity)).toBeUndefined();
-  expect(retryAfterMsOf(queued(maxWaiting).backlog, Infinity)).toBe(30_000);
+  expect(retryAfterMsOf(queued(maxWaiting - 1).meter.backlog, Infinity)).toBeUndefined();
+  expect(retryAfterMsOf(queued(maxWaiting).meter.backlog, Infinity)).toBe(30_000);
 });
 
 it('lets work trickle in while the node stays behind, and spends nothing on work that is gone', () => {

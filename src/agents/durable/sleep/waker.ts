@@ -113,11 +113,12 @@ export class MeshWaker implements Waker {
     return node === undefined || kinds.hosts.stays(node, kindOfId(id)) ? undefined : node;
   }
 
-  refusalOf({ agent, subject, deadlineAt }: Outgoing): QuorateError | undefined {
+  refusalOf({ agent, subject, beganAt, deadlineAt }: Outgoing): QuorateError | undefined {
     const { clock, homes } = this.#parts;
     const { load } = homes.root.store;
     const patienceMs = patienceMsOf(deadlineAt - clock.now(), subject);
-    const retryAfterMs = load?.retryAfterMsIn(load.searches.backlogOf(this.#lineOf(agent)), patienceMs);
+    const line = load?.searches.meterOf(this.#lineOf(agent));
+    const retryAfterMs = line && load?.retryAfterMsIn([line], patienceMs, clock.now() - beganAt);
     return retryAfterMs === undefined ? undefined : overloaded(agent, retryAfterMs);
   }
 
@@ -380,7 +381,7 @@ export class MeshWaker implements Waker {
     const home = reach.homeOf(id) ?? found ?? rootName;
     const hosts = kinds.hosts.serving(kind, home).length;
     const isNamed = homes.schemeOf(kind) !== undefined || reach.isOutsideRoot;
-    const isInLine = homes.root.store.load?.searches.backlogOf(this.#lineOf(id)) !== undefined;
+    const isInLine = homes.root.store.load?.searches.meterOf(this.#lineOf(id))?.backlog !== undefined;
     const known =
       why ??
       (isInLine ? 'more agents are called than their hosts can wake. Call more slowly, or add hosts' : undefined);
