@@ -18,7 +18,7 @@ async function aged(stage: Stage): Promise<void> {
   const unit = 'CallsPerSec';
   const old = await stage.start('aged');
   const stores = { new: await stage.start('new'), aged: old, agedEager: await stage.start('aged', { eager: true }) };
-  await stage.warmAndMeasure(stores, { load, unit, length: 2 }, 2 * agents.count);
+  await stage.warmAndMeasure(stores, { load, unit, length: 3 }, 2 * agents.count);
   for (const one of old) stage.set(one, 'agedCpuRatio', stage.get(one, 'agedCpuMs') / stage.get(one, 'newCpuMs'));
   await stage.warmAndMeasure({ agedClient: old }, { load: { ...load, isFromClient: true }, unit }, agents.count / 2);
   await stage.warmAndMeasure({ agedKeyed: old }, { load: { ...load, keyedShare: 1 }, unit }, agents.count / 2);
@@ -71,7 +71,7 @@ async function patch(stage: Stage): Promise<void> {
   const medium: Load = { agents: { name: 'medium', count: callers, bytes: 20e3 }, method: 'add', callers };
   const large: Load = { agents: { name: 'large', count: 1, bytes: 1e6 }, method: 'add', callers: 1 };
   const deep = (load: Load): Load => ({ ...load, method: 'addDeep' });
-  await stage.warmAndMeasure({ patch20KB: all }, { load: medium, unit: 'PerSec' }, 1_000);
+  await stage.warmAndMeasure({ patch20KB: all }, { load: medium, unit: 'PerSec', length: 2 }, 1_000);
   await stage.warmAndMeasure({ patch20KBDeep: all }, { load: deep(medium), unit: 'PerSec' }, callers);
   await stage.warmAndMeasure({ patch20KBLone: all }, { load: { ...medium, callers: 1 }, unit: 'Ms' }, callers);
   await stage.warmAndMeasure({ patch1MB: all }, { load: large, unit: 'Ms' }, 10);

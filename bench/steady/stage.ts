@@ -8,7 +8,7 @@ import { type History, startAged } from './history.ts';
 import type { Load, Outcome } from './loads.ts';
 import type { Setup } from './system.ts';
 
-export interface Plan {
+interface Plan {
   readonly setups: readonly Setup[];
   readonly history: History;
   readonly rounds: number;
@@ -19,7 +19,7 @@ export interface Job {
   readonly load: Load;
   /** The end of the main figure's name. `Ms` is the mean time of a lone caller's call, and the others are rates. */
   readonly unit: 'CallsPerSec' | 'PerSec' | 'Ms';
-  /** Its rounds are this many times as long as usual. */
+  /** Its rounds are this many times as long as usual, so that they span more checkpoints. */
   readonly length?: number;
 }
 
@@ -34,7 +34,7 @@ interface Measurement {
 }
 
 /** Returns a figure's full name, such as `threeRestateLoneMs` for `loneMs`. */
-export function nameOf({ system, validators }: Setup, name: string): string {
+function nameOf({ system, validators }: Setup, name: string): string {
   const words = [...(validators === 3 ? ['three'] : []), ...(system === 'quorate' ? [] : [system]), name];
   return words.reduce((start, word) => start + word.charAt(0).toUpperCase() + word.slice(1));
 }
