@@ -12,7 +12,9 @@ import { isUntouched } from './preview.ts';
 import type { Change } from './rows/change.ts';
 import { noteTerms } from './rows/inboxes.ts';
 import type { Terms } from './rows/message.ts';
-import { isOutOfQueue, type Run } from './rows/run.ts';
+import { hasInbox, inboxOf, type Run } from './rows/run.ts';
+import { kindAbove } from '../../host-lists.ts';
+import { inboxes, kindsWithTurns, turns } from './rows/tables.ts';
 import { addBriefEnd } from './starts.ts';
 
 /** Returns false if the call cannot follow `leader`, for example because it was cancelled or paused meanwhile. */
@@ -20,13 +22,24 @@ export function endFollower(change: Change, node: NodeId, leader: Run, follower:
   const { rows, runs, context, date } = change;
   const { agent } = leader;
   if (agent === undefined || leader.isBeside || leader.ended === undefined) return false;
-  saveQueues(change);
+  // A message's turn depends on when it joins the queue. Without turns, a follower can end straight from its inbox.
+  if (rows.has(kindsWithTurns, [kindAbove(agent)]) || rows.first(turns, [agent]) !== undefined) {
+    saveQueues(change);
+  }
   const run = runs.get(follower.number);
-  if (run?.agent !== agent || !isUntouched(run) || isOutOfQueue(run) || isDropped(rows, run)) return false;
+  if (run?.agent !== agent || !isUntouched(run) || !isNextOfSender(change, run) || isDropped(rows, run)) return false;
   giveToHolder(change, run, agent, true);
   if (terms !== undefined && run.sender !== undefined) noteTerms(rows, run, terms);
   addBriefEnd(change, node, run, follower, date);
   end(change, run);
   context.emit(runTopic(run.id), true);
   return true;
+}
+
+/** The inbox may still list messages that this change has ended. */
+function isNextOfSender({ rows, runs }: Change, run: Run): boolean {
+  if (!hasInbox(run)) return true;
+  const inbox = inboxOf(run);
+  const before = rows.first(inboxes, inbox, { after: [...inbox, run.number], reverse: true })?.[0][2];
+  return before === undefined || runs.get(before)?.ended !== undefined;
 }

@@ -49,6 +49,8 @@ interface Position {
   readonly turn: number;
   readonly rank: number;
   readonly number: number;
+  /** Set if the head has been read. */
+  readonly run?: Run;
 }
 
 /** Yields an agent's open calls in the order in which they run if no other arrives. The first `count` are exact. */
@@ -58,7 +60,7 @@ function* callsInOrder(rows: RowReader, agent: string, count: number): Generator
   const given = new Map<string | undefined, number>();
   const lastOf = (lane: string | undefined): number => given.get(lane) ?? lastTurnOf(rows, agent, lane);
   for (let position = queue.shift(); position !== undefined; position = queue.shift()) {
-    const run = readRun(rows, position.number) as Run;
+    const run = position.run ?? (readRun(rows, position.number) as Run);
     yield run;
     const next = nextInInbox(rows, run);
     if (next === undefined) continue;
@@ -68,7 +70,7 @@ function* callsInOrder(rows: RowReader, agent: string, count: number): Generator
     const turn = (first ?? lane) === undefined ? 0 : turnAfter(next, lane, first, lastOf);
     if (turn > 0) given.set(lane ?? '', turn).set(undefined, Math.max(turn, lastOf(undefined)));
     const before = queue.findLastIndex((one) => one.turn < turn || (one.turn === turn && one.rank < number));
-    queue.splice(before + 1, 0, { turn, rank: number, number });
+    queue.splice(before + 1, 0, { turn, rank: number, number, run: next });
   }
 }
 
