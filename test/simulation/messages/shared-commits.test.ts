@@ -55,11 +55,21 @@ describe('waiting messages', () => {
   it('keep their order when one sends to its own agent', async () => {
     await using all = await ledgerScene({ b: ({ send }): void => send(all.kind, 'a').note('self') });
     await all.queue(() => all.till().report([...letters, 'f']));
-    expect([all.followers(), await all.ledger().names()]).toEqual([[4, 1], [...letters, 'f', 'self']]);
+    expect([all.followers(), await all.ledger().names()]).toEqual([
+      [4, 1],
+      [...letters, 'f', 'self'],
+    ]);
   });
 
   it('meet their schema, and one that does not fit holds up only its sender', async () => {
-    const methods = { note: { input: v.pipe(v.string(), v.check((name) => name !== misfit)) } };
+    const methods = {
+      note: {
+        input: v.pipe(
+          v.string(),
+          v.check((name) => name !== misfit),
+        ),
+      },
+    };
     let misfit = '';
     await using all = await ledgerScene({}, { methods });
     await all.queue(async () => {
@@ -76,7 +86,8 @@ describe('waiting messages', () => {
   ])('run one by one only under their own breaker or limit: %s', async (agent, followers) => {
     for (const regulate of [
       ({ infrastructure }: Mesh) => infrastructure.circuitBreaker({ id: 'fuse', agent }),
-      ({ infrastructure }: Mesh) => infrastructure.rateLimiter({ id: 'pace', agent, scope: 'node', requestsPerSecond: 1_000 }),
+      ({ infrastructure }: Mesh) =>
+        infrastructure.rateLimiter({ id: 'pace', agent, scope: 'node', requestsPerSecond: 1_000 }),
     ]) {
       await using all = await ledgerScene();
       regulate(all.sim.nodes[1]);
@@ -135,17 +146,21 @@ it.each([
   ['the state', {}],
   ['a list', Object.fromEntries([...'cde'].map((name) => [name, ({ lists }) => lists.get('log').push(name)]))],
   ['the state, or do not', { a: ({ state }) => state.names.pop(), b: fail, d: ({ state }) => state.names.pop() }],
-] as [string, Twists][])('subjects who change %s take the same turns, and pay the same, as without eager', async (_, twists) => {
-  const play = async (eager: boolean) => {
-    await using all = await ledgerScene(twists, { eager }, { seed: 1 });
-    await all.queue(async () => {
-      for (const name of 'abdce') await all.ledger().note.start(name, { subject: 'abd'.includes(name) ? 'ada' : 'bob' });
-    });
-    expect([all.followers().length > 0, all.ran]).toEqual([eager, letters]);
-    return Promise.all(['ada', 'bob'].map((subject) => all.sim.nodes[0].access.usage(subject)));
-  };
-  expect(await play(true)).toEqual(await play(false));
-});
+] as [string, Twists][])(
+  'subjects who change %s take the same turns, and pay the same, as without eager',
+  async (_, twists) => {
+    const play = async (eager: boolean) => {
+      await using all = await ledgerScene(twists, { eager }, { seed: 1 });
+      await all.queue(async () => {
+        for (const name of 'abdce')
+          await all.ledger().note.start(name, { subject: 'abd'.includes(name) ? 'ada' : 'bob' });
+      });
+      expect([all.followers().length > 0, all.ran]).toEqual([eager, letters]);
+      return Promise.all(['ada', 'bob'].map((subject) => all.sim.nodes[0].access.usage({ subject })));
+    };
+    expect(await play(true)).toEqual(await play(false));
+  },
+);
 
 it('starts that wait together share a command without eager, and one that is refused affects no other', async () => {
   await using all = await ledgerScene({}, { eager: false });
@@ -216,7 +231,10 @@ it.each(seeds(costly(6)))('each message counts once and in order, through faults
     const names = await all.ledger().names(undefined, patient);
     for (const key of tills) {
       const kept = (await all.till(key).sent(undefined, patient)).filter((name) => twists[name] !== fail);
-      expect(names.filter((name) => name.startsWith(key)), fault).toEqual(kept);
+      expect(
+        names.filter((name) => name.startsWith(key)),
+        fault,
+      ).toEqual(kept);
     }
     const log = await all.ledger().log(undefined, patient);
     expect(log, fault).toEqual(names.filter((name) => name !== 'migrated'));

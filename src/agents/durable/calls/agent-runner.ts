@@ -100,7 +100,7 @@ export class AgentRunner {
       isBrief: (workflow) => this.#isBrief(workflow),
       mayChange: () => this.committing !== undefined || this.#calls.length > 0,
       prepare: (arrival, after) => this.#prepareTentative(arrival, after),
-      start: (arrivals, at) => this.#startAll(arrivals, at),
+      start: (arrivals, at) => this.#start(arrivals, at),
       commit: (command, changes) => this.#record(command, changes),
     });
     parts.record.signal.addEventListener('abort', () => this.#stopExecutions(), { once: true });
@@ -202,24 +202,7 @@ export class AgentRunner {
     });
   }
 
-  /** See `BriefCallsParts.start`. If the calls cannot share a command, each gets its own, and so its own answer. */
-  async #startAll(arrivals: readonly Arrival[], at: number | undefined): Promise<void> {
-    const { firstRun, store } = this.#parts.record;
-    const mayShare = arrivals.length > 1 && firstRun === undefined && store.client.isKnownToSupport('sharedCommits');
-    const settle = async (calls: readonly Arrival[]): Promise<boolean> => {
-      try {
-        if (!(await this.#start(calls, at))) return false;
-        for (const { stored } of calls) stored.resolve(undefined);
-      } catch (error) {
-        for (const { stored } of calls) stored.reject(error);
-      }
-      return true;
-    };
-    if (mayShare && (await settle(arrivals))) return;
-    for (const arrival of arrivals) await settle([arrival]);
-  }
-
-  /** Returns false if the validators refuse several calls. The refusal of a single one is thrown. */
+  /** See `BriefCallsParts.start`. */
   async #start(arrivals: readonly Arrival[], at: number | undefined): Promise<boolean> {
     const { id, input } = arrivals[0] as Arrival;
     const { worker, owned, config, memory, record } = this.#parts;

@@ -35,8 +35,8 @@ export interface BriefCallsParts {
   readonly mayChange: () => boolean;
   /** Returns an execution that has not started. */
   readonly prepare: (arrival: Arrival, after: Commit | undefined) => Begun;
-  /** Sends ordinary starts, and settles the arrivals. */
-  readonly start: (arrivals: readonly Arrival[], at?: number) => Promise<void>;
+  /** Starts calls with one command. Resolves with false if several are refused, and rejects if a single one is. */
+  readonly start: (arrivals: readonly Arrival[], at?: number) => Promise<boolean>;
   /** Sends a command with the changes. Resolves with undefined if it cannot be stored, and rejects if the agent is lost. */
   readonly commit: (command: Sent, changes: Commit | undefined) => Promise<Answer | undefined>;
 }
@@ -154,6 +154,9 @@ export class BriefCalls {
    * burst would otherwise reach its limit of open work sooner.
    */
   #startingTogether(calls: readonly Arrival[]): readonly Arrival[] {
+    const { firstRun, store } = this.#parts.record;
+    const mayShare = calls.length > 1 && firstRun === undefined && store.client.isKnownToSupport('sharedCommits');
+    if (!mayShare) return calls.slice(0, 1);
     const first = calls.slice(0, maxRecorded);
     let bytes = 0;
     const other = first.findIndex((arrival) => {
@@ -176,10 +179,20 @@ export class BriefCalls {
     if (this.batch !== undefined) await this.batch;
     const { clock } = this.#parts.record.store;
     const sentAt = clock.now();
-    await this.#parts.start(arrivals);
+    await this.#sendStarts(arrivals);
     this.#commitMs = clock.now() - sentAt;
     this.#starts -= 1;
     this.#free = undefined;
+  }
+
+  /** Settles the arrivals. If their shared command is refused, each gets its own, and so its own answer. */
+  async #sendStarts(arrivals: readonly Arrival[], at?: number): Promise<void> {
+    try {
+      if (await this.#parts.start(arrivals, at)) for (const { stored } of arrivals) stored.resolve(undefined);
+      else for (const arrival of arrivals) await this.#sendStarts([arrival]);
+    } catch (error) {
+      for (const { stored } of arrivals) stored.reject(error);
+    }
   }
 
   /** Asks which keys are known, so that the code of a repeat does not run. If the read fails, none counts as new. */
@@ -217,7 +230,7 @@ export class BriefCalls {
     for (const { execution } of later) execution.stop(notOwner());
     this.#starting = next;
     this.#free = undefined;
-    await this.#parts.start([next.arrival], next.execution.isOver ? undefined : next.at);
+    await this.#sendStarts([next.arrival], next.execution.isOver ? undefined : next.at);
     this.#starting?.execution.stop(notOwner());
     this.#starting = undefined;
     return stored + 1;

@@ -14,7 +14,7 @@ import {
   whole,
 } from '../../../protocols/store/declare.ts';
 import { maxProbedIds } from '../../../work/gone.ts';
-import { recordCommand, startCommand } from '../../../work/workflows/journal/commands.ts';
+import { followers, recordCommand, startCommand } from '../../../work/workflows/journal/commands.ts';
 import { filterBytes } from './id-filter.ts';
 import { decodeMetadata, defaultZone, maxMetadataBytes, maxTermLength, maxTerms, termsOf } from './terms.ts';
 import { isFenced, type SaveName, versionVectorSchema } from './version-vector.ts';
@@ -138,7 +138,7 @@ const ofRecords = v.variant('kind', [
     /** The end of the durable call that has made these changes. The write answers with this command's answer. */
     ends: since(
       7,
-      v.optional(v.variant('kind', [v.looseObject({ kind: v.literal('journal.append') }), recordCommand])),
+      v.optional(v.variant('kind', [v.looseObject({ kind: v.literal('journal.append'), followers }), recordCommand])),
     ),
   }),
   v.strictObject({

@@ -64,7 +64,7 @@ import {
   withdrawnFrom,
 } from '../../../work/holds.ts';
 import { kindAbove } from '../../../work/host-lists.ts';
-import { findRun } from '../../../work/workflows/journal/rows/run.ts';
+import { findRun, readRun } from '../../../work/workflows/journal/rows/run.ts';
 import { firstOpenOf } from '../../../work/workflows/journal/rows/turns.ts';
 import {
   type Command,
@@ -282,14 +282,14 @@ function write(command: CommandOf<'write'>, isOfLink: IsOfLink, context: RowComm
   const lastAt = chain?.savedAt ?? Math.max(0, ...before.filter((other) => other.kind === kind).map(fencedAt));
   // This command is a duplicate, or a later save has overtaken it.
   if (lastAt >= save.savedAt) return done();
-  const writer = { subject: writerOf(command, rows), isOfLink };
+  const writer = { subjects: writersOf(command, rows), isOfLink };
   // In an agent that users share, one save may have the changes of several.
   if (subject !== undefined && isNamedAfter(id, subject)) context.limitTo(subject);
-  const payer = { node: client, name: kind, share: shareOf(writer.subject, 'agent', id) };
+  const payer = { node: client, name: kind, share: shareOf(writer.subjects.at(-1), 'agent', id) };
   if (lists && !editLists(id, lists, payer, context)) return refused('INVALID_ARGUMENT', { id });
   if ('state' in save) {
     const isFirst = before.every(({ state }) => state === undefined);
-    const charged = isFirst ? writer.subject : payerAfter(rows, id, subjectOfBase(rows, id), writer);
+    const charged = payerAfter(rows, id, isFirst ? writer.subjects[0] : subjectOfBase(rows, id), writer);
     putSave(id, { ...save, kind }, { before, subject: charged }, context);
   } else if (!addPatch(id, kind, save, writer, context)) return refused('REJECTED', { id });
   list(kind, id, listing, context);
@@ -301,10 +301,13 @@ function write(command: CommandOf<'write'>, isOfLink: IsOfLink, context: RowComm
   return ends === undefined ? done() : context.forward(ends, client);
 }
 
-/** Returns the subject whose call has made the changes. */
-function writerOf({ ends, subject }: CommandOf<'write'>, rows: RowReader): string | undefined {
-  if (ends?.kind === 'journal.record') return ends.calls[0]?.start.subject;
-  return typeof ends?.['id'] === 'string' ? findRun(rows, ends['id'])?.subject : subject;
+/** Returns the subjects whose calls have made the changes, in their order. If the write edits lists, all are the same. */
+function writersOf({ ends, subject }: CommandOf<'write'>, rows: RowReader): readonly (string | undefined)[] {
+  if (ends?.kind === 'journal.record') return [ends.calls[0]?.start.subject];
+  if (typeof ends?.['id'] !== 'string') return [subject];
+  const later = (ends.followers ?? []).filter(({ commits }) => commits).map(({ number }) => readRun(rows, number));
+  const first = ends['commits'] || later.length === 0 ? [findRun(rows, ends['id'])] : [];
+  return [...first, ...later].map((run) => run?.subject);
 }
 
 function noteTrial({ id, token, has }: CommandOf<'trial'>, context: RowCommandContext): Answer {

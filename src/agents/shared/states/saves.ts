@@ -128,7 +128,8 @@ export type IsOfLink = (rows: RowReader, subject: string | undefined) => boolean
 
 /** The subject whose call has changed a state. */
 export interface Writer {
-  readonly subject: string | undefined;
+  /** The subject of each call whose changes the save has, in their order. */
+  readonly subjects: readonly (string | undefined)[];
   readonly isOfLink: IsOfLink;
 }
 
@@ -140,14 +141,16 @@ export function payerAfter(
   rows: RowReader,
   id: string,
   former: string | undefined,
-  { subject: writer, isOfLink }: Writer,
+  { subjects, isOfLink }: Writer,
 ): string | undefined {
-  if (writer === former) return writer;
   // A link that names no user counts as the server.
   const userOf = (one: string | undefined): string | undefined => (isOfLink(rows, one) ? userIn(one) : one);
-  const subject = userOf(writer) === undefined ? former : writer;
-  const user = userOf(subject);
-  return user !== undefined && isNamedAfter(id, user) ? subject : undefined;
+  return subjects.reduce((payer, writer) => {
+    if (writer === payer) return writer;
+    const subject = userOf(writer) === undefined ? payer : writer;
+    const user = userOf(subject);
+    return user !== undefined && isNamedAfter(id, user) ? subject : undefined;
+  }, former);
 }
 
 interface Replacing {
