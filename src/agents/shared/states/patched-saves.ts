@@ -7,7 +7,7 @@ import {
   type RowReader,
   refused,
 } from '../../../protocols/store/declare.ts';
-import { ofKind, ofName } from '../guard/checks.ts';
+import { hostsOf, hostsOfKind } from '../../../work/host-lists.ts';
 import { type CommandOf, type PatchedSave, sizeOf } from './commands.ts';
 import {
   type Chain,
@@ -82,7 +82,7 @@ export function fold(command: CommandOf<'fold'>, context: RowCommandContext): An
   if (chain === undefined || !rows.has(patches, [id, savedAt])) return refused('CONFLICT', { id });
   // `savesOf` looks for no patches behind a small base.
   if (savedAt < chain.savedAt && sizeOf(command) < minPatchedBytes) return refused('CONFLICT', { id });
-  const mayHost = (ofName(id, context) ?? ofKind(chain.kind, context)) === undefined;
+  const mayHost = [hostsOf(rows, id), hostsOfKind(rows, chain.kind)].every((hosts) => hosts?.includes(client) ?? true);
   if (!mayHost && !offer(command, chain, context)) return refused('CONFLICT', { id });
   const name = fencedAfter([baseOf(rows, id) as StoredSave], savedAt);
   putBase(id, { ...name, kind: chain.kind, state }, payerOf(id, chain), context);
