@@ -226,8 +226,10 @@ export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action
    */
   readonly sharedCalls?: readonly NoInfer<Action>[];
   /**
-   * Saves a commit for an action without steps, and for a call that wakes its agent. Default false.
-   * An action may then begin before its call is stored, so its code outside of steps may run for a call that is refused.
+   * Saves a commit for an action without steps, and for a call that wakes its agent. Waiting calls and messages
+   * without steps share commits. Default false.
+   * An action may then begin before its call, or the end of the one before, is stored. So its code outside of steps may
+   * run for a call that is refused or cancelled, and may see a state that is never stored.
    * A caller who gives up while the agent wakes may get `UNKNOWN_OUTCOME` instead of `NOT_DELIVERED`.
    */
   readonly eager?: boolean;

@@ -1,6 +1,7 @@
 /** All that the guide promises of an agent, by the sentence that says it. */
 import { actions } from './clauses/actions.ts';
 import { alarms } from './clauses/alarms.ts';
+import { busy } from './clauses/busy.ts';
 import { children } from './clauses/children.ts';
 import { deletion } from './clauses/deletion.ts';
 import { invitations } from './clauses/invitations.ts';
@@ -23,5 +24,6 @@ export const clauses: Clauses = {
   ...messages,
   ...rounds,
   ...trials,
+  ...busy,
   ...largeStates,
 };

@@ -133,7 +133,7 @@ export const placements = {
   'process-spread': oneProcess({ home: 'spread', eager: true }),
   cluster: simulated([{}, {}], () => ({})),
   zone: simulated([{ mode: 'hybrid', zone: 'east' }, { home: 'west' }], () => ({ home: 'zone' })),
-  link: simulated([{ zone: 'east', link: { grant } }, { home: 'west' }], () => ({ home: 'zone' })),
+  link: simulated([{ zone: 'east', link: { grant } }, { home: 'west' }], () => ({ home: 'zone', eager: true })),
   spread: simulated([{ home: 'east' }, { home: 'west' }], () => ({ home: 'spread', eager: true })),
   'shard-of-three': simulated([{ home: 'east' }, { home: 'east' }, { home: 'east' }], () => ({ home: 'spread' })),
   hosts: simulated([{}, {}], (hosts) => ({ hosts })),

@@ -43,7 +43,14 @@ export async function ledgerScene(twists: Twists = {}, traits: object = {}, opti
         for (const name of names) send(kind, 'a').note(name);
       },
       ask: ({ flow }, names: string[]) =>
-        Promise.all(names.map((name) => flow.call(kind, 'a').note(name).catch(({ code }) => code))),
+        Promise.all(
+          names.map((name) =>
+            flow
+              .call(kind, 'a')
+              .note(name)
+              .catch(({ code }) => code),
+          ),
+        ),
     },
     queries: { sent: ({ state }) => state.sent },
   });

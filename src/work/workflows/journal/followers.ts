@@ -6,6 +6,7 @@
  */
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
+import { kindAbove } from '../../host-lists.ts';
 import { type Follower, runTopic } from './commands.ts';
 import { end, giveToHolder, isDropped, saveQueues } from './owners.ts';
 import { isUntouched } from './preview.ts';
@@ -13,7 +14,6 @@ import type { Change } from './rows/change.ts';
 import { noteTerms } from './rows/inboxes.ts';
 import type { Terms } from './rows/message.ts';
 import { hasInbox, inboxOf, type Run } from './rows/run.ts';
-import { kindAbove } from '../../host-lists.ts';
 import { inboxes, kindsWithTurns, turns } from './rows/tables.ts';
 import { addBriefEnd } from './starts.ts';
 
@@ -25,6 +25,7 @@ export function endFollower(change: Change, node: NodeId, leader: Run, follower:
   // A message's turn depends on when it joins the queue. Without turns, a follower can end straight from its inbox.
   if (rows.has(kindsWithTurns, [kindAbove(agent)]) || rows.first(turns, [agent]) !== undefined) {
     saveQueues(change);
+    runs.unload();
   }
   const run = runs.get(follower.number);
   if (run?.agent !== agent || !isUntouched(run) || !isNextOfSender(change, run) || isDropped(rows, run)) return false;

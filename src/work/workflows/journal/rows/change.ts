@@ -225,6 +225,11 @@ class Runs {
     for (const { run } of this.#loaded.values()) this.saveOne(run);
   }
 
+  /** Call it after `save`, so that a change of many runs does not compare them all again. Further edits need a new `get`. */
+  unload(): void {
+    this.#loaded.clear();
+  }
+
   saveOne(run: Run): void {
     const loaded = this.#loaded.get(run.number) as Loaded;
     const stored = packRun(run);
