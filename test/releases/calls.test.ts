@@ -1,8 +1,13 @@
 /** Calls, streams, errors and users' values between a node of the last release and one of today. */
 
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { beforeAll, expect, it } from 'vitest';
+import { beforeAll, expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../src/client.ts';
+import * as http from '../../src/http.ts';
 import * as today from '../../src/index.ts';
 import { addressOf, directory, meet, quiet, stopAfterTest } from '../mesh/mesh-nodes.ts';
 import { pollUntil } from '../mesh/poll.ts';
@@ -29,6 +34,16 @@ async function mixed(version: Version, options: today.MeshOptions = {}) {
   const caller = await start(version === 'present' ? 'released' : 'present', { bootstrap: [addressOf(host)] });
   await meet(host, caller);
   return { host, caller };
+}
+
+async function gateway(version: Version, mesh: today.Mesh): Promise<string> {
+  const released = pathToFileURL(join(await releasedPackage(lastRelease), 'dist/http.js')).href;
+  const { serveClients } = version === 'present' ? http : await import(/* @vite-ignore */ released);
+  const server = createServer().listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  serveClients(mesh, { server });
+  return `ws://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
 const each = it.each<Version>(['present', 'released']);
@@ -118,6 +133,33 @@ each('the %s host takes a message and the question of a round from the other ver
     return { sum, answers: (await flow.ask('total', { participants: ['counter/a'] })).answers };
   });
   expect(await (await asking.start()).result()).toMatchObject({ sum: 111, answers: [{ value: 111 }] });
+});
+
+each('a key leads to one run through both versions, with the %s host and validator', async (version) => {
+  const { host, caller } = await mixed(version, { coordination: { validators: ['self'], durable: false } });
+  const actions = { add: ({ state }: { state: { sum: number } }) => ++state.sum };
+  const counter = versions[version].defineAgent({ name: 'counter', state: { sum: 0 }, actions, clients: ['add'] });
+  await host.agents.host(counter).get('a').add();
+  await pollUntil(() => caller.agents.messagingFor('counter/a') !== undefined);
+  const [present, released] = version === 'present' ? [host, caller] : [caller, host];
+
+  expect(await present.agents.get<typeof counter>('counter', 'a').add()).toBe(2);
+  const [latest] = await present.workflows.list({ agent: 'counter/a' });
+  expect(latest?.id).toMatch(/^counter\/a\/add:auto\.[\da-f]{32}$/);
+  const again = { idempotencyKey: `${latest?.id.split(':')[1]}` };
+  expect(await released.agents.get<typeof counter>('counter', 'a').add(undefined, again)).toBe(2);
+
+  // The same key gives each user a run of their own, whichever gateway they ask.
+  const urls = [await gateway('present', present), await gateway('released', released)];
+  for (const [subject, sum] of Object.entries({ ada: 3, bob: 4 })) {
+    const token = await host.access.grant({ subject, agents: ['counter/a'] });
+    for (const url of urls.reverse()) {
+      using client = connect(url, { token });
+      expect(await client.agents.get<typeof counter>('counter', 'a').add(undefined, again)).toBe(sum);
+    }
+  }
+  await released.access.erase('ada');
+  expect(await released.workflows.list({ agent: 'counter/a' })).toHaveLength(3);
 });
 
 each('the %s hub takes the messages of a site of the other version', async (version) => {
