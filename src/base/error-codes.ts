@@ -210,7 +210,8 @@ export type ErrorCode =
    *   and a `message`.
    * - `mailbox-full`: Too many messages are waiting for the agent (`calls.mailboxSize`). Call less often, or start more
    *   agents.
-   * - `overloaded`: Too many requests are in flight between two nodes, or are waiting for the validators. Slow down.
+   * - `overloaded`: Too many requests are in flight between two nodes, or are waiting for the validators, or a durable
+   *   call would not be answered in time. Slow down, and wait for `data.retryAfterMs` if it is set.
    * - `draining`: The agent's node is shutting down. Call another agent. A call by criteria does that by itself.
    * - `stream-limit`: This node has too many streamed calls open, in total or to the agent's node. Close some.
    * - `agent-gone`: The agent was unregistered while the message was waiting. Call another agent.
