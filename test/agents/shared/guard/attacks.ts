@@ -52,6 +52,7 @@ export function attacksOn({ kind, node, call, child, token }: Target): (readonly
     { kind: 'names.claim', session: token, id, attempt: 1 },
     { ...start, id: `${id}/add:next` },
     { ...start, id: 'other', agent: [id, token, 1] },
+    { kind: 'journal.queue', calls: [{ start: { ...start, id: 'other', agent: [id, token, 1] } }] },
     { ...start, id: 'other', parent: [call, token] },
     ...[call, child].flatMap((run) => [
       { kind: 'journal.append', id: run, token, entries: [{ kind: 'ended', name: 'done', value }] },
