@@ -61,6 +61,18 @@ describe('waiting messages', () => {
     ]);
   });
 
+  it('of a topic stop at the one that unsubscribes', async () => {
+    await using all = await ledgerScene({
+      join: ({ subscribe }) => subscribe('news', 'note', { from: 'start' }),
+      d: ({ unsubscribe }) => unsubscribe('news'),
+    });
+    for (const name of letters) await all.sim.nodes[0].streams.get('news').append(name);
+    await all.ledger().note('join');
+    await all.sim.advance(1_000);
+    expect(all.followers()).toHaveLength(1);
+    expect([all.ran, await all.ledger().names()]).toEqual(Array(2).fill(['join', ...'abcd']));
+  });
+
   it('meet their schema, and one that does not fit holds up only its sender', async () => {
     const methods = {
       note: {

@@ -48,7 +48,7 @@ export class Batch {
   readonly #until: number;
   #bytes = 0;
   #isEmpty = true;
-  #isAllBrief = true;
+  #isClosed = false;
 
   /** `date` is the agreed date. */
   constructor(store: Store, date: number) {
@@ -59,7 +59,7 @@ export class Batch {
 
   /** Whether a further call may join. */
   get isOpen(): boolean {
-    return this.#isAllBrief && this.#bytes <= batchBytes && this.#store.clock.now() <= this.#until;
+    return !this.#isClosed && this.#bytes <= batchBytes && this.#store.clock.now() <= this.#until;
   }
 
   /** Adds a call whose code has rested. */
@@ -67,7 +67,8 @@ export class Batch {
     const sends = (end && messagesIn(end)) ?? [];
     this.commit = commit ?? this.commit;
     this.#isEmpty = false;
-    this.#isAllBrief &&= end !== undefined;
+    // The end of a subscription cancels its waiting items, so their code must not run.
+    this.#isClosed ||= end === undefined || sends.some((one) => 'kind' in one && one.kind === 'unsubscribe');
     this.#bytes += end?.value?.length ?? 0;
     this.#bytes += Math.max(bytesOfMessages(sends), (sends.length * batchBytes) / maxReleased);
   }

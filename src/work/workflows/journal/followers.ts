@@ -22,8 +22,10 @@ export function endFollower(change: Change, node: NodeId, leader: Run, follower:
   const { rows, runs, context, date } = change;
   const { agent } = leader;
   if (agent === undefined || leader.isBeside || leader.ended === undefined) return false;
-  // A message's turn depends on when it joins the queue. Without turns, a follower can end straight from its inbox.
-  if (rows.has(kindsWithTurns, [kindAbove(agent)]) || rows.first(turns, [agent]) !== undefined) {
+  // Most followers can end straight from their inboxes. But a message's turn depends on when it joins the queue, and a
+  // message that the follower sends to its own agent must not find that queue empty.
+  const hasTurns = rows.has(kindsWithTurns, [kindAbove(agent)]) || rows.first(turns, [agent]) !== undefined;
+  if (hasTurns || follower.sends !== undefined) {
     saveQueues(change);
     runs.unload();
   }
