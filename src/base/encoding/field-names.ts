@@ -39,8 +39,10 @@ export function copyFields(value: object): Record<string, unknown> {
 }
 
 /** Copies the own fields of an object, except those whose keys are symbols. */
-export function copyNamed(value: object): Record<string, unknown> {
-  const fields = Object.entries(value);
+export const copyNamed = (value: object): Record<string, unknown> => recordOf(Object.entries(value));
+
+/** Makes an object of fields that are in the order of `Object.entries`. */
+export function recordOf(fields: readonly (readonly [string, unknown])[]): Record<string, unknown> {
   const copy = isNumbered(fields[0]?.[0] ?? '') ? makeSparse({}) : {};
   for (const [name, field] of fields) {
     if (name === '__proto__') defineField(copy, name, field);

@@ -8,7 +8,7 @@ import type { Value } from '../value.ts';
 import { sameBytes } from './byte-fields.ts';
 import { encodeHeld } from './codec.ts';
 import { type Fields, noteOf, withNote } from './extensions.ts';
-import { copyNamed, defineField, isNumbered, makeSparse } from './field-names.ts';
+import { defineField, isNumbered, makeSparse, recordOf } from './field-names.ts';
 import { copyAt, copyPayload } from './payload-copy.ts';
 import { explained, refuseColliding, within } from './unsupported.ts';
 
@@ -85,69 +85,71 @@ function snapshot(value: Value, before: Value, depth: number, withDates: boolean
   }
   const note = noteOf(value as object);
   const hasNewNote = !isSame(note, noteOf(before as object));
-  if (shape === 'record' && !hasNewNote && hasSameFields(value as Fields, before as Fields)) return before;
-  const changed = changedCopy[shape](value as never, before as never, depth + 1, withDates, hasNewNote);
+  const compare = shape === 'record' ? changedRecord : shape === 'list' ? changedList : changedMap;
+  const changed = compare(value as never, before as never, depth + 1, withDates, hasNewNote);
   return changed === undefined ? before : (freezeOne(withNote(changed, note)) as Value);
 }
 
-/** Most records of a large state are flat and unchanged. This tells so without a call for each field. */
-function hasSameFields(record: Fields, before: Fields): boolean {
-  const names = Object.keys(before);
+/** Returns a container with the snapshots of the parts, or undefined if neither they nor their order differ. */
+type Changed<Container> = (
+  now: Container,
+  before: Container,
+  depth: number,
+  withDates: boolean,
+  hasNewNote: boolean,
+) => object | undefined;
+
+const changedList: Changed<Value[]> = (list, before, depth, withDates, hasNewNote) => {
+  let copy: Value[] | undefined = hasNewNote || list.length !== before.length ? [] : undefined;
   let index = 0;
-  for (const name in record) if (name !== names[index++] || !Object.is(record[name], before[name])) return false;
-  return index === names.length;
-}
+  try {
+    for (; index < list.length; index++) {
+      const item = snapshot(list[index], before[index], depth, withDates);
+      if (copy === undefined && !Object.is(item, before[index])) copy = [...before];
+      if (copy !== undefined) copy[index] = item;
+    }
+  } catch (error) {
+    throw within(error, index);
+  }
+  return copy;
+};
 
-/** Each returns a container with the snapshots of the parts, or undefined if neither they nor their order differ. */
-const changedCopy = {
-  list(list: Value[], before: Value[], depth: number, withDates: boolean, hasNewNote: boolean): object | undefined {
-    let copy: Value[] | undefined = hasNewNote || list.length !== before.length ? [] : undefined;
-    let index = 0;
+const changedRecord: Changed<Fields> = (record, before, depth, withDates, hasNewNote) => {
+  const names = Object.keys(before);
+  let fields: [string, Value][] | undefined;
+  let index = 0;
+  for (const name in record) {
+    const isInPlace = name === names[index];
+    const earlier = isInPlace || Object.hasOwn(before, name) ? before[name] : undefined;
+    let field = record[name];
     try {
-      for (; index < list.length; index++) {
-        const item = snapshot(list[index], before[index], depth, withDates);
-        if (copy === undefined && !Object.is(item, before[index])) copy = [...before];
-        if (copy !== undefined) copy[index] = item;
-      }
+      if (field !== earlier) field = snapshot(field, earlier, depth, withDates);
     } catch (error) {
-      throw within(error, index);
+      throw within(error, name);
     }
-    return copy;
-  },
+    if (!isInPlace || !Object.is(field, earlier)) fields ??= Object.entries(before).slice(0, index);
+    fields?.push([name, field]);
+    index++;
+  }
+  if (hasNewNote || index < names.length) fields ??= Object.entries(before).slice(0, index);
+  return fields && recordOf(fields);
+};
 
-  record(record: Fields, before: Fields, depth: number, withDates: boolean, hasNewNote: boolean): object | undefined {
-    const names = Object.keys(record);
-    const hasSameNames = isSameList(names, Object.keys(before));
-    let copy = hasSameNames && !hasNewNote ? undefined : copyNamed(record);
-    for (const name of names) {
-      const earlier = hasSameNames || Object.hasOwn(before, name) ? before[name] : undefined;
-      try {
-        const field = snapshot(record[name], earlier, depth, withDates);
-        if (copy === undefined && !Object.is(field, earlier)) copy = copyNamed(before);
-        if (copy !== undefined) copy[name] = field;
-      } catch (error) {
-        throw within(error, name);
-      }
+const changedMap: Changed<Entries> = (map, before, depth, withDates, hasNewNote) => {
+  const hasSameKeys = isSameList([...map.keys()], [...before.keys()]);
+  if (!hasSameKeys) refuseColliding(map);
+  let copy: Entries | undefined = hasSameKeys && !hasNewNote ? undefined : new Map();
+  for (const [key, given] of map) {
+    const earlier = before.get(key);
+    try {
+      const entry = snapshot(given, earlier, depth, withDates);
+      if (copy === undefined && !Object.is(entry, earlier)) copy = new Map(before);
+      copy?.set(copyAt(key, depth) as Value, entry);
+    } catch (error) {
+      throw within(error, { key });
     }
-    return copy;
-  },
-
-  map(map: Entries, before: Entries, depth: number, withDates: boolean, hasNewNote: boolean): object | undefined {
-    const hasSameKeys = isSameList([...map.keys()], [...before.keys()]);
-    if (!hasSameKeys) refuseColliding(map);
-    let copy: Entries | undefined = hasSameKeys && !hasNewNote ? undefined : new Map();
-    for (const [key, given] of map) {
-      const earlier = before.get(key);
-      try {
-        const entry = snapshot(given, earlier, depth, withDates);
-        if (copy === undefined && !Object.is(entry, earlier)) copy = new Map(before);
-        copy?.set(copyAt(key, depth) as Value, entry);
-      } catch (error) {
-        throw within(error, { key });
-      }
-    }
-    return copy;
-  },
+  }
+  return copy;
 };
 
 /** Reports whether two snapshots have the same encoding. So the order of keys counts. */
