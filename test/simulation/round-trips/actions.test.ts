@@ -70,24 +70,24 @@ it('a call takes these commits, rows and packets', async () => {
   expect(`\n${table.join('\n')}\n`).toMatchInlineSnapshot(`
     "
                           commits    reads  lookups     puts  deletes rowBytes  packets    bytes
-    step host new               2        0       59       19        5     1232        4     1056
-    step host warm              2        0       36       15        4     1046        4      886
-    step host asleep            2        0       50       17        4     1181        4     1169
-    step member new             2        0       59       19        5     1244        8     1438
-    step member warm            2        0       36       15        4     1046        6      983
-    step member asleep          2        0       50       17        4     1181        8     1535
-    step user new               2        0       82       40       11     2667        4     1114
-    step user warm              2        0       60       29       10     2087        4      944
-    step user asleep            2        0       74       31       10     2225        4     1229
-    plain host new              2        0       59       18        5     1212        4     1004
-    plain host warm             1        0       20        9        0      608        2      566
-    plain host asleep           2        0       50       16        4     1149        4     1117
-    plain member new            2        0       59       18        5     1212        8     1388
-    plain member warm           1        0       20        9        0      608        4      664
-    plain member asleep         2        0       50       16        4     1149        8     1485
-    plain user new              2        0       82       39       11     2630        4     1058
-    plain user warm             1        0       35       15        1     1077        2      620
-    plain user asleep           2        0       74       30       10     2185        4     1171
+    step host new               2        0       61       19        5     1256        4     1087
+    step host warm              2        0       39       15        4     1089        4      903
+    step host asleep            2        0       53       17        4     1244        4     1200
+    step member new             2        0       61       19        5     1328        8     1473
+    step member warm            2        0       39       15        4     1150        6     1002
+    step member asleep          2        0       53       17        4     1305        8     1570
+    step user new               2        0       85       40       11     2631        4     1145
+    step user warm              2        0       64       26       10     1942        4      961
+    step user asleep            2        0       78       28       10     2114        4     1260
+    plain host new              2        0       61       18        5     1456        4     1035
+    plain host warm             1        0       23        9        0      870        2      570
+    plain host asleep           2        0       53       16        4     1437        4     1148
+    plain member new            2        0       61       18        5     1522        8     1423
+    plain member warm           1        0       23        9        0      936        4      670
+    plain member asleep         2        0       53       16        4     1503        8     1520
+    plain user new              2        0       85       39       11     2821        4     1089
+    plain user warm             1        0       39       12        1     1194        2      624
+    plain user asleep           2        0       78       27       10     2300        4     1202
     "
   `);
 });
