@@ -64,7 +64,7 @@ import {
   withdrawnFrom,
 } from '../../../work/holds.ts';
 import { kindAbove } from '../../../work/host-lists.ts';
-import { findRun, readRun } from '../../../work/workflows/journal/rows/run.ts';
+import { findRun, hostedUnder, readRun } from '../../../work/workflows/journal/rows/run.ts';
 import { firstOpenOf } from '../../../work/workflows/journal/rows/turns.ts';
 import {
   type Command,
@@ -282,7 +282,7 @@ function write(command: CommandOf<'write'>, isOfLink: IsOfLink, context: RowComm
   const lastAt = chain?.savedAt ?? Math.max(0, ...before.filter((other) => other.kind === kind).map(fencedAt));
   // This command is a duplicate, or a later save has overtaken it.
   if (lastAt >= save.savedAt) return done();
-  const writer = { subjects: writersOf(command, rows), isOfLink };
+  const writer = { subjects: writersOf(command, context), isOfLink };
   // In an agent that users share, one save may have the changes of several.
   if (subject !== undefined && isNamedAfter(id, subject)) context.limitTo(subject);
   const payer = { node: client, name: kind, share: shareOf(writer.subjects.at(-1), 'agent', id) };
@@ -302,11 +302,15 @@ function write(command: CommandOf<'write'>, isOfLink: IsOfLink, context: RowComm
 }
 
 /** Returns the subjects whose calls have made the changes, in their order. If the write edits lists, all are the same. */
-function writersOf({ ends, subject }: CommandOf<'write'>, rows: RowReader): readonly (string | undefined)[] {
+function writersOf(
+  { ends, subject }: CommandOf<'write'>,
+  { rows, client }: RowCommandContext,
+): readonly (string | undefined)[] {
   if (ends?.kind === 'journal.record') return [ends.calls[0]?.start.subject];
   if (typeof ends?.['id'] !== 'string') return [subject];
   const later = (ends.followers ?? []).filter(({ commits }) => commits).map(({ number }) => readRun(rows, number));
-  const first = ends['commits'] || later.length === 0 ? [findRun(rows, ends['id'])] : [];
+  const likely = hostedUnder(rows, client, ends['token']);
+  const first = ends['commits'] || later.length === 0 ? [findRun(rows, ends['id'], likely)] : [];
   return [...first, ...later].map((run) => run?.subject);
 }
 

@@ -87,7 +87,7 @@ import { historyOf } from './rows/history.ts';
 import { noteTerms, stepAside } from './rows/inboxes.ts';
 import { takesLarge } from './rows/large-runs.ts';
 import { linePrefix } from './rows/lines.ts';
-import { findRun, hasPartRows, hasStopped, isOneWay, payerOf, type Run, readRun } from './rows/run.ts';
+import { findRun, hasPartRows, hasStopped, hostedUnder, isOneWay, payerOf, type Run, readRun } from './rows/run.ts';
 import { callees, calls, part, spent } from './rows/tables.ts';
 import { firstOpenOf } from './rows/turns.ts';
 import { events, labelOf } from './rows/waits.ts';
@@ -305,7 +305,8 @@ function performOnRun(
   command: Command<'append' | 'hold' | 'cut' | 'delete' | 'rerun' | 'tell' | 'withdraw'>,
 ): Answer {
   const { id } = command;
-  const run = change.runs.find(id);
+  const endsCall = command.kind === 'journal.append' && command.claim && change.context.features.packedIndex;
+  const run = change.runs.find(id, endsCall ? hostedUnder(change.rows, node, command.token) : undefined);
   if (run === undefined || isDropped(change.rows, run)) return refused('NOT_FOUND', { id });
   if (command.kind === 'journal.append') return append(change, node, run, command);
   if (command.kind === 'journal.hold')

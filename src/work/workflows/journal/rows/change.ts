@@ -192,8 +192,8 @@ class Runs {
   }
 
   /** Finds a run from when it is first saved until it is saved as forgotten. */
-  find(id: string): Run | undefined {
-    return findWith(this.#rows, id, (number) => {
+  find(id: string, likely?: number): Run | undefined {
+    return findWith(this.#rows, id, likely, (number) => {
       const run = this.get(number);
       return run?.id === id && this.#loaded.get(number)?.keys.isKnown ? run : undefined;
     });

@@ -153,8 +153,9 @@ class Levels {
       const from: BlockKey = [level, ...rest[0]];
       const present = this.#takeBlock(level, { from, reverse: true });
       const [next] = this.#rows.first(blocks, [level], { from }) ?? [];
-      const own = rest.filter((pair) => next === undefined || compare(pair, [next[1], next[2]]) < 0);
-      const merged = withoutTwins([...present, ...own]);
+      const beyond = next === undefined ? -1 : rest.findIndex((pair) => compare(pair, [next[1], next[2]]) >= 0);
+      const own = beyond < 0 ? rest : rest.slice(0, beyond);
+      const merged = withoutTwins(present.concat(own));
       rest = rest.slice(own.length);
       // The next round merges a block that has become small into its neighbour.
       if (merged.length < minBlockPairs && present.length > 0) rest = [...merged, ...rest];
@@ -200,7 +201,8 @@ function pack(pairs: readonly Pair[]): Uint8Array {
     writer.uint(pair[0] - last[0]).uint(pair[1] - (pair[0] === last[0] ? last[1] : lowest));
     last = pair;
   }
-  return writer.finish();
+  // Unlike a Buffer, a plain array stays in its changed page without being encoded, or decoded for each read.
+  return new Uint8Array(writer.finish());
 }
 
 /** Returns all pairs of a block, or those with the hash `only`. */

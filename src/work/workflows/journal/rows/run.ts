@@ -8,7 +8,7 @@ import { asHost } from '../commands.ts';
 import type { Head } from '../replies.ts';
 import type { Sender } from './message.ts';
 import { findUnder, hashOf } from './packed-index.ts';
-import { heads, numbers, part } from './tables.ts';
+import { heads, numbers, owned, part } from './tables.ts';
 
 export interface Run {
   /** Higher than the number of every earlier run. */
@@ -281,17 +281,26 @@ export function readRun(rows: RowReader, number: number): Run | undefined {
   return stored && unpackRun(number, stored);
 }
 
-export function findRun(rows: RowReader, id: string): Run | undefined {
-  return findWith(rows, id, (number) => {
+/** Returns the number of the durable call that a host has under this token. It costs less than a lookup by id. */
+export const hostedUnder = (rows: RowReader, host: string, token: unknown): number | undefined =>
+  Number.isSafeInteger(token) ? rows.get(owned, [asHost(host), token as number]) : undefined;
+
+export function findRun(rows: RowReader, id: string, likely?: number): Run | undefined {
+  return findWith(rows, id, likely, (number) => {
     const run = readRun(rows, number);
     return run?.id === id && !run.isForgotten ? run : undefined;
   });
 }
 
-/** Returns the first run that `check` gives for a number which the indexes have under this id. */
-export function findWith(rows: RowReader, id: string, check: (number: number) => Run | undefined): Run | undefined {
-  const packed = findUnder(rows, hashInIndex('id', id), check);
-  if (packed !== undefined) return packed;
+/** Returns the first run that `check` gives for the `likely` number, or one that the indexes have under this id. */
+export function findWith(
+  rows: RowReader,
+  id: string,
+  likely: number | undefined,
+  check: (number: number) => Run | undefined,
+): Run | undefined {
+  const found = (likely === undefined ? undefined : check(likely)) ?? findUnder(rows, hashInIndex('id', id), check);
+  if (found !== undefined) return found;
   const number = rows.get(numbers, [id]);
   return number === undefined ? undefined : check(number);
 }
