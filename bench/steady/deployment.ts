@@ -4,17 +4,19 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import type { Place } from '../peers/place.ts';
 import type { Agents, Limits, Load, Outcome } from './loads.ts';
 import type { Setup } from './system.ts';
 import { systems } from './systems.ts';
 import type { Requests } from './worker.ts';
 
-export type Usage = Readonly<Record<'cpuMs' | 'writtenKB' | 'rssMB', number>>;
+export type Usage = Readonly<Record<'cpuMs' | 'readKB' | 'writtenKB' | 'rssMB', number>>;
 
 const answerWithinMs = 300_000;
 /** Linux reports processor time in hundredths of a second. */
 const tickMs = 10;
+const restingKBPerSec = 500;
 
 class Worker {
   readonly process: ChildProcess;
@@ -87,7 +89,7 @@ export class Deployment {
 
   /** Returns the sums over the application and the servers. The client does not count. */
   usage(): Usage {
-    const sums = { cpuMs: 0, writtenKB: 0, rssMB: 0 };
+    const sums = { cpuMs: 0, readKB: 0, writtenKB: 0, rssMB: 0 };
     for (const { pid } of this.#processes) {
       const read = (file: string): string => readFileSync(`/proc/${pid}/${file}`, 'utf8');
       const [userTicks, systemTicks] = read('stat')
@@ -95,10 +97,22 @@ export class Deployment {
         .split(' ')
         .slice(11);
       sums.cpuMs += (Number(userTicks) + Number(systemTicks)) * tickMs;
+      sums.readKB += Number(/^rchar: (\d+)/m.exec(read('io'))?.[1]) / 1e3;
       sums.writtenKB += Number(/^wchar: (\d+)/m.exec(read('io'))?.[1]) / 1e3;
       sums.rssMB += (Number(/^VmRSS:\s+(\d+)/m.exec(read('status'))?.[1]) * 1_024) / 1e6;
     }
     return sums;
+  }
+
+  /** Waits until the processes hardly read. A validator sweeps its whole store once, beginning 10 s after its start. */
+  async settle(): Promise<void> {
+    await delay(10_000);
+    for (let seconds = 0; seconds < 1_800; seconds += 3) {
+      const { readKB } = this.usage();
+      await delay(3_000);
+      if (this.usage().readKB - readKB < 3 * restingKBPerSec * this.setup.validators) return;
+    }
+    assert.fail(`${this.setup.system} still reads its store after half an hour. Lower --history.`);
   }
 
   /** Shuts down cleanly, so that the next start has nothing to recover. */
