@@ -223,6 +223,10 @@ export function nextWithRuns(rows: RowReader, from: string, after: string | unde
   return firsts.flatMap((row) => row?.[0][0] ?? []).sort()[0];
 }
 
+/** Like `nextWithRuns`, but only for the runs of the packed index. */
+export const firstWithPackedRuns = (rows: RowReader, from: string): string | undefined =>
+  rows.first(runCounts, [], { from: [from] })?.[0][0];
+
 /** The count is charged to the subject, so that a subject has a share in each agent that keeps one of its calls. */
 export function countRun(rows: Rows, agent: string, subject: string | undefined, step: 1 | -1, node: NodeId): void {
   const key: [string, string] = [agent, subject ?? ''];

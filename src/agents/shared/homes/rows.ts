@@ -1,13 +1,13 @@
 /** The root's rows about homes, and where they say that a name lives. */
 import { type RowReader, type Table, table } from '../../../protocols/store/declare.ts';
-import { validHoldOf } from '../../../work/holds.ts';
+import { firstWithPackedRuns, validHoldOf } from '../../../work/holds.ts';
 import { type HomeScheme, isCutShort, rootName, unitOf, zoneIn } from '../../../work/homes/names.ts';
 import type { Keeper } from '../../../work/homes/proof.ts';
 import { kindAbove } from '../../../work/host-lists.ts';
 import { agentsOfAlarms, alarmsOf, alarmsUnder } from '../../../work/schedules/alarm-names.ts';
 import { schedules } from '../../../work/schedules/store.ts';
 import { heads as streams } from '../../../work/streams/store.ts';
-import { numbers as runs } from '../../../work/workflows/journal/rows/tables.ts';
+import { numbers, paths } from '../../../work/workflows/journal/rows/tables.ts';
 import { heads as documents } from '../documents/store.ts';
 import { hashOfUnit, type Listing } from '../policy/home-commands.ts';
 import { countOf, firstIdFrom, savesOf } from '../states/saves.ts';
@@ -53,12 +53,19 @@ function nameWith(rows: RowReader, names: Names, prefix: string): string | undef
 export const hasNameWith = (rows: RowReader, names: Names, prefix: string): boolean =>
   nameWith(rows, names, prefix) !== undefined;
 
-const belongings = { run: runs, stream: streams, document: documents };
+const belongings: readonly (readonly [sort: string, names: Names])[] = [
+  ['run', numbers],
+  ['run', paths],
+  ['stream', streams],
+  ['document', documents],
+];
 
 type Kept = { readonly sort: string; readonly name: string };
 
 function belongingWith(rows: RowReader, prefix: string): Kept | undefined {
-  for (const [sort, names] of Object.entries(belongings)) {
+  const called = firstWithPackedRuns(rows, prefix);
+  if (called?.startsWith(prefix)) return { sort: 'agents', name: kindAbove(called) };
+  for (const [sort, names] of belongings) {
     const name = nameWith(rows, names, prefix);
     if (name !== undefined) return { sort, name };
   }
@@ -77,7 +84,8 @@ export function hasUnit(rows: RowReader, name: string): boolean {
   return (
     savesOf(rows, unit).length > 0 ||
     validHoldOf(rows, unit) !== undefined ||
-    Object.values(belongings).some((names) => rows.has(names, [unit])) ||
+    firstWithPackedRuns(rows, unit) === unit ||
+    belongings.some(([, names]) => rows.has(names, [unit])) ||
     hasNameWith(rows, schedules, alarmsOf(unit)) ||
     firstIdFrom(rows, below)?.startsWith(below) === true ||
     belongingWith(rows, below) !== undefined

@@ -135,6 +135,35 @@ describe('a rule', () => {
     },
   );
 
+  it.each(['chat/a', 'chat/a/b', `chat/${'é'.repeat(120)}`])(
+    'leaves %s in the root if only a message waits',
+    (agent) => {
+      const root = new Group();
+      const [{ token }] = root.send({
+        kind: 'states.take',
+        turn: [1, 1],
+        attempt: 1,
+        id: 'till/a',
+        of: 'till',
+        mode: 'create',
+      });
+      const start = {
+        kind: 'journal.start',
+        id: 'till/a/ring:1',
+        workflow: 'till.ring',
+        input: value,
+        agent: ['till/a', token, 1],
+        at: now,
+      };
+      const sends = [{ agent, method: 'say', input: value, route: { from: '', to: '' } }];
+      expect(root.send({ kind: 'journal.record', calls: [{ start, state: 'done', sends }] })).toHaveLength(1);
+      expect(root.declare('zone')).toMatchObject(['CONFLICT', { reason: 'has-agents' }]);
+      root.declare('spread');
+      root.send(root.enrolment('eu', new Group()));
+      expect([root.homeOf(agent), root.homeOf('chat/ab')]).toEqual(['', undefined]);
+    },
+  );
+
   it('never changes, and excludes hosts', () => {
     const [root, guarded] = [new Group(), new Group()];
     root.declare('spread');

@@ -18,6 +18,7 @@ import {
   isOwed,
   isPacked,
   isSame,
+  needsPath,
   ownerKeyOf,
   packRun,
   payerOf,
@@ -41,6 +42,7 @@ import {
   open,
   owned,
   part,
+  paths,
   places,
   queued,
   ready,
@@ -259,6 +261,9 @@ class Runs {
     updateIndex(this.#rows, hashesInIndex(run), run.number, step, payer);
     const agent = agentOf(run);
     if (agent !== undefined) countRun(this.#rows, agent, run.subject, step, run.starter);
+    if (!needsPath(run)) return;
+    if (step === 1) this.#rows.put(paths, [run.id], true, payerOf(run));
+    else this.#rows.delete(paths, [run.id]);
   }
 
   #indexByOwner(run: Run, before: IndexKeys, now: IndexKeys, packs: boolean): void {

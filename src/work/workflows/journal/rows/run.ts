@@ -1,5 +1,6 @@
 /** The head of a run: what the journal must know about it without reading its entries. */
 
+import { agentInIds } from '../../../../base/access/owned-ids.ts';
 import type { Dependent } from '../../../../base/dependent.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
@@ -384,6 +385,12 @@ export const agentOf = (run: Run): string | undefined => run.agent ?? run.forAge
 /** Returns the subject that has started a workflow itself, and not as a child or a durable call. */
 export const subjectOf = (run: Run): string | undefined =>
   (run.agent ?? run.parent) === undefined ? run.subject : undefined;
+
+/** An id with a slash decides the home of its run. If it begins with the run's agent, it is found through that agent. */
+export function needsPath(run: Run): boolean {
+  const agent = agentOf(run);
+  return run.id.includes('/') && !(agent?.includes('/') && run.id.startsWith(`${agentInIds(agent)}/`));
+}
 
 /** What the packed index finds a run by. None of these may change once the run is saved, and the words are stored. */
 export const indexedBy = {

@@ -85,6 +85,8 @@ export const usedIds = table<[block: number], readonly number[]>('journal.used')
 
 /** This and `bySubject` have only the runs that are not in the packed index (`isPacked`). */
 export const numbers = table<[id: string], number>('journal.id');
+/** The runs of the packed index that `needsPath`, because that index cannot find ids by their start. */
+export const paths = table<[id: string]>('journal.path');
 export const byWorkflow = table<[workflow: string, run: number]>('journal.workflow');
 /** See `subjectOf`. */
 export const bySubject = table<[subject: string, run: number]>('journal.subject');
