@@ -19,10 +19,11 @@ export function freezeMap<T extends ReadonlyMap<unknown, unknown>>(map: T): T {
   return Object.hasOwn(map, 'set') ? map : Object.defineProperties(map, closed);
 }
 
+export const isFrozenDate = (date: Date): boolean => Object.hasOwn(date, 'setTime');
+
 /** Freezes the value recursively. Its dates stay open, unless `withDates` is set. */
 export function freezeAll<T>(value: T, withDates = false): T {
-  if (withDates && value instanceof Date && !Object.hasOwn(value, 'setTime'))
-    Object.defineProperties(value, closedDate);
+  if (withDates && value instanceof Date && !isFrozenDate(value)) Object.defineProperties(value, closedDate);
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value) || value instanceof Date) return value;
   if (value instanceof Map) {
     for (const [key, entry] of value) {

@@ -3,7 +3,7 @@
  * comparing the two skips those parts (`patch.ts`). Pure.
  */
 
-import { freezeAll, freezeOne, partsOf } from '../collections/frozen.ts';
+import { freezeAll, freezeOne, isFrozenDate, partsOf } from '../collections/frozen.ts';
 import type { Value } from '../value.ts';
 import { sameBytes } from './byte-fields.ts';
 import { encodeHeld } from './codec.ts';
@@ -25,6 +25,28 @@ export function snapshotOf(value: unknown, before?: Value, withDates = false): V
   } catch (error) {
     throw explained(error);
   }
+}
+
+/** The arguments of `readOnly` in which it has found nothing to copy. */
+const immutable = new WeakSet<object>();
+
+/**
+ * Returns a snapshot as the application may have it. Bytes and open dates can be changed in place, which would hide a
+ * later change from the comparison, so a snapshot that has any is copied.
+ */
+export function readOnly(value: Value, withDates: boolean): Value {
+  if (!isObject(value) || immutable.has(value)) return value;
+  if (hasOpenPart(value)) return freezeAll(copyPayload(value) as Value, withDates);
+  immutable.add(value);
+  return value;
+}
+
+function hasOpenPart(value: Value): boolean {
+  if (!isObject(value)) return false;
+  if (value instanceof Date) return !isFrozenDate(value);
+  const shape = shapeOf(value);
+  if (shape === 'record') return Object.values(value).some(hasOpenPart);
+  return shape === undefined || (value as Value[] | Entries).values().some(hasOpenPart);
 }
 
 /** Returns a copy of a snapshot that may be changed. Adds its objects, lists and Maps to `parts`. */

@@ -1,6 +1,6 @@
 /** A draft copies only the fields that its action reads, and programs cannot tell. */
 import { afterEach, expect, it } from 'vitest';
-import { defineAgent } from '../../../src/index.ts';
+import { defineAgent, durable } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
 
 let sim: SimulatedMesh;
@@ -62,4 +62,46 @@ it('lets metadata round a date that the action has not read, without changing th
   });
   await book.view();
   expect(await book.all()).toMatchObject({ views: 1, due: new Date(90_000) });
+});
+
+it.each([0, 10_000])('stores no change that a reader makes to bytes, and misses none after it (%i)', async (length) => {
+  const spoil = ({ keys }) => keys[0].fill(0).length;
+  const book = await hosted({
+    idleMs: 1_000,
+    state: { views: 0, text: 'x'.repeat(length), keys: [Uint8Array.of(1, 2)] },
+    local: ({ state }) => spoil(state),
+    metadata: (state) => ({ length: state.views === 2 ? spoil(state) : 0 }),
+    actions: {
+      async view({ state, flow }) {
+        state.views += 1;
+        await flow.step('spoil', () => spoil(state));
+      },
+      clear: ({ state }) => spoil(state),
+      key: ({ state }) => [...state.keys[0]],
+    },
+    queries: { spoil: ({ state }) => spoil(state) },
+  });
+  for (const _ of [1, 2, 3]) await book.view();
+  await book.spoil();
+  expect(await book.key()).toEqual([1, 2]);
+  await book.clear();
+  await sim.advance(5_000);
+  expect(await book.key()).toEqual([0, 0]);
+});
+
+it('misses no change of a date that a plain method has changed before', async () => {
+  sim = await simulateMesh({ nodes: 1 });
+  const factory = ({ state }) => ({
+    set: durable((_, time) => state.due.setTime(time)),
+    spoil: (time) => state.due.setTime(time),
+    due: () => state.due.getTime(),
+  });
+  const book = sim.nodes[0].agents
+    .define('book', factory, { idleMs: 1_000, initialState: { due: new Date(0) } })
+    .get('a');
+  await book.set(1);
+  await book.spoil(2);
+  await book.set(2);
+  await sim.advance(5_000);
+  expect(await book.due()).toBe(2);
 });

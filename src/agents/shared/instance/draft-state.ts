@@ -6,7 +6,7 @@
 import { freezeOne } from '../../../base/collections/frozen.ts';
 import { type Fields, noteOf, withNote } from '../../../base/encoding/extensions.ts';
 import { copyFields } from '../../../base/encoding/field-names.ts';
-import { snapshotOf, thawed } from '../../../base/encoding/snapshot.ts';
+import { readOnly, snapshotOf, thawed } from '../../../base/encoding/snapshot.ts';
 
 export class DraftState {
   /** A field that the code has not read yet is still the frozen one of the committed state, and so costs nothing. */
@@ -36,10 +36,22 @@ export class DraftState {
     return snapshotOf(this.fields, this.#base, this.#isStrict) as object;
   }
 
+  /** Returns the fields for code that only reads them, once the call has returned. */
+  forReaders(): object {
+    return this.#isStrict ? forReaders(this.fields, true, this.#base) : this.fields;
+  }
+
   /** Makes a later change throw, since it would be lost. */
   close(): void {
     for (const copy of this.#copies.splice(0)) freezeOne(copy);
   }
+}
+
+/** Returns a frozen state through which no code can change the snapshot `base`, whose fields it may share. */
+export function forReaders(state: object, isStrict: boolean, base = state as Fields): object {
+  const fields = copyFields(state) as Fields;
+  for (const name in fields) if (fields[name] === base[name]) fields[name] = readOnly(fields[name], isStrict);
+  return Object.freeze(withNote(fields, noteOf(state)));
 }
 
 /**

@@ -31,7 +31,7 @@ import { FencedStore, type Made } from '../states/fenced-store.ts';
 import type { StateStore } from '../states/state-store.ts';
 import { missingIn, type OpenedState, openState, readVersioned, storedState } from '../states/stored-form.ts';
 import { decodeMetadata, type Metadata } from '../states/terms.ts';
-import { DraftState, viewOf } from './draft-state.ts';
+import { DraftState, forReaders, viewOf } from './draft-state.ts';
 import { lostChange } from './lost-changes.ts';
 
 export interface Draft {
@@ -79,10 +79,10 @@ export class Memory {
   readonly #config: KindConfig;
   readonly #store: StateStore;
   readonly #warn: Warn | undefined;
-  /** The state that code outside of drafts sees. Only a kind with `initialState` has one. */
+  /** See `#shown`, which makes it anew after each commit. Only a kind with `initialState` has one. */
   #state: object | undefined;
   #view: object | undefined;
-  /** A snapshot of `#state`, once that is sealed. */
+  /** A snapshot of the committed state, once only drafts may change that. */
   #sealed: object | undefined;
   /** A snapshot of the stored form that a sleeping agent without durable methods has saved last, or has woken with. */
   #saved: Value;
@@ -194,13 +194,21 @@ export class Memory {
   seal(): void {
     if (this.#saving.size === 0) this.#changes.clear();
     if (this.#sealed !== undefined) return;
-    const { isDefined } = this.#config;
-    const loaded = isDefined && this.isStrict ? this.record?.snapshot : undefined;
+    if (!this.#config.isDefined) {
+      // The factory may hold parts of the state, and may have added what a snapshot cannot hold.
+      this.#sealed = snapshotOf(freezeAll(this.#state)) as object;
+      return;
+    }
+    const loaded = this.isStrict ? readVersioned(this.record?.snapshot).state : undefined;
     // Sharing parts with the record's snapshot keeps one copy in memory, and makes the first patch quick.
-    if (loaded !== undefined) this.#state = snapshotOf(this.#state, readVersioned(loaded).state, true) as object;
-    else freezeAll(this.#state, this.isStrict);
-    // Only a factory can have put something into the state that a snapshot cannot hold.
-    this.#sealed = isDefined ? this.#state : (snapshotOf(this.#state) as object);
+    this.#sealed = loaded ? (snapshotOf(this.#state, loaded, true) as object) : freezeAll(this.#state, this.isStrict);
+    this.#state = undefined;
+  }
+
+  /** The state that code outside of drafts sees. */
+  get #shown(): object {
+    this.#state ??= this.#sealed && forReaders(this.#sealed, this.isStrict);
+    return this.#state as object;
   }
 
   /** Stores a state that was migrated, so that older code cannot take over a run of this code. */
@@ -217,13 +225,13 @@ export class Memory {
 
   /** The committed state, as it is stored. */
   get stored(): Value {
-    return this.#stored(this.#state);
+    return this.#stored(this.#sealed ?? this.#state);
   }
 
   /** Has a draft show a state that `stored` has returned, under this code or an earlier one. Default: the current one. */
   showOnly(draft: Draft, to: NonNullable<Draft['shown']>['to'], stored?: Value): void {
     const opened = stored === undefined ? undefined : this.#checked(openState(this.#config, stored).state);
-    draft.shown = { to, state: freezeAll(opened, this.isStrict) ?? (this.#state as object) };
+    draft.shown = { to, state: freezeAll(opened, this.isStrict) ?? this.#shown };
   }
 
   /** Returns undefined if the draft has no changes. Throws `UNSUPPORTED_VALUE`, `PAYLOAD_TOO_LARGE` and `INVALID_METADATA`. */
@@ -247,7 +255,7 @@ export class Memory {
       const lists = after === undefined ? edits : editsNow();
       const onStored = (): void => {
         draft.isOver = true;
-        this.#state = state;
+        this.#state = undefined;
         this.#sealed = state;
         this.#changes.clear();
         this.#listParts?.stored.onStored(changes, lists);
@@ -259,8 +267,9 @@ export class Memory {
 
   /** A function that rounds a date in place, with `setHours`, needs a copy of the fields that the call has not read. */
   #metadataOfDraft({ state }: Draft): string {
+    if (this.#config.metadataSource.edition === 0) return '';
     try {
-      return this.#metadataOf(state?.fields);
+      return this.#metadataOf(state?.forReaders());
     } catch (error) {
       if (!isQuorateError(error) || !isChangeOfFrozen(error.cause)) throw error;
       return this.#metadataOf(freezeAll(copyPayload(state?.fields)));
@@ -305,15 +314,17 @@ export class Memory {
   /** Returns the state as the calling code sees it, which is about to get the field `read`. */
   #visible(read?: string | symbol): object {
     const draft = this.#draft;
-    if (draft === undefined) return this.#state as object;
+    if (draft === undefined) return this.#shown;
     if (draft.shown !== undefined) return draft.shown.state;
     const step = draft.step();
     if (step !== undefined) {
       const { state } = draft;
-      return state ? getOrInsert(snapshotsForSteps, step, () => state.snapshot()) : (this.#state as object);
+      return state
+        ? getOrInsert(snapshotsForSteps, step, () => forReaders(state.snapshot(), this.isStrict))
+        : this.#shown;
     }
     draft.uses += 1;
-    if (draft.hasReturned && this.isStrict) return draft.state?.fields ?? (this.#state as object);
+    if (draft.hasReturned && this.isStrict) return draft.state?.forReaders() ?? this.#shown;
     const state = this.#stateOf(draft);
     if (typeof read === 'string') state.thaw(read);
     return state.fields;
