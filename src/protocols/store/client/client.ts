@@ -213,10 +213,12 @@ export class CommandClient {
     this.timeoutOf(options?.timeoutMs);
     const within = this.#mustWait(query) ? await this.#waitForFormat('query', options) : options;
     const answer = await this.#ask(query, within);
-    if (this.#mayBeTooNew(answer)) await this.#requireNewest(query, within);
-    else if (!isMalformed(answer) || within?.consistency !== 'local') return answer;
-    // The group has the newest format, but a replica that is catching up may not have reached it.
-    return this.#ask(query, { ...within, consistency: 'linearizable' });
+    // A replica that is catching up may not have reached the format of its group.
+    if (isMalformed(answer) && within?.consistency === 'local')
+      return this.query(query, { ...within, consistency: 'linearizable' });
+    if (!this.#mayBeTooNew(answer)) return answer;
+    await this.#requireNewest(query, within);
+    return this.#ask(query, within);
   }
 
   /** Returns true if the group is in this format or a later one. Only a true answer is remembered. Rejects like `query`. */

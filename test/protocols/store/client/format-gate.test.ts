@@ -87,6 +87,15 @@ test('the group answers a local read for which its replica is too far behind', a
   expect(await client.query({ kind: 'a', format: 11 }, { consistency: 'local' })).toMatchObject({ ok: false });
 });
 
+test('so it does in the middle of an upgrade', async () => {
+  const { client, world } = setUp(9);
+  expect(await client.hasFormat(9)).toBe(true);
+  world.replicaFormat = 8;
+  const ask = (format: number) => client.query({ kind: 'a', format }, { consistency: 'local' });
+  expect(await ask(9)).toEqual({ ok: true, value: 'a' });
+  await expect(ask(10)).rejects.toMatchObject({ code: 'WRONG_VERSION' });
+});
+
 test('a command that needs the newest format fails with advice in format 9', async () => {
   const { client, world } = setUp(9);
   expect([await client.hasFormat(9), await client.hasFormat(10)]).toEqual([true, false]);
