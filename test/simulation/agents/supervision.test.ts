@@ -68,6 +68,8 @@ describe('an agent', () => {
     b.agents.define('list', list);
     await a.agents.start('list', { id: 'x' });
     await a.call('x', 7, { method: 'add' });
+    // An eventual agent may lose a save that it has made just before a crash.
+    await mesh.advance(1_000);
     mesh.crash(b);
     await until(mesh, () => a.registry.lookup('x') === undefined);
     const sent = Promise.all([

@@ -19,6 +19,15 @@ loadSourcesFrom(workerData.checkout);
 const has = (file: string): boolean => namesOf(file).some((name) => existsSync(join(workerData.checkout, name)));
 if (has('src/storage/ownership.ts'))
   substitute('src/storage/ownership.ts', { ...(await import('../../../src/storage/ownership.ts')), ...ownership });
+if (has('src/storage/tree/page-budget.ts')) {
+  const { PageBudget } = await import('../../../src/storage/tree/page-budget.ts');
+  // Simulated processes share no budget, and the real machine must not size theirs.
+  const sharedPageBudget = () => new PageBudget(2 ** 31, Number.POSITIVE_INFINITY);
+  substitute('src/storage/memory-room.ts', {
+    ...(await import('../../../src/storage/memory-room.ts')),
+    sharedPageBudget,
+  });
+}
 if (has('src/storage/chunk-file.ts')) {
   substitute('src/storage/chunk-file.ts', (await import('./machine/chunk-files.ts')).chunkFiles);
   await import('./machine/quirks.ts');
