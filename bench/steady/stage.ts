@@ -2,6 +2,7 @@
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { quantile } from '../harness.ts';
+import { inParallel } from '../peers/loops.ts';
 import type { Place } from '../peers/place.ts';
 import { Deployment, type Usage } from './deployment.ts';
 import { type History, startAged } from './history.ts';
@@ -65,7 +66,8 @@ export class Stage {
   /** Gives all the same number of calls, which wake their agents and let V8 compile. Then measures them. */
   async warmAndMeasure(contenders: Contenders, job: Job, calls: number): Promise<void> {
     const deployments = Object.values(contenders).flat();
-    await Promise.all(deployments.map((deployment) => deployment.run(job.load, { calls })));
+    // All at once, groups of three would starve each other until calls time out.
+    await inParallel(deployments.length, 2, async (at) => deployments[at]?.run(job.load, { calls }));
     await this.measure(contenders, job);
   }
 
