@@ -124,6 +124,8 @@ test.each([1, 3])('deleted rows give their space back in an idle group of %i, wh
   while (executed() % 32 !== 1) await world.settled(map.set('small', Uint8Array.of(1)));
   await world.settled(Promise.all(keys.map((key) => map.delete(`k${key}`))));
   const largest = () => Math.max(...ids.map((id) => scene.diskOf(id).files.rows.bytes));
+  // A lone validator answers before the pages of its checkpoint have reached the disk.
+  await world.until(() => largest() > 1_500_000, 100);
   expect(largest()).toBeGreaterThan(1_500_000);
   await world.run(12_000);
   expect(largest()).toBeLessThan(50_000);
