@@ -31,8 +31,8 @@ export function snapshotOf(value: unknown, before?: Value, withDates = false): V
 const immutable = new WeakSet<object>();
 
 /**
- * Returns a snapshot as the application may have it. Bytes and open dates can be changed in place, which would hide a
- * later change from the comparison, so a snapshot that has any is copied.
+ * Returns a snapshot that is safe to hand out. Bytes and open dates can be changed in place, which would hide a
+ * later change from the comparison, so a snapshot that contains them is copied.
  */
 export function readOnly(value: Value, withDates: boolean): Value {
   if (!isObject(value) || immutable.has(value)) return value;

@@ -352,7 +352,7 @@ export class Memory {
     return storedState(this.#config, state as Value, this.#removed);
   }
 
-  /** Returns a snapshot of the stored form of a state that is no draft. */
+  /** Returns a snapshot of the stored form of a state outside of drafts. */
   #snapshot(state: unknown): Value {
     return snapshotOf(this.#stored(state), this.#saved ?? this.record?.snapshot);
   }
