@@ -20,9 +20,9 @@ async function aged(stage: Stage): Promise<void> {
   const stores = { new: await stage.start('new'), aged: old, agedEager: await stage.start('aged', { eager: true }) };
   console.error('  waiting for the end of the sweep that follows a start');
   await Promise.all([...old, ...stores.agedEager].map((one) => one.settle()));
-  await stage.warmAndMeasure(stores, { load, unit, length: 3 }, 2 * agents.count);
+  await stage.warmAndMeasure(stores, { load, unit, length: 3 }, 6 * agents.count);
   for (const one of old) stage.set(one, 'agedCpuRatio', stage.get(one, 'agedCpuMs') / stage.get(one, 'newCpuMs'));
-  await stage.warmAndMeasure({ agedClient: old }, { load: { ...load, isFromClient: true }, unit }, agents.count / 2);
+  await stage.warmAndMeasure({ agedClient: old }, { load: { ...load, isFromClient: true }, unit }, 2 * agents.count);
   await stage.warmAndMeasure({ agedKeyed: old }, { load: { ...load, keyedShare: 1 }, unit }, agents.count / 2);
 }
 

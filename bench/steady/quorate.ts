@@ -93,16 +93,21 @@ async function openToClients(checkout: string, mesh: Quorate.Mesh): Promise<stri
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   serveClients(mesh, { server });
-  const limits = { requestsPerSecond: 1e6 };
+  const limits = { requestsPerSecond: 1e6, connections: 1_000 };
   const token = await mesh.access.grant({ subject: 'bench', agents: [{ prefix: 'account/' }], limits });
   return JSON.stringify({ url: `ws://127.0.0.1:${(server.address() as AddressInfo).port}`, token });
 }
 
 async function connect({ checkout }: Setup, clientAddress: string): Promise<Call> {
   const { url, token } = JSON.parse(clientAddress);
-  const client = (await load<typeof Client>(checkout, 'client')).connect(url, { token });
-  return (key, method, input, idempotencyKey) =>
-    client.call<number>(`account/${key}`, input, { method, ...(idempotencyKey !== undefined && { idempotencyKey }) });
+  const library = await load<typeof Client>(checkout, 'client');
+  // Each caller has a connection, as each user has. A node takes one request of a connection in each turn of its loop.
+  const idle: ReturnType<typeof library.connect>[] = [];
+  return (key, method, input, idempotencyKey) => {
+    const client = idle.pop() ?? library.connect(url, { token });
+    const options = { method, ...(idempotencyKey !== undefined && { idempotencyKey }) };
+    return client.call<number>(`account/${key}`, input, options).finally(() => idle.push(client));
+  };
 }
 
 if (import.meta.main) {
