@@ -5,12 +5,13 @@ import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { relayedAddress, relayOf, throughRelay } from '../../../src/base/identity/relayed-address.ts';
-import { realClock, realRng } from '../../../src/base/runtime/clock.ts';
+import { realRng } from '../../../src/base/runtime/clock.ts';
 import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
 import type { Libp2pNetworkOptions } from '../../../src/p2p/libp2p/network-options.ts';
 import { Relays } from '../../../src/p2p/libp2p/relays.ts';
 import type { Sessions } from '../../../src/p2p/libp2p/sessions.ts';
 import type { Channel, NetworkEvents } from '../../../src/p2p/network.ts';
+import { ManualClock } from '../../manual-clock.ts';
 import { pollUntil } from '../../mesh/poll.ts';
 
 const timeoutMs = 60_000;
@@ -193,7 +194,7 @@ function visited() {
   let onChannel: ((channel: Channel) => void) | undefined;
   new Relays({
     self: createIdentity().id,
-    clock: { ...realClock, now: () => 0 },
+    clock: new ManualClock(),
     rng: realRng,
     sessions: { isConnected: () => false, all: [] } as Partial<Sessions> as Sessions,
     isRelay: false,
