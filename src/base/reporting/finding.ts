@@ -9,7 +9,8 @@ export interface Finding {
    * The checks of stored data are `storage` (80 % of the quota is in use), `retention` (ended work was dropped early in
    * the last hour), `disk` (this node's), `disks` (those of validators), `values` (large values are missing here),
    * `damage` (found in the last day), `archive`, `writer` (whether this mesh is the archive's current one),
-   * `lease`, and `upgrade`. Those of a hybrid node's zone begin with `zone`, and all of a cluster node's home with `home`.
+   * `erasure` (overwritten data of an agent cannot be removed), `lease`, and `upgrade`.
+   * Those of a hybrid node's zone begin with `zone`, and all of a cluster node's home with `home`.
    *
    * Cluster nodes also report other homes, and stay ready: `offline` names the edge sites that cannot be reached, and
    * `homes` the worst problem of any other. `home hosts` and `zone hosts` name kinds that have agents but no host there.

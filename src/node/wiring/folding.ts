@@ -4,12 +4,12 @@ import { StateFolder } from '../../agents/shared/states/folder.ts';
 import { watchPatchReaders } from '../../migrate/patch-readers.ts';
 import { type Home, servedBy } from '../../work/homes/homes.ts';
 import { defineService } from '../service.ts';
-import type { Needs, Parts } from '../service-parts.ts';
+import type { Needs } from '../service-parts.ts';
 
 export const foldingService = defineService({
   name: 'folding of states',
   logsAs: 'agents',
-  start({ lifecycle }, { platform, homes }: Needs<'platform' | 'homes'>): Pick<Parts, 'allReadPatches'> {
+  start({ lifecycle }, { platform, homes }: Needs<'platform' | 'homes'>) {
     const folders = new Map<Home, StateFolder>();
     let hasStopped = false;
     const allReadPatches = watchPatchReaders(platform.membership, () => {
@@ -33,6 +33,11 @@ export const foldingService = defineService({
       home.onRoleChange?.(() => update(home));
       update(home);
     }
-    return { allReadPatches };
+    return { allReadPatches, folders };
   },
+  findings: ({ folders }) =>
+    folders
+      .values()
+      .flatMap((folder) => folder.findings())
+      .take(1),
 });

@@ -4,15 +4,29 @@
  */
 import * as v from 'valibot';
 import { reportUnless } from '../../../base/catching.ts';
+import { messageOf } from '../../../base/errors.ts';
+import { type Finding, warn } from '../../../base/reporting/finding.ts';
+import { printable } from '../../../base/reporting/printable.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { isExpected, isReleased, type Store, unwrap } from '../../../protocols/store/store.ts';
 import { chainsSchema, foldRequestSchema } from './commands.ts';
-import { foldTopic } from './patch-rows.ts';
+import { askAgainMs, foldTopic } from './patch-rows.ts';
 import { loadState } from './reading.ts';
 import { encodeState } from './state-store.ts';
 
 /** Folds that run together share commits. Each holds a state in memory. */
 const maxFolding = 8;
+/** Health names a fold that has been failing for this long. Milliseconds. */
+const reportedAfterMs = 60_000;
+/** A fold that is still needed fails again within this time. Otherwise another base has ended the need. */
+const repeatedWithinMs = 2 * askAgainMs;
+
+interface FailingFold {
+  readonly id: AgentId;
+  readonly since: number;
+  readonly lastAt: number;
+  readonly why: string;
+}
 
 export class StateFolder {
   readonly #store: Store;
@@ -21,6 +35,8 @@ export class StateFolder {
   readonly #folding = new Set<AgentId>();
   readonly #stopping = new AbortController();
   readonly #unsubscribe: () => void;
+  /** One failing fold is followed, which is enough for health. */
+  #failing: FailingFold | undefined;
 
   constructor(store: Store) {
     this.#store = store;
@@ -37,6 +53,13 @@ export class StateFolder {
   /** Folds all states now, without waiting to be asked. */
   foldAll(): void {
     this.#addAll().catch(this.#reporter('listing the patched states of agents'));
+  }
+
+  findings(): Finding[] {
+    const failing = this.#stillFailing();
+    if (failing === undefined || failing.lastAt - failing.since < reportedAfterMs) return [];
+    const found = `the state of agent '${failing.id}' cannot be rewritten, so its overwritten data stays on disk`;
+    return [warn('erasure', printable(found), printable(`It is tried again until this is mended: ${failing.why}`))];
   }
 
   stop(): void {
@@ -64,7 +87,7 @@ export class StateFolder {
       this.#waiting.delete(id);
       this.#folding.add(id);
       void this.#fold(id, savedAt)
-        .catch(this.#reporter(`folding the state of agent ${id}`))
+        .catch((error: unknown) => this.#onFailure(id, error))
         .then(() => {
           this.#folding.delete(id);
           this.#work();
@@ -81,6 +104,18 @@ export class StateFolder {
     const answer = await client.submit(command, { signal, need: 'open' });
     // With a conflict, another base came first, or more validators have to offer this one.
     if (!answer.ok && answer.code !== 'CONFLICT') unwrap(answer);
+  }
+
+  #onFailure(id: AgentId, error: unknown): void {
+    this.#reporter(`folding the state of agent ${id}`)(error);
+    const now = this.#store.clock.now();
+    const followed = this.#stillFailing() ?? { id, since: now };
+    if (followed.id === id && !isReleased(error)) this.#failing = { ...followed, lastAt: now, why: messageOf(error) };
+  }
+
+  #stillFailing(): FailingFold | undefined {
+    const failing = this.#failing;
+    return failing !== undefined && this.#store.clock.now() - failing.lastAt < repeatedWithinMs ? failing : undefined;
   }
 
   #reporter(where: string): (error: unknown) => undefined {

@@ -25,7 +25,7 @@ export const maxChainWeight = 64 * 1024;
 export const weightOf = (patch: Uint8Array): number => valueBytes(patch) + 256;
 /** What a patch overwrites stays stored until the fold. Erasure has this much time to spare (`storage/erasure.ts`). */
 export const foldAfterMs = 2 * 60_000;
-const askAgainMs = 30_000;
+export const askAgainMs = 30_000;
 
 /** Its events are [id, the save to fold up to, the validator that is asked]. Without a validator, all are asked. */
 export const foldTopic = 'states/fold';

@@ -3,13 +3,14 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { HostsReducer } from '../../../../src/agents/shared/guard/reducer.ts';
 import { AgentRecords, type TakeOptions } from '../../../../src/agents/shared/states/agent-records.ts';
 import { StateFolder } from '../../../../src/agents/shared/states/folder.ts';
-import { foldAfterMs } from '../../../../src/agents/shared/states/patch-rows.ts';
+import { askAgainMs, foldAfterMs } from '../../../../src/agents/shared/states/patch-rows.ts';
 import { growthBetween, maxPatchedBytes } from '../../../../src/agents/shared/states/patching.ts';
 import { StatesReducer } from '../../../../src/agents/shared/states/reducer.ts';
 import { deletionMs } from '../../../../src/agents/shared/states/saves.ts';
 import { descend } from '../../../../src/agents/shared/states/version-vector.ts';
 import { encodeLarge, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { snapshotOf } from '../../../../src/base/encoding/snapshot.ts';
+import { QuorateError } from '../../../../src/base/errors.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';
@@ -155,6 +156,20 @@ it('asks again for a fold that nobody has heard of, and then stores a rarely sav
   expect(await lastPatch()).toBeUndefined();
   await record.save(book(2));
   expect(await lastPatch()).toBeUndefined();
+});
+
+it('names a fold that keeps failing, until the state is folded', async () => {
+  const { validator, folder, pass, lastPatch } = await patchedScene();
+  const submit = vi.spyOn(validator.client, 'submit').mockRejectedValue(new QuorateError('NO_QUORUM', 'No upload.'));
+  await pass(foldAfterMs);
+  expect([submit.mock.calls.length, folder.findings()]).toEqual([1, []]);
+  for (let asked = 0; asked < 3; asked++) await pass(askAgainMs);
+  expect(folder.findings()).toMatchObject([
+    { check: 'erasure', found: expect.stringContaining(id), advice: expect.stringContaining('No upload.') },
+  ]);
+  submit.mockRestore();
+  await pass(2 * askAgainMs);
+  expect([await lastPatch(), folder.findings()]).toEqual([undefined, []]);
 });
 
 it('merges a patched state with an eventual save that conflicts, and replaces both', async () => {
