@@ -6,15 +6,16 @@ const steering = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
 
 /** Returns the text as one line, with readable ids, and with control characters and line breaks escaped as `\u{…}`. */
 export function printable(text: string): string {
-  return withReadableIds(text).replace(steering, escaped);
+  return withReadableIds(text).replace(steering, escapedCharacter);
 }
 
 /** Escapes like `printable`, but keeps line breaks and tabs. */
 export function printableLines(text: string): string {
   const lines = text.replaceAll('\r\n', '\n');
-  return lines.replace(steering, (found) => (found === '\n' || found === '\t' ? found : escaped(found)));
+  return lines.replace(steering, (found) => (found === '\n' || found === '\t' ? found : escapedCharacter(found)));
 }
 
-const escaped = (character: string): string => `\\u{${(character.codePointAt(0) as number).toString(16)}}`;
+export const escapedCharacter = (character: string): string =>
+  `\\u{${(character.codePointAt(0) as number).toString(16)}}`;
 
 export const withoutStop = (text: string): string => text.replace(/\.$/, '');
