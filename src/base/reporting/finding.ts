@@ -26,6 +26,9 @@ export interface Finding {
    * `link` says why a site has no link. A hub has `clones` for a day after it has refused a copy of a site's disk, and
    * `links` while no node accepts links. It has no finding for a site that is off. All these nodes stay ready.
    *
+   * `failures` names runs that have failed on this node in the last five minutes, apart from routine refusals. `retries`
+   * names a step that has been failing for a minute. Validators have `backlog` while a queue of runs keeps growing.
+   *
    * `load` says that hundreds of new durable calls have been waiting for seconds. The node stays ready.
    *
    * The validators of a home that sends messages to others have `channels` (a message has waited for 30 s) and `losses`
@@ -49,6 +52,8 @@ export interface Finding {
   readonly advice?: string;
   /** Set if this problem makes the node not ready for work. */
   readonly unready?: true;
+  /** For `failures`, `retries` and `backlog`: the kind of agents or the workflow that is hit hardest. */
+  readonly about?: { readonly sort: 'kind' | 'workflow'; readonly name: string };
   /** When the condition began, in milliseconds since 1970. Absent for a one-time check. */
   readonly since?: number;
 }
