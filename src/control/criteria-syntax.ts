@@ -2,7 +2,9 @@
  * Parses criteria from the command line: `capabilities=index-text zone=eu-1,eu-2 'capacity.cpu>=0.5'`. An agent must
  * match every term, and a list matches any of its values. A single JSON argument can express other criteria.
  */
+
 import { QuorateError } from '../base/errors.ts';
+import { operatorSymbols, readTerm } from '../base/terms.ts';
 import type { Value } from '../base/value.ts';
 import type { Mesh } from '../node/mesh.ts';
 import { jsonFault } from './json-faults.ts';
@@ -10,40 +12,21 @@ import { readValue } from './json-form.ts';
 
 type Criteria = NonNullable<Parameters<Mesh['registry']['query']>[0]>;
 
-const operatorNames = {
-  '=': 'eq',
-  '!=': 'neq',
-  '>': 'gt',
-  '>=': 'gte',
-  '<': 'lt',
-  '<=': 'lte',
-  '~': 'contains',
-} as const;
-const term = /^([\w.$-]+?)(!=|>=|<=|=|>|<|~)(.*)$/s;
-/** Alternative names for fields. */
-const aliases = new Map([['capability', 'capabilities']]);
-
 /** Returns undefined for no terms at all. Throws `INVALID_CRITERIA` for a term that is not valid. */
 export function parseTerms(terms: readonly string[]): Criteria | undefined {
   if (terms.length === 0) return undefined;
   if (terms.length === 1 && /^\s*[[{]/.test(terms[0] as string)) return parseJson(terms[0] as string);
   const criteria: Record<string, unknown> = {};
   for (const text of terms) {
-    const [, path, symbol, typed] = term.exec(text) ?? [];
-    if (path === undefined || symbol === undefined || typed === undefined) {
+    const term = readTerm(text);
+    if (term === undefined) {
       throw new QuorateError(
         'INVALID_CRITERIA',
-        `'${text}' is not a valid term. Terms look like capabilities=summarise, zone=eu-1,eu-2, capacity.cpu>=0.5 (operators: ${Object.keys(operatorNames).join(' ')}); or give one JSON object.`,
+        `'${text}' is not a valid term. Terms look like capabilities=summarise, zone=eu-1,eu-2, capacity.cpu>=0.5 (operators: ${operatorSymbols}); or give one JSON object.`,
         { term: text },
       );
     }
-    const [first, ...rest] = path.split('.') as [string, ...string[]];
-    addTerm(
-      criteria,
-      [aliases.get(first) ?? first, ...rest],
-      operatorNames[symbol as keyof typeof operatorNames],
-      typed,
-    );
+    addTerm(criteria, term.path.split('.'), term.operator, term.typed);
   }
   return criteria as Criteria;
 }

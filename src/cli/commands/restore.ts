@@ -7,12 +7,12 @@ import { printableLines } from '../../base/reporting/printable.ts';
 import { argument, flag, oneOf, option, text } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import { given, type Input } from '../../control/operation.ts';
+import { moment } from '../../control/selector.ts';
 import { problemWithArchiveUrl } from '../../storage/archive-url.ts';
 import { type CommandContext, command } from '../command.ts';
 import { encryptionKeyFile, keyIn } from '../encryption-key.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { asFile } from '../input.ts';
-import { moment } from '../times.ts';
 import { describeRecovery, homeFlags, machineModules, machinesIn, namesOfHomes, startLine } from './backup.ts';
 
 const ofArchive = {

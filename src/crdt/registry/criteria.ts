@@ -84,13 +84,21 @@ const isOperator = (name: unknown): name is Operator => (operators as readonly u
 
 const noTests: readonly Test[] = [];
 
+interface Compilation {
+  readonly tests: Test[];
+  readonly problems: string[];
+  /** Returns why a path names no field. */
+  readonly problemOf: (path: Path) => string | undefined;
+}
+
 /** Compiles criteria into tests. Throws `INVALID_CRITERIA`, which lists every problem. */
-export function compileCriteria(criteria: unknown): readonly Test[] {
+export function compileCriteria(criteria: unknown, problemOf = fieldProblem): readonly Test[] {
   if (criteria === undefined) return noTests;
   const tests: Test[] = [];
   const problems: string[] = [];
-  if (Array.isArray(criteria)) compileTuples(criteria, tests, problems);
-  else if (isPlainObject(criteria)) compileObject(criteria, [], tests, problems);
+  const into = { tests, problems, problemOf };
+  if (Array.isArray(criteria)) compileTuples(criteria, into);
+  else if (isPlainObject(criteria)) compileObject(criteria, [], into);
   else problems.push('they must be an object of fields or a list of [path, value, operator]');
   if (tests.length > maxTests) problems.push(`there are ${tests.length} conditions, at most ${maxTests} are allowed`);
   if (problems.length > 0) throw invalidCriteria(problems);
@@ -101,50 +109,51 @@ export function invalidCriteria(problems: readonly string[]): QuorateError {
   return new QuorateError('INVALID_CRITERIA', `These criteria cannot be used: ${problems.join('; ')}.`, { problems });
 }
 
-function compileTuples(criteria: readonly unknown[], tests: Test[], problems: string[]): void {
+function compileTuples(criteria: readonly unknown[], into: Compilation): void {
   criteria.forEach((criterion, at) => {
     if (!Array.isArray(criterion) || criterion.length !== 3) {
       const hint = typeof criterion === 'string' ? '; a single criterion goes into a list of its own' : '';
-      problems.push(`criterion ${at} must be a list [path, value, operator]${hint}`);
+      into.problems.push(`criterion ${at} must be a list [path, value, operator]${hint}`);
       return;
     }
     const [given, value, op] = criterion as [unknown, Value, unknown];
     const path = compilePath(given);
-    if (path === undefined) problems.push(`criterion ${at} has no path: it must be a dotted string or a list of keys`);
-    if (!isOperator(op)) problems.push(`criterion ${at} has the unknown operator ${quote(op)}`);
-    if (path !== undefined && isOperator(op)) addTest(path, op, value, tests, problems);
+    if (path === undefined)
+      into.problems.push(`criterion ${at} has no path: it must be a dotted string or a list of keys`);
+    if (!isOperator(op)) into.problems.push(`criterion ${at} has the unknown operator ${quote(op)}`);
+    if (path !== undefined && isOperator(op)) addTest(path, op, value, into);
   });
 }
 
-function compileObject(criteria: Record<string, unknown>, prefix: Path, tests: Test[], problems: string[]): void {
+function compileObject(criteria: Record<string, unknown>, prefix: Path, into: Compilation): void {
   for (const field of Object.keys(criteria)) {
-    if (tests.length > maxTests) return;
+    if (into.tests.length > maxTests) return;
     const value = criteria[field];
     const own = field.includes('.') ? compilePath(field) : [field];
     if (own === undefined || field === '') {
-      problems.push(`${quote(field)} is not a valid path`);
+      into.problems.push(`${quote(field)} is not a valid path`);
       continue;
     }
     const path = prefix.length === 0 ? own : [...prefix, ...own];
-    if (typeof value === 'string') addTest(path, 'match', value, tests, problems);
-    else if (Array.isArray(value)) addTest(path, 'in', value, tests, problems);
-    else if (isPlainObject(value)) compileNested(value, path, tests, problems);
-    else addTest(path, 'match', value as Value, tests, problems);
+    if (typeof value === 'string') addTest(path, 'match', value, into);
+    else if (Array.isArray(value)) addTest(path, 'in', value, into);
+    else if (isPlainObject(value)) compileNested(value, path, into);
+    else addTest(path, 'match', value as Value, into);
   }
 }
 
-function compileNested(value: Record<string, unknown>, path: Path, tests: Test[], problems: string[]): void {
+function compileNested(value: Record<string, unknown>, path: Path, into: Compilation): void {
   const keys = Object.keys(value);
   const found = keys.filter(isOperator);
   const where = path.join('.');
-  if (keys.length === 0) problems.push(`${where} has an empty condition; leave the field out`);
-  else if (path.length > maxPathLength) problems.push(`${where} nests too deep`);
-  else if (found.length === 0) compileObject(value, path, tests, problems);
+  if (keys.length === 0) into.problems.push(`${where} has an empty condition; leave the field out`);
+  else if (path.length > maxPathLength) into.problems.push(`${where} nests too deep`);
+  else if (found.length === 0) compileObject(value, path, into);
   else if (found.length === keys.length) {
-    for (const op of found) addTest(path, op, value[op] as Value, tests, problems);
+    for (const op of found) addTest(path, op, value[op] as Value, into);
   } else {
     const unknown = keys.filter((key) => !isOperator(key)).map(quote);
-    problems.push(`${where} mixes operators with ${unknown.join(', ')}, which is not an operator`);
+    into.problems.push(`${where} mixes operators with ${unknown.join(', ')}, which is not an operator`);
   }
 }
 
@@ -155,10 +164,10 @@ export function compilePath(path: unknown): Path | undefined {
   return keys.every((key) => typeof key === 'string' && key !== '') ? (keys as string[]) : undefined;
 }
 
-function addTest(path: Path, op: TestOperator, value: Value, tests: Test[], problems: string[]): void {
-  const problem = fieldProblem(path) ?? valueProblem(op, value);
-  if (problem === undefined) tests.push(makeTest(path, op, value));
-  else problems.push(`${path.join('.')} ${problem}`);
+function addTest(path: Path, op: TestOperator, value: Value, into: Compilation): void {
+  const problem = into.problemOf(path) ?? valueProblem(op, value);
+  if (problem === undefined) into.tests.push(makeTest(path, op, value));
+  else into.problems.push(`${path.join('.')} ${problem}`);
 }
 
 /** Returns a problem if the path does not start at a field of a record. Such a path could never find a value. */
@@ -224,7 +233,7 @@ function indexedTest(field: IndexedField, keys: readonly string[]): (record: Age
 }
 
 /** Returns the value at `path`, or undefined if there is none. Follows only own properties. */
-export function readPath(record: AgentRecord, path: Path): Value {
+export function readPath(record: object, path: Path): Value {
   let value: unknown = record;
   for (const key of path) {
     if (typeof value !== 'object' || value === null || !Object.hasOwn(value, key)) return undefined;
@@ -233,7 +242,8 @@ export function readPath(record: AgentRecord, path: Path): Value {
   return value as Value;
 }
 
-function fieldTest(op: TestOperator, value: Value): (field: Value) => boolean {
+/** The validators filter runs with this, so its results for plain values are part of the agreed format. */
+export function fieldTest(op: TestOperator, value: Value): (field: Value) => boolean {
   if (op !== 'in' && op !== 'notIn') return (field) => applyOperator(op, field, value);
   const isIn = oneOf(value as readonly Value[]);
   return op === 'in' ? isIn : (field) => !isIn(field);

@@ -1,0 +1,111 @@
+/** The public types of `workflows.select` and `agents.select`. */
+
+import type { Value } from '../../base/value.ts';
+import type { Operator } from '../../crdt/registry/criteria.ts';
+import type { AcrossHomes } from '../homes/listing-options.ts';
+
+/**
+ * Which runs or agents to select. All conditions must hold.
+ *
+ * - A text has terms between spaces: `kind=payment state=failed since=1h`. The term `all` selects everything.
+ * - An object has the form of `Criteria`: `{ kind: 'payment', depth: { gte: 3 } }`.
+ * - A list may mix single terms, objects and `[path, value, operator]`.
+ */
+export type Where =
+  | string
+  | { readonly [field: string]: Value }
+  | readonly (
+      | string
+      | { readonly [field: string]: Value }
+      | readonly [path: string | readonly string[], value: Value, op: Operator]
+    )[];
+
+export interface ScanOptions extends AcrossHomes {
+  /** Goes on behind a cursor: the result of `start`, or the `next` of a page. */
+  readonly after?: string | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** How long each read from the validators may take, in milliseconds. Default: that of `coordination`. */
+  readonly timeoutMs?: number | undefined;
+}
+
+export interface SelectionPageOptions extends ScanOptions {
+  /** The most items in the page, up to 1,000. Default 100. */
+  readonly limit?: number | undefined;
+}
+
+export interface SelectionPage<Item> {
+  readonly items: readonly Item[];
+  /** Set if more may match: pass it as `after`. A long scan ends a page early, so even an empty one may have it. */
+  readonly next: string | undefined;
+}
+
+export interface SelectionCountOptions extends ScanOptions {
+  /** The fields whose values make the groups. Default: no groups. */
+  readonly by?: readonly string[] | undefined;
+  /** The most groups in the result, up to 1,000. Default 100. */
+  readonly limit?: number | undefined;
+}
+
+export interface SelectionGroup {
+  /** The value of each field of `by`, or null where it has none. */
+  readonly values: { readonly [field: string]: Value };
+  readonly count: number;
+  /** The id of one member. Of runs, it is the one that has changed last. */
+  readonly example: string;
+  /** For runs: when that one has changed. */
+  readonly latestAt: number | undefined;
+}
+
+export interface SelectionCount {
+  readonly total: number;
+  /** The largest first. */
+  readonly groups: readonly SelectionGroup[];
+  /** With `by`: how many of `total` are counted in none of `groups`. */
+  readonly others: number;
+  /** False if there were too many groups to hold. A group may then have more members among `others`. */
+  readonly isExact: boolean;
+}
+
+/**
+ * The runs or agents that match some conditions. It holds no items: each use reads them anew, in small pages. Its
+ * methods reject with `NO_QUORUM` if a home does not answer, and with `INVALID_CRITERIA` for a name that looks mistyped.
+ */
+export interface Selection<Item, PageOptions = SelectionPageOptions> extends AsyncIterable<Item> {
+  /** The conditions as plain data, with fixed times. They mean the same later, and on any node. */
+  readonly where: Where;
+  /** Resolves with a cursor before the first item. Runs that begin later are in no page or count that follows from it. */
+  start(options?: Omit<ScanOptions, 'after'>): Promise<string>;
+  page(options?: PageOptions): Promise<SelectionPage<Item>>;
+  count(options?: SelectionCountOptions): Promise<SelectionCount>;
+}
+
+export interface RunPageOptions extends SelectionPageOptions {
+  /** Default: the newest first. */
+  readonly oldestFirst?: boolean | undefined;
+}
+
+/** The fields of a run that terms can name, besides its `id`, `workflow`, `state`, `startedAt` and `endedAt`. */
+export interface RunFields {
+  /** These three are set for the call of an agent, and not for its children. */
+  readonly agent: string | undefined;
+  readonly kind: string | undefined;
+  readonly action: string | undefined;
+  /** The user for whom the run works. */
+  readonly subject: string | undefined;
+  /** The error of a failed run, without the ids and numbers in which like failures differ. */
+  readonly error: string | undefined;
+  readonly release: string | undefined;
+  /** The id of the run that began its chain. */
+  readonly origin: string;
+  readonly depth: number;
+  /** That of the root is ''. */
+  readonly home: string;
+  /** The end of the run, or the latest event of an open one. `since` and `until` compare this. */
+  readonly changedAt: number;
+  readonly open: boolean;
+  readonly owed: boolean;
+  /** It has been run again. */
+  readonly rerun: boolean;
+  /** Another run has started it with `flow.child`. */
+  readonly child: boolean;
+}
