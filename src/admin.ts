@@ -5,6 +5,7 @@
 
 export type { AgentState, AgentStatus, RebalanceOptions } from './agents/api/agents.ts';
 export type { Placement, Rebalancing } from './agents/api/placement.ts';
+export type { LoggedOperation } from './base/access/attribution.ts';
 export type { Finding, NodeHealth } from './base/reporting/finding.ts';
 export { type ControlOptions, type ControlServer, serveControl } from './control/server.ts';
 export {
@@ -69,5 +70,6 @@ export type {
   VariableExplanation,
   VariableStatus,
 } from './protocols/variables/variables.ts';
+export type { OperationsLog } from './work/operations-log/operations-log.ts';
 export type { OutboxEntry } from './work/outbox/outbox.ts';
 export type { WorkflowEvent } from './work/workflows/workflows.ts';

@@ -2,6 +2,7 @@
 
 import * as v from 'valibot';
 import { text as textUpTo } from '../base/checks/arguments.ts';
+import { attributionOptions } from '../base/checks/attribution.ts';
 import { encodeHeld } from '../base/encoding/codec.ts';
 import { QuorateError } from '../base/errors.ts';
 import { checkAgentId } from '../crdt/registry/record.ts';
@@ -37,8 +38,8 @@ export const inspectArguments = v.object({
 });
 const rangeArguments = v.object({ kind: kindName, ...prefixArguments.entries });
 const keepDocuments = v.optional(v.boolean('must be true or false'));
-export const deleteArguments = v.object({ ...stopArguments.entries, keepDocuments });
-export const deleteAllArguments = v.object({ ...rangeArguments.entries, keepDocuments });
+export const deleteArguments = v.object({ ...stopArguments.entries, ...attributionOptions, keepDocuments });
+export const deleteAllArguments = v.object({ ...rangeArguments.entries, ...attributionOptions, keepDocuments });
 export const allArguments = v.object({ ...rangeArguments.entries, after: v.optional(textUpTo(256)), ...acrossHomes });
 /**
  * The input of an agent. More is refused with `PAYLOAD_TOO_LARGE`.

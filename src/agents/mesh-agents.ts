@@ -3,6 +3,7 @@
  * know nothing of each other but the functions that the constructor gives them.
  */
 
+import { unlogged } from '../base/access/attribution.ts';
 import { reportUnless } from '../base/catching.ts';
 import { checkCall } from '../base/checks/arguments.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -18,6 +19,7 @@ import type { AgentManager } from '../protocols/messaging/managed-agents.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { NamedValue } from '../protocols/replication/feed-journal.ts';
 import { acrossLink, needsRoot } from '../work/homes/across-link.ts';
+import type { OperationsLog } from '../work/operations-log/operations-log.ts';
 import { isAgentDefinition } from '../work/workflows/agent-definition.ts';
 import { agentNamed } from '../work/workflows/agent-named.ts';
 import type { HomeWorkflows } from '../work/workflows/home-workflows.ts';
@@ -84,6 +86,7 @@ type Joints = 'hosts' | 'kinds' | 'startChild' | 'attachRunner' | 'mayWake' | 'i
 
 export interface MeshAgentsParts extends Omit<HostedKindsParts & DurableAgentsParts & SupervisedAgentsParts, Joints> {
   readonly rng: Rng;
+  readonly operationsLog: OperationsLog;
   readonly infrastructure: Infrastructure;
 }
 
@@ -273,7 +276,11 @@ export class MeshAgents implements Agents {
   async delete(id: AgentId, given: WaitOptions & DeleteAgentOptions = {}): Promise<boolean> {
     checkCall('delete', deleteArguments, given, { id });
     this.#require(id);
-    return deleteAgent(this.#deletion, id, given);
+    const { by, reason, ...options } = given;
+    const hasExisted = await deleteAgent(this.#deletion, id, options);
+    if (hasExisted && !(unlogged in given))
+      await this.#parts.operationsLog.record({ verb: 'agents delete', target: id, by, reason });
+    return hasExisted;
   }
 
   async *all(kind: string, options: Parameters<Agents['all']>[1] = {}): AsyncGenerator<KeyedAgent, void> {
@@ -302,8 +309,17 @@ export class MeshAgents implements Agents {
   }
 
   async deleteAll(kind: string, options: KeyRange & DeleteAgentOptions = {}): Promise<number> {
-    const { prefix: keys, signal, keepDocuments } = checkCall('deleteAll', deleteAllArguments, options, { kind });
-    return deleteAgents(this.#deletion, kind, `${kind}/${keys}`, { keepDocuments, ...(signal && { signal }) });
+    const {
+      prefix: keys,
+      signal,
+      keepDocuments,
+      by,
+      reason,
+    } = checkCall('deleteAll', deleteAllArguments, options, { kind });
+    const prefix = `${kind}/${keys}`;
+    const count = await deleteAgents(this.#deletion, kind, prefix, { keepDocuments, ...(signal && { signal }) });
+    if (count > 0) await this.#parts.operationsLog.record({ verb: 'agents delete all', target: prefix, by, reason });
+    return count;
   }
 
   async *saved(options: SavedOptions = {}): AsyncGenerator<SavedAgent, void> {

@@ -33,6 +33,10 @@ export interface OperationContext {
   readonly client?: Principal | undefined;
   /** The step of a link's peer that has sent this, and may send it again. */
   readonly dependent?: Dependent | undefined;
+  /** Who asks. The control socket and the dashboard set it, and an operation that is `attributed` always gets it. */
+  readonly operator?: string | undefined;
+  /** The value of `--reason`, for an operation that is `attributed`. */
+  readonly reason?: string | undefined;
   /** The value of `--scope`, for an operation that has it. */
   readonly scope?: 'cluster' | 'home' | 'zone' | undefined;
 }

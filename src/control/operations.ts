@@ -7,6 +7,7 @@ import { QuorateError } from '../base/errors.ts';
 import { featureGroups } from '../features/operations.ts';
 import type { Mesh } from '../node/mesh.ts';
 import type { CommandGroup } from './command-group.ts';
+import { withLog } from './logged-operations.ts';
 import { checkInput, type Operation, type OperationContext } from './operation.ts';
 import { access } from './operations/access.ts';
 import { agents, agentsList } from './operations/agents.ts';
@@ -26,6 +27,7 @@ import { infrastructure } from './operations/infrastructure.ts';
 import { keyedAgents } from './operations/keyed-agents.ts';
 import { leases } from './operations/leases.ts';
 import { locks } from './operations/locks.ts';
+import { log } from './operations/log.ts';
 import { endMember, members } from './operations/members.ts';
 import { outbox } from './operations/outbox.ts';
 import { proposals } from './operations/proposals.ts';
@@ -51,9 +53,8 @@ import { workflows } from './operations/workflows.ts';
 const ofFeatures = (section: CommandGroup['section']): Operation[] =>
   featureGroups.flatMap((group) => (group.section === section ? group.operations : []));
 
-/** The operations, grouped and ordered as in `quorate --help`. */
-export const operationsByHeading: Readonly<Record<string, readonly Operation[]>> = {
-  'Projects and nodes:': [status, doctor, drain, outbox],
+const declared: Readonly<Record<string, readonly Operation[]>> = {
+  'Projects and nodes:': [status, doctor, log, drain, outbox],
   'The mesh and its agents:': [
     top,
     members,
@@ -94,6 +95,11 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     readState,
   ],
 };
+
+/** The operations, grouped and ordered as in `quorate --help`. */
+export const operationsByHeading: typeof declared = Object.fromEntries(
+  Object.entries(declared).map(([heading, all]) => [heading, all.map(withLog)]),
+);
 
 /** The descriptions of the command groups. */
 export const groups: Readonly<Record<string, string>> = {

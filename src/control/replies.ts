@@ -208,9 +208,22 @@ const runEvent = named(
   'RunEvent',
   v.object({ at: time, what: text, node: text, name: maybeText, tries: v.optional(whole), value, omittedBytes }),
 );
+const loggedOperation = v.object({
+  at: time,
+  node: text,
+  verb: text,
+  target: text,
+  by: v.optional(text),
+  reason: v.optional(text),
+});
 export const runWithHistory = named(
   'RunWithHistory',
-  v.object({ ...runFields, error: v.optional(thrown), history: list(runEvent) }),
+  v.object({
+    ...runFields,
+    error: v.optional(thrown),
+    history: list(runEvent),
+    operations: v.optional(list(loggedOperation)),
+  }),
 );
 export const runInput = v.object({ input: value, omittedBytes });
 export const result = v.object({ result: value });

@@ -20,6 +20,7 @@ import { controlDirectory, linkTo, socketPath } from './directory.ts';
 import { type Facts, gatherFacts } from './facts.ts';
 import { type Listener, listenAt } from './listener.ts';
 import type { ask } from './operations.ts';
+import { userName } from './user-name.ts';
 import {
   asClientFrame,
   asWireError,
@@ -282,7 +283,8 @@ class ControlConnection {
 
   async #answer(id: number, op: string, input: Value, signal: AbortSignal): Promise<void> {
     const { mesh, facts, ask } = this.#served;
-    const answers = ask(mesh, op, input, { facts, signal });
+    // Only the node's own user can open the socket.
+    const answers = ask(mesh, op, input, { facts, signal, operator: userName() });
     try {
       for (;;) {
         // An operation that ignores its signal must not keep the request open.

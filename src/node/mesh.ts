@@ -26,6 +26,7 @@ import type { Messaging } from '../protocols/messaging/messaging.ts';
 import type { AgentRef } from '../protocols/messaging/ref.ts';
 import type { Registry } from '../protocols/registry/registry.ts';
 import type { Variables } from '../protocols/variables/variables.ts';
+import type { OperationsLog } from '../work/operations-log/operations-log.ts';
 import type { Outbox } from '../work/outbox/outbox.ts';
 import type { Schedules } from '../work/schedules/schedules.ts';
 import type { Streams } from '../work/streams/streams.ts';
@@ -104,6 +105,13 @@ export interface Mesh<Custom = Record<string, Value>, Services = Record<string, 
    * const token = await mesh.access.grant({ subject: 'ada', agents: ['chat/ada'] });
    */
   readonly access: Access;
+  /**
+   * Who has cancelled, deleted, paused, imported or banned what, and why.
+   *
+   * @example
+   * for await (const { by, verb, reason } of mesh.operationsLog.list({ target: 'order/7' })) console.log(by, verb, reason);
+   */
+  readonly operationsLog: OperationsLog;
   /**
    * Stores messages on disk while the rest of the mesh is unreachable, and sends them when the connection returns.
    *

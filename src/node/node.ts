@@ -35,6 +35,7 @@ import type { AgentRef } from '../protocols/messaging/ref.ts';
 import type { Registry } from '../protocols/registry/registry.ts';
 import { Suspects } from '../protocols/store/client/suspects.ts';
 import type { Variables } from '../protocols/variables/variables.ts';
+import type { OperationsLog } from '../work/operations-log/operations-log.ts';
 import type { Outbox } from '../work/outbox/outbox.ts';
 import type { Schedules } from '../work/schedules/schedules.ts';
 import type { Streams } from '../work/streams/streams.ts';
@@ -208,6 +209,10 @@ export class Node<Custom> {
 
   get schedules(): Schedules {
     return this.#running.schedules;
+  }
+
+  get operationsLog(): OperationsLog {
+    return this.#running.operationsLog;
   }
 
   get access(): Access {

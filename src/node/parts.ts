@@ -29,6 +29,7 @@ import type { Registry } from '../protocols/registry/registry.ts';
 import type { Suspects } from '../protocols/store/client/suspects.ts';
 import type { Variables } from '../protocols/variables/variables.ts';
 import type { DiskRoom } from '../storage/disk-room.ts';
+import type { OperationsLog } from '../work/operations-log/operations-log.ts';
 import type { Outbox, Undelivered } from '../work/outbox/outbox.ts';
 import type { Schedules } from '../work/schedules/schedules.ts';
 import type { Streams } from '../work/streams/streams.ts';
@@ -154,6 +155,7 @@ export interface MeshParts<Custom> extends PlatformReport {
   readonly schedules: Schedules;
   readonly streams: Streams;
   readonly access: Access;
+  readonly operationsLog: OperationsLog;
   readonly links: { readonly api: FeatureMesh['links']; status(): MeshStatus['links'] };
   readonly outbox: Outbox;
   readonly documents: Documents;

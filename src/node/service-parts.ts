@@ -18,6 +18,7 @@ import type { SharedEntries } from '../protocols/sharing/shared-entries.ts';
 import type { MeshVariables } from '../protocols/variables/mesh-variables.ts';
 import type { VariableMirror } from '../protocols/variables/mirror.ts';
 import type { Home } from '../work/homes/homes.ts';
+import type { OperationsLog } from '../work/operations-log/operations-log.ts';
 import type { MeshOutbox } from '../work/outbox/mesh-outbox.ts';
 import type { SharedReceipts } from '../work/outbox/shared-receipts.ts';
 import type { HomeStreams } from '../work/streams/home-streams.ts';
@@ -57,6 +58,7 @@ export interface Parts {
   readonly variables: MeshVariables;
   readonly observe: FlowServices['observe'];
   readonly infrastructure: MeshInfrastructure;
+  readonly operationsLog: OperationsLog;
   readonly streams: HomeStreams;
   readonly deadlocks: Deadlocks;
   readonly runStoreOf: (home: Home) => RunStore & ReaderStore;

@@ -13,6 +13,7 @@ import { homeDirectoryService, homesService } from './wiring/homes.ts';
 import { announcementsService, infrastructureService } from './wiring/infrastructure.ts';
 import { joiningService } from './wiring/joining.ts';
 import { messagingService, waitingCallsService } from './wiring/messaging.ts';
+import { operationsLogService } from './wiring/operations-log.ts';
 import { outboxDeliveryService, outboxService, receiptsService } from './wiring/outbox.ts';
 import { policiesService } from './wiring/ownership.ts';
 import { entriesService, keptFeedsService, registryService } from './wiring/registry.ts';
@@ -40,6 +41,7 @@ const list = [
   ...featureServices.afterVariables,
   infrastructureService,
   announcementsService,
+  operationsLogService,
   streamsService,
   workflowsService,
   standInsService,

@@ -3,6 +3,7 @@
  * The mesh starts agents on nodes where they fit, and restarts them elsewhere when their process dies.
  */
 
+import type { Attribution } from '../../base/access/attribution.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Thrown } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
@@ -376,7 +377,7 @@ export interface RebalanceOptions {
   readonly signal?: AbortSignal;
 }
 
-export interface DeleteAgentOptions {
+export interface DeleteAgentOptions extends Attribution {
   /** Leaves the documents whose names are the agent's id or below it. Default false. */
   readonly keepDocuments?: boolean | undefined;
 }

@@ -1,5 +1,6 @@
 /** What an operator can do about one user. All that a client causes carries its subject, and these methods follow that. */
 import type { Value } from '../value.ts';
+import type { Attribution } from './attribution.ts';
 
 export interface SubjectUsage {
   readonly subject: string;
@@ -65,7 +66,7 @@ export interface EndWorkOptions {
   readonly work?: 'cancel' | 'keep' | undefined;
 }
 
-export interface BanOptions extends EndWorkOptions {
+export interface BanOptions extends EndWorkOptions, Attribution {
   /**
    * `suspend`, the default, keeps the subject's alarms from ringing until `unban`. `delete` ends them for good, and
    * cancels the calls of those that have rung. A ban that keeps any of the subject's work refuses this option.

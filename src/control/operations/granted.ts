@@ -68,7 +68,7 @@ export const forGranted = (named: Table): readonly Operation[] => [
       try {
         const client = await mesh.access.verify(String(given));
         const asked = guarded(withoutInternals(forClients(name, named)));
-        const answer = asked.run(mesh, checkInput(asked, input), { ...context, client });
+        const answer = asked.run(mesh, checkInput(asked, input), { ...context, client, operator: undefined });
         if (answer instanceof Promise) yield await answer;
         else yield* answer;
       } catch (error) {

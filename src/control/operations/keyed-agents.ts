@@ -15,6 +15,7 @@ import { excerptOf, maxFetchedBytes, unread } from '../overview/excerpts.ts';
 import type { WaitOptions } from '../overview/runs.ts';
 import { ago, paint, paintState, table, until } from '../text.ts';
 import { collect, lacking, limit, without } from './listing.ts';
+import { deletionOf, describeEntries, entriesFor } from './log.ts';
 
 type Agents = Mesh['agents'];
 type Listing = Pick<NonNullable<Parameters<Agents['all']>[1]>, 'signal' | 'onAbsent'>;
@@ -69,8 +70,12 @@ error. A state is cut off after 40,000 characters, except with --json.`,
     input: { id, state: option('--no-state', 'leave out its state', flag), timeoutMs },
     async run(mesh, { id: wanted, state: withState = true, ...options }, { signal }): Promise<AgentPage> {
       const waitOptions = { ...options, signal };
-      const { state, ...details } = await detailsOf(mesh.agents, wanted, withState, waitOptions);
-      return { ...details, ...(await readBelongings(mesh, wanted, waitOptions)), ...(withState && { state }) };
+      const { state, ...details } = await detailsOf(mesh, wanted, withState, waitOptions);
+      const [belongings, operations] = await Promise.all([
+        readBelongings(mesh, wanted, waitOptions),
+        entriesFor(mesh, wanted, waitOptions),
+      ]);
+      return { ...details, ...belongings, ...(operations.length > 0 && { operations }), ...(withState && { state }) };
     },
     text: describeAgent,
   }),
@@ -80,11 +85,11 @@ error. A state is cut off after 40,000 characters, except with --json.`,
     isReading: true,
     summary: 'read the beginning of the state of an agent',
     input: { id },
-    async run({ agents }, named, { signal }): Promise<Excerpt[]> {
+    async run(mesh, named, { signal }): Promise<Excerpt[]> {
       const { command } = act('Inspect', 'inspect', named, { flags: { json: true } });
-      const small = await detailsOf(agents, named.id, false, { signal });
+      const small = await detailsOf(mesh, named.id, false, { signal });
       if (small.bytes > maxFetchedBytes) return [unread('State', small.bytes, command)];
-      const { state } = small.state === undefined ? await detailsOf(agents, named.id, true, { signal }) : small;
+      const { state } = small.state === undefined ? await detailsOf(mesh, named.id, true, { signal }) : small;
       return excerptOf('State', state, command);
     },
   }),
@@ -97,10 +102,12 @@ async function* inAllKinds(agents: Agents, sought: string, how: Listing): AsyncG
   }
 }
 
-async function detailsOf(agents: Agents, of: string, largeValues: boolean, waitOptions: WaitOptions) {
-  const details = await agents.inspect(of, { largeValues, ...given(waitOptions) });
+async function detailsOf(mesh: Mesh, of: string, largeValues: boolean, waitOptions: WaitOptions) {
+  const details = await mesh.agents.inspect(of, { largeValues, ...given(waitOptions) });
   if (details !== undefined) return details;
-  const why = `Nothing is kept of agent '${of}': it has saved nothing, or was deleted. 'quorate agents --all KIND' lists the others.`;
+  const why =
+    (await deletionOf(mesh, of, waitOptions)) ??
+    `Nothing is kept of agent '${of}': it has saved nothing, or was deleted. 'quorate agents --all KIND' lists the others.`;
   throw new QuorateError('NOT_FOUND', why, { id: of });
 }
 
@@ -140,6 +147,7 @@ function describeAgent(agent: AgentPage, { nameOf }: Reader): string {
     part(['DELAYED MESSAGE', 'FROM', 'TO', 'DUE IN'], delayed),
     part(['RUN', 'STATE', 'BEGAN', 'DETAILS'], runs, more.runs),
     part(['STREAM', 'STATE', 'ITEMS', 'SIZE', 'ERROR'], streams, more.streams),
+    describeEntries(agent.operations, nameOf),
     lastError &&
       `${paint.red('Last error')}${lastError.where && ` in ${lastError.where}`}, ${since(lastError.at)}: ${lastError.message}\n`,
   ]

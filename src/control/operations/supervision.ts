@@ -4,6 +4,7 @@ import { byteSize } from '../../base/reporting/byte-size.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, json, option, text, timeout, wholeFrom } from '../field.ts';
 import { findNode } from '../find-node.ts';
+import { attributed } from '../logged.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
 import { few, paint, plural, table } from '../text.ts';
 import { collect, lacking, limit, without } from './listing.ts';
@@ -65,22 +66,28 @@ export const supervision: readonly Operation[] = [
     text: (status, _reader, { id: agent }) =>
       `${paint.bold(agent)} ${status?.state === 'ended' ? 'has ended' : 'has stopped. Its next message or alarm wakes it'}.\n`,
   }),
-  operation({
-    name: 'agents delete',
-    access: 'administration',
-    summary: 'stop an agent, and delete its saved state and its work',
-    help: `
+  attributed(
+    operation({
+      name: 'agents delete',
+      access: 'administration',
+      summary: 'stop an agent, and delete its saved state and its work',
+      help: `
 Its alarms, runs and streams go too, with the messages that wait in its queue or
 are owed, and those that it has sent to itself. A later call or message from
 others, also a delayed one, creates the agent anew.`,
-    input: { id, keepDocuments: option('--keep-documents', "leave the agent's documents", flag), timeoutMs: timeout() },
-    async run(mesh, { id: agent, ...options }, { signal }) {
-      if (await mesh.agents.delete(agent, { ...options, signal })) return true;
-      const why = `Agent '${agent}' neither runs nor has a saved state. See 'quorate agents saved'.`;
-      throw new QuorateError('NOT_FOUND', why, { id: agent });
-    },
-    text: () => 'deleted\n',
-  }),
+      input: {
+        id,
+        keepDocuments: option('--keep-documents', "leave the agent's documents", flag),
+        timeoutMs: timeout(),
+      },
+      async run(mesh, { id: agent, ...options }, { signal, operator: by, reason }) {
+        if (await mesh.agents.delete(agent, { ...options, signal, by, reason })) return true;
+        const why = `Agent '${agent}' neither runs nor has a saved state. See 'quorate agents saved'.`;
+        throw new QuorateError('NOT_FOUND', why, { id: agent });
+      },
+      text: () => 'deleted\n',
+    }),
+  ),
   operation({
     name: 'agents saved',
     access: 'administration',

@@ -11,6 +11,7 @@ import { printable } from '../../base/reporting/printable.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, option, text, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
+import { attributed } from '../logged.ts';
 import { type Operation, operation } from '../operation.ts';
 import { act } from '../overview/actions.ts';
 import { paint, plural, table } from '../text.ts';
@@ -66,39 +67,46 @@ export const users: readonly Operation[] = [
       return table(['SUBJECT', 'STORED', 'OPEN WORK'], rows);
     },
   }),
-  operation({
-    name: 'access ban',
-    help: `
+  attributed(
+    operation({
+      name: 'access ban',
+      help: `
 A user's alarms are suspended until 'access unban'. Her cancelled messages stay
 owed, and can be run again then. A link is disconnected, and the messages that
 it has delivered take effect, unless you add --cancel-work.`,
-    access: 'administration',
-    summary: "refuse all present and future tokens of a user, and cancel the user's work",
-    input: {
-      subject,
-      keepWork: option('--keep-work', 'let open calls, runs and tasks go on', flag),
-      cancelWork: option('--cancel-work', 'for a link: also cancel the messages that it has delivered', flag),
-      deleteAlarms: option('--delete-alarms', 'delete the alarms, instead of suspending them', flag),
-      user: option('--user', 'the subject is a user, although it looks like a link', flag),
-    },
-    check({ keepWork, cancelWork, deleteAlarms }) {
-      if (keepWork && (cancelWork || deleteAlarms))
-        throw new QuorateError('INVALID_ARGUMENT', '--keep-work goes with neither --cancel-work nor --delete-alarms.');
-    },
-    async run(mesh, { subject: banned, keepWork, cancelWork, deleteAlarms, user: isUser }) {
-      const mayBeLink = !isUser && mesh.status().links !== undefined;
-      if (mayBeLink) await refuseMisnamedLink(mesh, banned);
-      const byDefault = mayBeLink && isLink(banned) && !cancelWork ? undefined : 'cancel';
-      await mesh.access.ban(banned, {
-        work: keepWork ? 'keep' : byDefault,
-        alarms: deleteAlarms ? 'delete' : undefined,
-      });
-    },
-    text(_answer, _reader, { subject: banned, keepWork, cancelWork, user: isUser }) {
-      const keeps = keepWork || (!isUser && isLink(banned) && !cancelWork);
-      return keeps ? 'banned\n' : `banned\n${whereOwed(banned)}`;
-    },
-  }),
+      access: 'administration',
+      summary: "refuse all present and future tokens of a user, and cancel the user's work",
+      input: {
+        subject,
+        keepWork: option('--keep-work', 'let open calls, runs and tasks go on', flag),
+        cancelWork: option('--cancel-work', 'for a link: also cancel the messages that it has delivered', flag),
+        deleteAlarms: option('--delete-alarms', 'delete the alarms, instead of suspending them', flag),
+        user: option('--user', 'the subject is a user, although it looks like a link', flag),
+      },
+      check({ keepWork, cancelWork, deleteAlarms }) {
+        if (keepWork && (cancelWork || deleteAlarms))
+          throw new QuorateError(
+            'INVALID_ARGUMENT',
+            '--keep-work goes with neither --cancel-work nor --delete-alarms.',
+          );
+      },
+      async run(mesh, { subject: banned, keepWork, cancelWork, deleteAlarms, user: isUser }, { operator: by, reason }) {
+        const mayBeLink = !isUser && mesh.status().links !== undefined;
+        if (mayBeLink) await refuseMisnamedLink(mesh, banned);
+        const byDefault = mayBeLink && isLink(banned) && !cancelWork ? undefined : 'cancel';
+        await mesh.access.ban(banned, {
+          work: keepWork ? 'keep' : byDefault,
+          alarms: deleteAlarms ? 'delete' : undefined,
+          by,
+          reason,
+        });
+      },
+      text(_answer, _reader, { subject: banned, keepWork, cancelWork, user: isUser }) {
+        const keeps = keepWork || (!isUser && isLink(banned) && !cancelWork);
+        return keeps ? 'banned\n' : `banned\n${whereOwed(banned)}`;
+      },
+    }),
+  ),
   operation({
     name: 'access unban',
     access: 'administration',

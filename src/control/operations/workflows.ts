@@ -17,17 +17,14 @@ import { delayOf, failureOf, queuedBehind, type Status, shownState, type WaitOpt
 import * as replies from '../replies.ts';
 import { stepField, withinStep } from '../serving/open-steps.ts';
 import { ago, paint, paintState, table } from '../text.ts';
+import { userName } from '../user-name.ts';
 import { deleteRuns } from './delete-runs.ts';
 import { lacking, omitted, without } from './listing.ts';
+import { describeEntries, entriesFor } from './log.ts';
 import { runPage } from './run-page.ts';
 import { describeEvent, describeRun, describeStep, describeSteps, id, oneStep, withCommands } from './runs.ts';
 
 const timeoutMs = timeout();
-
-/** Returns the user's name, or the user id if the user has no passwd entry, as in some containers. */
-function userName(): string {
-  return attempt(() => userInfo().username, isSystemError) ?? `user ${process.getuid?.()}`;
-}
 
 /** Declares an operation that pauses, resumes or cancels a run, and returns its new status. */
 function runCommand(word: 'pause' | 'resume' | 'cancel', summary: string): Operation {
@@ -120,14 +117,19 @@ input', 'workflows result' or 'workflows steps --step'.`,
     isReading: true,
     summary: 'show a run with its history',
     input: { id, last: option('--last <n>', 'only the last n events', wholeFrom(1)), timeoutMs },
-    async run({ workflows: all }, { id: wanted, last, ...options }, { signal }) {
-      const run = all.get(wanted);
+    async run(mesh, { id: wanted, last, ...options }, { signal, client }) {
+      const run = mesh.workflows.get(wanted);
       const status = await run.status({ ...options, signal });
       const error = await failureOf(run, status, { ...options, signal });
-      return { ...status, error, history: await run.history({ last, largeValues: false, ...options, signal }) };
+      const history = await run.history({ last, largeValues: false, ...options, signal });
+      // No grant covers the names and reasons of operators.
+      const operations = client === undefined ? await entriesFor(mesh, status.id, { ...options, signal }) : [];
+      return { ...status, error, history, ...(operations.length > 0 && { operations }) };
     },
     text: (run, reader) =>
-      describeRun(run, reader) + run.history.map((event) => describeEvent(event, run.startedAt, reader)).join(''),
+      describeRun(run, reader) +
+      run.history.map((event) => describeEvent(event, run.startedAt, reader)).join('') +
+      describeEntries(run.operations, reader.nameOf),
   }),
   operation({
     name: 'workflows status',

@@ -1,4 +1,6 @@
 /** The replies of the operations that the dashboard's details of a run, a task or an agent use. */
+
+import type { LoggedOperation } from '../../base/access/attribution.ts';
 import type { Value } from '../../base/value.ts';
 import type { Action, RoundRow, RunRow } from './overview.ts';
 
@@ -92,6 +94,8 @@ export interface KeyedRow {
 
 /** Without `state`, it has a bounded size. */
 export interface AgentPage extends Omit<KeyedRow, 'key' | 'state'> {
+  /** Its latest entries in the operations log, if it has any. */
+  readonly operations?: readonly LoggedOperation[];
   readonly kind: string;
   readonly state?: Value;
   readonly stateVersion: number | undefined;

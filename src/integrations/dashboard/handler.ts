@@ -6,6 +6,7 @@
 import * as v from 'valibot';
 import { attempt } from '../../base/catching.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
+import { fieldOf } from '../../base/thrown-fields.ts';
 import { type Facts, gatherFacts } from '../../control/facts.ts';
 import { readValue, writeValue } from '../../control/json-form.ts';
 import { ask, isReading } from '../../control/operations.ts';
@@ -13,9 +14,10 @@ import type { Mesh } from '../../index.ts';
 import { HeapShare } from '../web/heap-share.ts';
 import { readJsonText, refusalOfBody } from '../web/requests.ts';
 import { checkAccess, type DashboardAccess } from './access.ts';
+import type { DashboardHandlerOptions } from './options.ts';
 import type { PageFiles } from './page-files.ts';
 
-export interface HandlerSettings extends DashboardAccess {
+export interface HandlerSettings extends DashboardAccess, Pick<DashboardHandlerOptions, 'operator'> {
   /** What stands before the paths of the dashboard, or `''`. */
   readonly path: string;
   readonly changes: boolean;
@@ -121,21 +123,29 @@ export class DashboardHandler {
       const how = "Allow changes with --dashboard-changes or the option 'changes'";
       return refused(403, `This page is read-only. ${how}, or type 'quorate ${asked.operation}'.`);
     }
+    if (fieldOf(asked.input, 'operator') !== undefined)
+      return refused(403, 'A page cannot act in the name of another operator.');
+    const operator = (await this.#settings.operator?.(request)) ?? 'the dashboard';
     if (this.#streams >= maxStreams) return refused(503, 'This page is open in too many windows. Close some of them.');
     const signal = AbortSignal.any([request.signal, this.#closing.signal]);
     const until = admitted === 'check' ? performance.now() + recheckMs : Number.POSITIVE_INFINITY;
-    return new Response(ReadableStream.from(this.#events(asked, signal, until)), {
+    return new Response(ReadableStream.from(this.#events(asked, operator, signal, until)), {
       headers: { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' },
     });
   }
 
-  async *#events({ operation, input }: Question, signal: AbortSignal, until: number): AsyncGenerator<Uint8Array, void> {
+  async *#events(
+    { operation, input }: Question,
+    operator: string,
+    signal: AbortSignal,
+    until: number,
+  ): AsyncGenerator<Uint8Array, void> {
     this.#streams += 1;
     const encoder = new TextEncoder();
     const event = (data: unknown): Uint8Array => encoder.encode(`data: ${writeValue(data)}\n\n`);
     try {
       let isFirst = true;
-      for await (const answer of ask(this.#mesh, operation, input, { facts: this.#facts, signal })) {
+      for await (const answer of ask(this.#mesh, operation, input, { facts: this.#facts, signal, operator })) {
         if (!isFirst && performance.now() > until) break;
         isFirst = false;
         yield event({ answer });

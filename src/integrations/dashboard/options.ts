@@ -20,6 +20,8 @@ export interface DashboardHandlerOptions {
   readonly authorize?: ((request: Request) => boolean | Promise<boolean>) | undefined;
   /** Where browsers reach your server, such as `https://app.example`. */
   readonly origin?: string | undefined;
+  /** Returns the name of an admitted user, for the operations log. Default: 'the dashboard'. */
+  readonly operator?: ((request: Request) => string | Promise<string>) | undefined;
   /**
    * Whether the page may approve, retry, pause and cancel. Any admitted user can then do all that the command line can.
    * Default false.
@@ -55,6 +57,7 @@ const aPort = 'must be a port, from 0 to 65535';
 const ofHandler = {
   path: v.optional(v.pipe(v.string(aPath), v.regex(/^(\/\w[\w.~-]*)+$/, aPath)), '/quorate'),
   token: v.optional(entries.token.wrapped),
+  operator: v.optional(functionOf<NonNullable<DashboardOptions['operator']>>()),
   authorize: v.optional(functionOf<NonNullable<DashboardOptions['authorize']>>()),
   origin: v.optional(anOrigin('must be an origin such as https://app.example, without a path')),
   changes: v.optional(v.boolean('must be true or false'), false),

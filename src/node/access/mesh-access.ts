@@ -5,6 +5,7 @@ import type { Access } from '../../base/access/access-control.ts';
 import type { EndWorkOptions } from '../../base/access/subjects.ts';
 import { ignoring, reportUnless } from '../../base/catching.ts';
 import { checkCall, checked, invalid, oneOf } from '../../base/checks/arguments.ts';
+import { attributionOptions } from '../../base/checks/attribution.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { subjectOfLink } from '../../base/links/links.ts';
 import { linkIn } from '../../base/links/users.ts';
@@ -15,6 +16,7 @@ import { banPrefix } from '../../work/endings/bans.ts';
 import { bansTopic } from '../../work/endings/commands.ts';
 import type { Home } from '../../work/homes/homes.ts';
 import { askEach } from '../../work/homes/listing.ts';
+import type { OperationsLog } from '../../work/operations-log/operations-log.ts';
 import { SubjectGate } from '../subjects/gate.ts';
 import { groupsOf, type SubjectParts } from '../subjects/inventory.ts';
 import { endWork, subjectsOver } from '../subjects/mesh-subjects.ts';
@@ -33,9 +35,14 @@ async function noMembers(): Promise<never> {
 const lookForBansMs = 60_000;
 
 const workArgument = v.object({ work: v.optional(oneOf('cancel', 'keep')) });
-const banArguments = v.object({ ...workArgument.entries, alarms: v.optional(oneOf('suspend', 'delete')) });
+const banArguments = v.object({
+  ...workArgument.entries,
+  ...attributionOptions,
+  alarms: v.optional(oneOf('suspend', 'delete')),
+});
 
 interface AccessParts extends AuthorityParts {
+  readonly operationsLog: OperationsLog;
   readonly member?: MemberParts | undefined;
   readonly subjects: Omit<SubjectParts, keyof AuthorityParts>;
 }
@@ -107,15 +114,17 @@ export function accessOver(parts: AccessParts): Access {
       await (await authority()).passToReplicas(whose.subject);
     },
     async ban(subject, given) {
-      const { work, alarms } = checkCall('ban', banArguments, given);
+      const { work, alarms, by, reason } = checkCall('ban', banArguments, given);
       const sparesMessages = work === undefined && isLink(subject);
       const endsAllWork = work !== 'keep' && !sparesMessages;
       if (!endsAllWork && alarms !== undefined) throw invalid('Nobody was banned', { alarms: "needs work: 'cancel'" });
       const scope = sparesMessages ? 'requests' : alarms === 'delete' ? 'alarms' : 'ban';
       const tokens = await authority();
       await tokens.ban(subject, endsAllWork);
+      const recorded = parts.operationsLog.record({ verb: 'access ban', target: subject, by, reason });
       await endWork(ofSubjects, subject, { work, scope, prepare: (home) => tokens.passBan(subject, home) });
       await tokens.passToReplicas(subject);
+      await recorded;
     },
     async unban(subject) {
       const tokens = await authority();

@@ -1,4 +1,6 @@
 /** Ends the work of a subject in one home, and deletes what is the subject's alone. */
+
+import { unlogged } from '../../base/access/attribution.ts';
 import { agentOfRun } from '../../base/access/owned-ids.ts';
 import type { Erasure, SubjectItem } from '../../base/access/subjects.ts';
 import { pause } from '../../base/runtime/clock.ts';
@@ -6,6 +8,7 @@ import { knownScope } from '../../migrate/ending-scopes.ts';
 import { notAHost, unwrap, useSchema } from '../../protocols/store/store.ts';
 import type { Scope } from '../../work/ended-work.ts';
 import { progressSchema } from '../../work/endings/commands.ts';
+import { redactEntries } from '../../work/operations-log/home-log.ts';
 import { type Found, groupsOf, Inventory, type InventoryOptions, type SubjectParts } from './inventory.ts';
 
 const atOnce = 64;
@@ -108,6 +111,7 @@ async function eraseFrom(inventory: Inventory): Promise<Erasure> {
     return open.length;
   });
   await inPortions(inventory.find('data'), erase);
+  await redactEntries(inventory.home.store, inventory.subject, inventory.options);
   const kept = (items: SubjectItem[], reason: 'shared' | 'open') => items.map((item) => ({ ...item, reason }));
   return { erased, kept: [...kept(open, 'open'), ...kept(shared, 'shared')] };
 }
@@ -115,6 +119,7 @@ async function eraseFrom(inventory: Inventory): Promise<Erasure> {
 /** Returns false if it cannot be deleted yet. */
 async function remove(inventory: Inventory, item: SubjectItem): Promise<boolean> {
   if (item.type !== 'agent') return inventory.dataOf(item).remove(inventory, item);
-  await inventory.parts.agents.delete(item.name, inventory.options);
+  const options = { ...inventory.options, [unlogged]: true };
+  await inventory.parts.agents.delete(item.name, options);
   return true;
 }

@@ -8,7 +8,7 @@ import { defineService } from '../service.ts';
 import type { Needs } from '../service-parts.ts';
 
 type Needed = Needs<'platform' | 'coordination' | 'policies' | 'homes' | 'links' | 'definitions'> &
-  Needs<'agents' | 'workflows' | 'streams' | 'documents' | 'subjectData' | 'warn'>;
+  Needs<'agents' | 'workflows' | 'streams' | 'documents' | 'subjectData' | 'warn' | 'operationsLog'>;
 
 export const accessService = defineService({
   name: 'access',
@@ -35,6 +35,7 @@ export const accessService = defineService({
       definitions,
       policies,
       subjects,
+      operationsLog: parts.operationsLog,
       signAsNode: (bytes) => coordination.store.sign(bytes),
     });
     return { access, subjects };

@@ -52,7 +52,8 @@ const guards = guardsOf<StatesCommand | IndexCommand>({
 type Needed = Needs<'platform' | 'hlc' | 'registry' | 'entries' | 'settled' | 'policies' | 'updateLog' | 'messaging'> &
   Needs<
     'coordination' | 'homes' | 'infrastructure' | 'streams' | 'deadlocks' | 'workflows' | 'warn' | 'allReadPatches'
-  >;
+  > &
+  Needs<'operationsLog'>;
 
 export const agentsService = defineService({
   name: 'agents',
@@ -101,6 +102,7 @@ function agentsOver(
     warn,
     deadlocks,
     workflows,
+    operationsLog: parts.operationsLog,
     entries: parts.entries,
     registry: parts.registry,
     settled: parts.settled,

@@ -106,6 +106,8 @@ export const featureFormats = {
   sharedCommits: 10,
   /** New runs are in the packed index and in one share for each subject, and the ids of their messages have stamps. */
   packedIndex: 10,
+  /** The validators keep an operations log. */
+  operationsLog: 10,
   /** The move to a format calls each reducer's `upgraded`. */
   upgradeHooks: 10,
 } as const;
