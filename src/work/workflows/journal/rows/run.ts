@@ -145,6 +145,21 @@ export interface Run {
   dueDate: number | undefined;
   /** It has the subject of a link, but a step on this side has started it. */
   isFollowUp: boolean;
+  /** The application's release that has executed the run. */
+  release: string | undefined;
+  /** The id of the run that began its chain (`chains.ts`). That run itself has none, and the depth 0. */
+  origin: string | undefined;
+  depth: number;
+  /** The date at which its chain began, unless that is the start of this run. */
+  chainSince: number | undefined;
+  /** The id of the run of its chain that has asked for it. */
+  askedBy: string | undefined;
+  maxDepth: number | undefined;
+  maxCalls: number | undefined;
+  /** Its number among the runs of its chain that count against `maxCalls` in this home. */
+  ordinal: number | undefined;
+  /** The date at which its last long sleep ended. What it asks for since then belongs to a new chain. */
+  restedAt: number | undefined;
 }
 
 export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
@@ -220,6 +235,15 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   isEndedWithSubject: false,
   dueDate: undefined,
   isFollowUp: false,
+  release: undefined,
+  origin: undefined,
+  depth: 0,
+  chainSince: undefined,
+  askedBy: undefined,
+  maxDepth: undefined,
+  maxCalls: undefined,
+  ordinal: undefined,
+  restedAt: undefined,
 });
 
 // Packing and unpacking name each field, because a loop would be the slowest part of a step. Only append fields.
@@ -236,7 +260,13 @@ const fieldsOf = (run: Run): Value[] => [
   run.subject, run.hasNamedKeys, run.holdings, run.isBeside, run.turn, run.isSuspended, run.parkedDate, run.isKeyless,
   run.isInLine, run.place, run.callees, run.sender, run.home, run.hasStaged, run.sent, run.dependent,
   run.roundKey, run.passedUpTo, run.isEndedWithSubject, run.dueDate, run.isFollowUp,
+  run.release, shortened(run.origin, run), run.depth, run.chainSince, shortened(run.askedBy, run),
+  run.maxDepth, run.maxCalls, run.ordinal, run.restedAt,
 ];
+
+/** The id of a message's sender is in the row already, so `true` stands for it. */
+const shortened = (id: string | undefined, { sender }: Run): Value => id && (id === sender?.run || id);
+const expanded = (id: Value, sender: Value): Value => (id === true ? (sender as Sender).run : id);
 
 /** The fields before `ended`. They are always stored. */
 const usualFields = 14;
@@ -269,6 +299,8 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   sent: at[64],
   dependent: at[65], roundKey: at[66], passedUpTo: at[67], isEndedWithSubject: at[68] ?? false, dueDate: at[69],
   isFollowUp: at[70] ?? false,
+  release: at[71], origin: expanded(at[72], at[61]), depth: at[73] ?? 0, chainSince: at[74],
+  askedBy: expanded(at[75], at[61]), maxDepth: at[76], maxCalls: at[77], ordinal: at[78], restedAt: at[79],
 }) as Run;
 
 const unset = fieldsOf(unpackRun(0, []));
