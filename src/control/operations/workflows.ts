@@ -1,8 +1,6 @@
 /** Operations that show and control workflow runs. */
 
-import { userInfo } from 'node:os';
 import * as v from 'valibot';
-import { attempt, isSystemError } from '../../base/catching.ts';
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { printable } from '../../base/reporting/printable.ts';
