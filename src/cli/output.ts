@@ -13,6 +13,7 @@ export function processTerminal(): Terminal {
   return {
     out: (text) => void process.stdout.write(text),
     err: (text) => void process.stderr.write(text),
+    drained,
     isTty: process.stdout.isTTY === true && process.env['TERM'] !== 'dumb',
     // Getters, because the window can be resized while a command runs.
     get columns() {
@@ -23,6 +24,11 @@ export function processTerminal(): Terminal {
     },
     onKey: process.stdin.isTTY ? onKey : undefined,
   };
+}
+
+function drained(): Promise<void> | undefined {
+  const { stdout } = process;
+  return stdout.writableNeedDrain ? new Promise((resolve) => stdout.write('', () => resolve())) : undefined;
 }
 
 function onKey(listener: (key: string) => void): () => void {

@@ -4,6 +4,8 @@
 export interface Terminal {
   readonly out: (text: string) => void;
   readonly err: (text: string) => void;
+  /** Returns a promise while `out` waits for a slow reader. It resolves when that has caught up, or has gone. */
+  readonly drained?: () => Promise<void> | undefined;
   /** Whether the output supports redrawing and colours. */
   readonly isTty: boolean;
   readonly columns: number;

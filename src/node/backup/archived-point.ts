@@ -12,7 +12,7 @@ import { chunksFrom, inParallel } from '../../protocols/store/archive/blocks.ts'
 import { damagedArchive, entryKey } from '../../protocols/store/archive/format.ts';
 import { HeadObject } from '../../protocols/store/archive/head.ts';
 import { type ArchivePart, type Base, blocksOf } from '../../protocols/store/archive/part.ts';
-import { type Replayed, replayArchive } from '../../protocols/store/archive/replay.ts';
+import { type Replayed, type ReplayParts, replayArchive } from '../../protocols/store/archive/replay.ts';
 import type { GroupDefinition } from '../../protocols/store/group/definition.ts';
 import { continueGroup } from '../../protocols/store/group/recovery.ts';
 import type { KnownValue, MachineValues } from '../../protocols/store/machine/row-store.ts';
@@ -47,11 +47,13 @@ export function replayPoint(
   point: Point,
   rows: ChunkStore,
   machines: readonly DefinedStateMachine[],
+  { pace, ...buffers }: Pick<ReplayParts, 'pace'> & { readonly cacheBytes?: number } = {},
 ): Promise<Replayed> {
-  const tree = new RowTree(rows);
+  const tree = new RowTree(rows, buffers);
   return replayArchive({
     ...point,
     tree,
+    pace,
     withMachine: (begin) => withMachineForLog(reducersWith(machines), begin, { tree }),
   }).catch(explainReplay);
 }

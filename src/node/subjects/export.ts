@@ -1,5 +1,5 @@
 /** Reads all that a subject has in one home, a piece at a time. */
-import { segmentsSchema } from '../../agents/shared/states/commands.ts';
+import { itemsOf } from '../../agents/shared/lists/reading.ts';
 import type { ExportedItem, SubjectItem } from '../../base/access/subjects.ts';
 import { ignoring } from '../../base/catching.ts';
 import type { Value } from '../../base/value.ts';
@@ -34,15 +34,9 @@ async function* ofAgent(inventory: Inventory, id: string): AsyncGenerator<Export
   if (agent === undefined) return;
   yield { type: 'agent', name: id, value: agent.state };
   for (const [list, end] of Object.entries(agent.lists)) {
-    for (let start = 0; start < end; ) {
-      const segments = await inventory.ask({ kind: 'states.items', id, token: 0, list, start, end }, segmentsSchema);
-      if (segments.length === 0) break;
-      for (const [first, count, stored] of segments) {
-        const items = await home.store.client.loadValue<Value[]>(stored, options);
-        for (const value of items.slice(start - first, count)) yield { type: 'list', name: id, key: list, value };
-        start = first + count;
-      }
-    }
+    const query = { kind: 'states.items', id, token: 0, list, end };
+    for await (const { items } of itemsOf(home.store.client, query, options))
+      for (const value of items) yield { type: 'list', name: id, key: list, value };
   }
 }
 

@@ -42,6 +42,7 @@ export type {
 } from './machine/row-reducer.ts';
 export { referencesIn } from './machine/row-store.ts';
 export {
+  type ChargedRows,
   type Payer,
   type RangeOptions,
   type RowReader,

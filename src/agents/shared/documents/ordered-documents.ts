@@ -133,15 +133,7 @@ export class OrderedDocuments implements UpdateLog {
   }
 
   read(name: string, after: number): Promise<UpdatesPage> {
-    return this.#use('find', name, undefined, async (client) => {
-      for (;;) {
-        const page = parseReply(updatesPage, unwrap(await client.query({ kind: 'documents.read', name, after })));
-        const loading = page.updates.map((stored) => client.loadValue<Uint8Array>(stored));
-        // A snapshot or a deletion may have released a large one.
-        const updates = await Promise.all(loading).catch(ignoring(isReleased));
-        if (updates !== undefined) return { ...page, updates };
-      }
-    });
+    return this.#use('find', name, undefined, (client) => readUpdates(client, name, after));
   }
 
   async append(write: Write): Promise<Appended | undefined> {
@@ -178,6 +170,22 @@ export class OrderedDocuments implements UpdateLog {
   async #write(kind: string, write: Write, need: 'new' | 'open'): Promise<unknown> {
     const command = { kind, ...write, update: encodePayload(write.update, maxLargeValueBytes) };
     return unwrap(await this.#use('settle', write.name, undefined, (client) => client.repeat(command, { need })));
+  }
+}
+
+/** Resolves with the next updates of a document. They begin anew if the position `after` is no longer in its log. */
+export async function readUpdates(
+  client: CommandClient,
+  name: string,
+  after: number,
+  options?: OrderingOptions,
+): Promise<UpdatesPage> {
+  for (;;) {
+    const page = parseReply(updatesPage, unwrap(await client.query({ kind: 'documents.read', name, after }, options)));
+    const loading = page.updates.map((stored) => client.loadValue<Uint8Array>(stored, options));
+    // A snapshot or a deletion may have released a large one.
+    const updates = await Promise.all(loading).catch(ignoring(isReleased));
+    if (updates !== undefined) return { ...page, updates };
   }
 }
 

@@ -6,7 +6,10 @@
 import { type Payer, type RowContext, type RowReader, shareOf, table } from '../../../protocols/store/declare.ts';
 import { type ListEdit, maxLists, type Segment } from './commands.ts';
 
-const lengths = table<[id: string, list: string], readonly [length: number, node: Payer['node']]>('states.list');
+/** The revision changes whenever items are replaced, and stays when some are added. */
+type Length = readonly [length: number, node: Payer['node'], revision?: number];
+
+const lengths = table<[id: string, list: string], Length>('states.list');
 /** After a truncation, `items` may have more than `count`. */
 const segments = table<[id: string, list: string, start: number], readonly [count: number, items: Uint8Array]>(
   'states.items',
@@ -18,6 +21,9 @@ const portion = 500;
 const pageBytes = 64 * 1024;
 
 const lengthOf = (rows: RowReader, id: string, list: string): number => rows.get(lengths, [id, list])?.[0] ?? 0;
+
+export const revisionOfList = (rows: RowReader, id: string, list: string): number =>
+  rows.get(lengths, [id, list])?.[2] ?? 0;
 
 export const listsOf = (rows: RowReader, id: string): (readonly [list: string, length: number])[] => [
   ...rows.range(lengths, [id]).flatMap(([[, list], [length]]) => (length > 0 ? [[list, length] as const] : [])),
@@ -31,7 +37,7 @@ export function editLists(id: string, edits: readonly ListEdit[], payer: Payer, 
   const { rows } = context;
   let isCut = false;
   for (const [list, from, count, items] of edits) {
-    const length = lengthOf(rows, id, list);
+    const [length = 0, , former] = rows.get(lengths, [id, list]) ?? [];
     if (from > length) return false;
     isCut ||= from < length || from + count === 0;
     const [key, last] = (from > 0 && from < length && segmentAt(rows, id, list, from - 1)) || [];
@@ -44,7 +50,9 @@ export function editLists(id: string, edits: readonly ListEdit[], payer: Payer, 
       rows.delete(segments, covered);
     }
     if (count > 0) rows.put(segments, [id, list, from], [count, items], payer);
-    rows.put(lengths, [id, list], [from + count, payer.node], payer);
+    const revision = context.features.listRevisions && (from === 0 || from < length) ? context.nextToken() : former;
+    const row = [from + count, payer.node] as const;
+    rows.put(lengths, [id, list], revision === undefined ? row : [...row, revision], payer);
   }
   if (isCut) sweepLists(id, context);
   return edits.every(([, from]) => from > 0) || listsOf(rows, id).length <= maxLists;

@@ -8,13 +8,13 @@ import { isNamedAfter } from '../../../base/access/owned-ids.ts';
 import { encodeReference } from '../../../base/encoding/value-reference.ts';
 import { userIn } from '../../../base/links/users.ts';
 import {
+  type ChargedRows,
   type Payer,
   type RangeOptions,
   type RowCommandContext,
   type RowContext,
   type RowDeadline,
   type RowReader,
-  type Rows,
   shareOf,
   table,
 } from '../../../protocols/store/declare.ts';
@@ -83,7 +83,8 @@ export function baseOf(rows: RowReader, id: string): StoredSave | undefined {
   return row && unpack(fencedKey, row);
 }
 
-export const subjectOfBase = (rows: Rows, id: string): string | undefined => rows.subjectOf(saves, [id, fencedKey]);
+export const subjectOfBase = (rows: ChargedRows, id: string): string | undefined =>
+  rows.subjectOf(saves, [id, fencedKey]);
 
 export function putBase(id: string, base: StoredSave, payer: Payer, { rows }: RowContext): void {
   rows.put(saves, [id, fencedKey], pack(base), payer);

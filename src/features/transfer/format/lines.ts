@@ -20,6 +20,8 @@ const items = v.array(value, 'must be a list');
 const subject = v.optional(name);
 
 const provenance = {
+  /** The home that had the data, unless that is the root. */
+  home: v.optional(name),
   /** The time whose data the line shows. */
   at: v.optional(date),
   /** Changes with the data, so that an import notices a later change. A line from an archive has none. */
@@ -51,8 +53,6 @@ const agent = v.strictObject({
   type: v.literal('agent'),
   id: name,
   kind: name,
-  /** The home in which it lived, unless that is the root. */
-  home: v.optional(name),
   subject,
   savedAt: v.optional(date),
   stateVersion: v.optional(v.pipe(count, v.minValue(1, 'must be at least 1'))),

@@ -37,6 +37,8 @@ export interface ReplayParts {
   readonly tree: RowTree;
   /** Calls `begin` with a machine on `tree`, in its founding state. */
   readonly withMachine: <T>(begin: (machine: CoordinationMachine) => T) => Promise<T>;
+  /** Is awaited before each block and batch, so that a node in this process can go on. It throws to end the replay. */
+  readonly pace?: (() => Promise<void>) | undefined;
 }
 
 export interface Replayed {
@@ -87,7 +89,7 @@ class Replay {
         if (entry.feeds.areWhole) envelopes = [];
         for (const envelope of entry.feeds.envelopes) envelopes.push(new Uint8Array(envelope));
       }
-      if (!this.#execute(entry, state)) return result();
+      if (!(await this.#execute(entry, state))) return result();
       if (tree.store.queuedBytes > maxQueuedBytes) await tree.store.flush();
       last = entry;
       if (entry.number >= base.entry.number) this.#soundUntil = entry.writtenAt;
@@ -124,6 +126,7 @@ class Replay {
     for (let level = root === undefined ? [] : [root]; level.length > 0; ) {
       const below: Hash[] = [];
       await inParallel(level, async (hash) => {
+        await this.#parts.pace?.();
         const block = await blocksFrom(
           chunksFrom((name) => part.block(name)),
           ofPage,
@@ -156,11 +159,12 @@ class Replay {
   }
 
   /** Returns false if it has come to a batch after the point. */
-  #execute({ batches, seq, number }: SignedEntry, state: Replicated): boolean {
+  async #execute({ batches, seq, number }: SignedEntry, state: Replicated): Promise<boolean> {
     const { definition, at, tree } = this.#parts;
     const done = state.executed - (seq - batches.length);
     if (done < 0) throw this.#damaged(`batches are missing before ${entryKey(number)}`);
     for (const bytes of batches.slice(done)) {
+      await this.#parts.pace?.();
       const batch = decodeBatch(bytes, definition.parameters)?.batch;
       if (batch === undefined) throw this.#damaged(`${entryKey(number)} has a batch that cannot be read`);
       if (batch.time + batch.dateOffset > at) return false;

@@ -96,6 +96,8 @@ export const featureFormats = {
   earlierDeletions: 10,
   /** The state of an agent can be stored as a base with patches. */
   statePatches: 10,
+  /** A list has a revision, by which a long read notices that items were replaced. */
+  listRevisions: 10,
   /** A ban suspends alarms, and the messages that it ends stay owed. A message is rerun once. */
   debts: 10,
   /** Delayed messages are listed by agent, and a deleted agent's messages to itself are dropped. */

@@ -5,7 +5,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Answer, Claimant, CommandContext, Context, RunCall, Voice } from './context.ts';
 import type { Features } from './formats.ts';
-import type { Payer, RowReader, Rows } from './rows.ts';
+import type { ChargedRows, Payer, RowReader, Rows } from './rows.ts';
 
 /**
  * How far a command may fill the quota, if it adds bytes.
@@ -83,7 +83,7 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   readonly leases?: Leases<Command>;
   quotaClassOf(command: Command, features: Features): QuotaClass;
   apply(command: Command, context: RowCommandContext): Answer;
-  query(query: Query, rows: RowReader): Answer;
+  query(query: Query, rows: ChargedRows): Answer;
   /** Returns a final result for a certificate, or undefined while it may change. Without it, nothing is certified. */
   settled?(query: Query, rows: RowReader): Value | undefined;
   /**

@@ -74,14 +74,18 @@ export interface RowReader {
   ): readonly [key: K, value: V] | undefined;
 }
 
+/** The rows as a query gets them. */
+export interface ChargedRows extends RowReader {
+  /** Returns the subject that a row is charged to. */
+  subjectOf<K extends Key>(table: Table<K, unknown>, key: NoInfer<K>): string | undefined;
+}
+
 /**
  * The store counts the bytes of each row, and the references to large values anywhere in it. A large value lives as long
  * as a row refers to it. A command that writes a reference to an unknown value is refused.
  */
-export interface Rows extends RowReader {
+export interface Rows extends ChargedRows {
   put<K extends Key, V>(table: Table<K, V>, key: NoInfer<K>, value: NoInfer<V>, payer: Payer): void;
-  /** Returns the subject that a row is charged to. */
-  subjectOf<K extends Key>(table: Table<K, unknown>, key: NoInfer<K>): string | undefined;
   /** Returns false if there was no such row. */
   delete<K extends Key>(table: Table<K, unknown>, key: NoInfer<K>): boolean;
 }

@@ -35,6 +35,9 @@ const add = v.strictObject({
 });
 const value = v.strictObject({ kind: v.literal('counter.value'), name });
 
+export const sequences = table<[name: string], number>('sequence.last');
+export const counters = table<[name: string], number>('counter.value');
+
 /** Work that frees space may count what it does. So the quota refuses a new name only beyond this many bytes of them. */
 const exemptBytes = 4 << 20;
 const nameBytes = table<[reducer: string], number>('numbers.bytes');
@@ -101,12 +104,12 @@ export class SequenceReducer extends NumberReducer {
   readonly name = 'sequence';
   readonly commands = next;
   readonly queries = last;
-  protected readonly numbers = table<[name: string], number>('sequence.last');
+  protected readonly numbers = sequences;
 }
 
 export class CounterReducer extends NumberReducer {
   readonly name = 'counter';
   readonly commands = add;
   readonly queries = value;
-  protected readonly numbers = table<[name: string], number>('counter.value');
+  protected readonly numbers = counters;
 }
