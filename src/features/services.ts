@@ -8,6 +8,7 @@ import {
 } from './links/service.ts';
 import { messagesService } from './messages/service.ts';
 import { roundsService } from './rounds/service.ts';
+import { importsService } from './transfer/import/service.ts';
 
 export const featureServices = {
   // The links stop after the agents, which may still need the other side.
@@ -15,5 +16,5 @@ export const featureServices = {
   beforeVariables: [linkRoutesService, siteMirrorService],
   afterVariables: [hubMirrorsService],
   afterWorkers: [messagesService],
-  last: [roundsService, linkTrafficService],
+  last: [roundsService, importsService, linkTrafficService],
 } as const;

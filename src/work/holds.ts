@@ -66,6 +66,8 @@ export const attempts = table<[incarnation: number, id: string], readonly [attem
 );
 /** The tokens of deleted records, until their holder has released them. */
 const withdrawn = table<[incarnation: number, id: string], number>('states.withdrawn');
+/** The records that nobody may take before this time, because they are about to be replaced. */
+export const reservations = table<[id: string], number>('states.reservation');
 const orphans = table<[kind: string, id: string], number>('states.orphan');
 /** The agents with a durable call that can go on. Each is held, or an orphan. */
 const due = table<[id: string]>('states.due');

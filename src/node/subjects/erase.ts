@@ -111,9 +111,17 @@ async function eraseFrom(inventory: Inventory): Promise<Erasure> {
     return open.length;
   });
   await inPortions(inventory.find('data'), erase);
+  await noteEnd(inventory);
   await redactEntries(inventory.home.store, inventory.subject, inventory.options);
   const kept = (items: SubjectItem[], reason: 'shared' | 'open') => items.map((item) => ({ ...item, reason }));
   return { erased, kept: [...kept(open, 'open'), ...kept(shared, 'shared')] };
+}
+
+/** An export that was made during the erasure may still have the subject's data, and must not bring it back. */
+async function noteEnd({ home, subject, options }: Inventory): Promise<void> {
+  const { client } = home.store;
+  if (await client.supports('imports', options))
+    unwrap(await client.repeat({ kind: 'endings.erased', of: subject }, options));
 }
 
 /** Returns false if it cannot be deleted yet. */

@@ -5,7 +5,7 @@ import { checkCallers } from '../../agents/durable/definition/callers.ts';
 import { RelayedWaker } from '../../agents/durable/sleep/relayed-waker.ts';
 import { MeshAgents } from '../../agents/mesh-agents.ts';
 import { alarmsOver } from '../../agents/shared/alarms/mesh-alarms.ts';
-import { byId, byKind, type Check, ofKind, ofName, open } from '../../agents/shared/guard/checks.ts';
+import { byId, byKind, type Check, internal, ofKind, ofName, open } from '../../agents/shared/guard/checks.ts';
 import { guardsOf } from '../../agents/shared/guard/guard.ts';
 import type { IndexCommand, Command as StatesCommand } from '../../agents/shared/states/commands.ts';
 import { HomeRecords } from '../../agents/shared/states/home-records.ts';
@@ -34,6 +34,7 @@ const guards = guardsOf<StatesCommand | IndexCommand>({
     hosts: ({ id, save }, sender) => byRecord({ id, of: save.kind }, sender),
     creates: ({ id, save }) => (save.state === undefined ? [] : [id]),
   },
+  'states.replace': internal,
   'states.delete': byId,
   'states.describe': byKind,
   'states.relist': byKind,

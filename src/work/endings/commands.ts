@@ -12,6 +12,8 @@ export const commands = v.variant('kind', [
   endCommand,
   /** Resumes the alarms of a subject, unless it is banned. */
   v.strictObject({ kind: since(10, v.literal('endings.lift')), of: name }),
+  /** Notes that the erasure of a subject is complete. */
+  v.strictObject({ kind: since(10, v.literal('endings.erased')), of: name }),
 ]);
 export const queries = v.variant('kind', [
   progressQuery,

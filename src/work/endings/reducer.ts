@@ -23,11 +23,12 @@ import { isOnlyFor, nextAlarm, ringOf, suspensions } from '../schedules/alarm-su
 import { schedules, suspended } from '../schedules/store.ts';
 import { findRun, type Run } from '../workflows/journal/rows/run.ts';
 import { type Command, commands, type Query, queries } from './commands.ts';
+import { noteErasure } from './erasures.ts';
 
 const piecesAtOnce = 32;
 /** The pause before a piece is tried again that could not end yet. */
 const againMs = 100;
-/** An ending outlasts the work that was on its way. Then it goes, so that an erased user leaves no row. */
+/** An ending outlasts the work that was on its way. Then it goes, so that no row names an erased user. */
 const keptMs = 3_600_000;
 
 /** One sweep of an ending over a subject's work of one sort. */
@@ -117,7 +118,13 @@ export class EndingsReducer implements RowReducer<Command, Query> {
       resumeSome(context, command.of);
       return done();
     }
+    if (command.kind === 'endings.erased') {
+      noteErasure(command.of, context);
+      return done();
+    }
     const { of: subject, scope } = command;
+    // Each erasure begins with this scope, also one that is cut off before its end.
+    if (scope === 'all' && context.features.imports) noteErasure(subject, context);
     const { rows, time, client: by } = context;
     const former = rows.get(endings, [subject, scope]);
     if (former !== undefined) context.unschedule(deadlineOf(subject, scope, former));

@@ -78,7 +78,7 @@ const target = v.variant('kind', [
 ]);
 export type Target = v.InferOutput<typeof target>;
 
-const definition = v.strictObject({
+export const definition = v.strictObject({
   timing,
   target,
   missed: v.picklist(['latest', 'skip', 'all']),

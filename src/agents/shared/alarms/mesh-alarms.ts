@@ -79,28 +79,10 @@ class MeshAlarms {
 
   async #set(owner: Owner, name: string, alarm: AlarmOptions, options: OrderingOptions | undefined): Promise<void> {
     checkCall('set', nameArguments, options, { name });
-    checked(alarmArgument, { alarm });
-    const given = checkCall('an alarm', fields, alarm as object);
-    const subject = `The alarm '${name}'`;
-    const [one, two] = timings.filter((timing) => given[timing] !== undefined);
-    if (one === undefined)
-      throw invalid(`${subject} cannot be set`, { delayMs: 'or at or everyMs or cron must be given' });
-    if (two !== undefined) throw invalid(`${subject} cannot be set`, { [two]: `cannot be combined with ${one}` });
-    const { delayMs, attempts: lastThrow, method = name, timeoutMs = defaultTimeoutMs, ...rest } = given;
-    const definition = {
-      ...rest,
-      // The validators replace `at` with their own time plus the delay, so that this machine's clock does not matter.
-      ...(delayMs !== undefined && { at: leastAt }),
-      agent: owner.id,
-      method,
-      timeoutMs,
-      attempts: maxAttempts,
-      // A handler that sets its alarm again may still be running when that rings.
-      overlap: one === 'delayMs' || one === 'at' ? 'allow' : 'skip',
-    } as ScheduleDefinition;
     // A factory that sets an alarm at each wake must not recall the very call that has woken it.
     const recalls = this.#isCallable(owner.id);
     const origin = currentOrigin();
+    const { subject, definition, delayMs, lastThrow } = scheduleOfAlarm(owner.id, name, alarm);
     const stored = await storedForm(subject, definition, this.#store.clock.wallNow(), { warn: this.#warn, lastThrow });
     await this.#send(owner, name, { kind: 'schedules.set', ...stored, ...origin, delayMs }, recalls, options);
   }
@@ -143,6 +125,30 @@ class MeshAlarms {
   async #deleteAll(prefix: string, options: OrderingOptions): Promise<boolean> {
     return (await this.#schedules.deleteAll(prefix, options)) > 0;
   }
+}
+
+/** Returns the schedule that an alarm stands for, with what `storedForm` needs. Throws `INVALID_ARGUMENT`. */
+export function scheduleOfAlarm(agent: AgentId, name: string, alarm: object) {
+  checked(alarmArgument, { alarm });
+  const given = checkCall('an alarm', fields, alarm);
+  const subject = `The alarm '${name}'`;
+  const [one, two] = timings.filter((timing) => given[timing] !== undefined);
+  if (one === undefined)
+    throw invalid(`${subject} cannot be set`, { delayMs: 'or at or everyMs or cron must be given' });
+  if (two !== undefined) throw invalid(`${subject} cannot be set`, { [two]: `cannot be combined with ${one}` });
+  const { delayMs, attempts: lastThrow, method = name, timeoutMs = defaultTimeoutMs, ...rest } = given;
+  const definition = {
+    ...rest,
+    // The validators replace `at` with their own time plus the delay, so that this machine's clock does not matter.
+    ...(delayMs !== undefined && { at: leastAt }),
+    agent,
+    method,
+    timeoutMs,
+    attempts: maxAttempts,
+    // A handler that sets its alarm again may still be running when that rings.
+    overlap: one === 'delayMs' || one === 'at' ? 'allow' : 'skip',
+  } as ScheduleDefinition;
+  return { subject, definition, delayMs, lastThrow };
 }
 
 /** Returns the subject and the run or ring for which the calling code works. An alarm set by an undo has neither. */

@@ -101,6 +101,10 @@ const clauses = v.pipe(
   v.check((all) => all.length <= maxSpans && all.flat().length <= maxSpans),
 );
 
+const input = v.optional(v.pipe(storedValue, v.maxLength(maxRecordInputBytes)));
+/** All that a record holds. The edits fill empty lists. */
+export const replacement = { of: name, state: v.optional(storedValue), input, lists: v.array(listEdit) };
+
 const ofRecords = v.variant('kind', [
   v.strictObject({ kind: v.literal('states.save'), id: name, save, need }),
   /** Renews the lease. Like `take` and `release`, it opens the incarnation if necessary. */
@@ -118,7 +122,7 @@ const ofRecords = v.variant('kind', [
     token: v.optional(whole(1)),
     /** The limit of the agent's crashes. With it, the holder promises to say when the trial of a suspect begins. */
     maxLosses: since(8, v.optional(whole())),
-    input: v.optional(v.pipe(storedValue, v.maxLength(maxRecordInputBytes))),
+    input,
     /** Stored only if this creates the record. */
     listing: since(8, v.optional(listing)),
     /** The call that wakes the agent, and the date at which its sender has sent it. Its start gets the new token. */
@@ -163,6 +167,7 @@ const ofRecords = v.variant('kind', [
   v.strictObject({ kind: since(10, v.literal('states.fold')), id: name, savedAt: whole(1), state: storedValue }),
   /** Asks the validators to do so now. */
   v.strictObject({ kind: since(10, v.literal('states.demand')), id: name }),
+  v.strictObject({ kind: since(10, v.literal('states.replace')), id: name, ...replacement, subject: v.optional(name) }),
   v.strictObject({ kind: v.literal('states.delete'), id: name }),
   v.strictObject({ kind: v.literal('states.clear'), of: name, prefix, after: v.optional(name) }),
 ]);

@@ -59,6 +59,7 @@ import {
   pageOfOrphans,
   putHold,
   recordLeaseMs,
+  reservations,
   validHoldOf,
   withdraw,
   withdrawnFrom,
@@ -82,6 +83,7 @@ import { list } from './listing-rows.ts';
 import { chains, demandFold, isFoldTimer, onFoldTimer, pageOfChains } from './patch-rows.ts';
 import { addPatch, fold, partsOfSave } from './patched-saves.ts';
 import { backlogOf, describeKind, relist } from './relisting.ts';
+import { replace } from './replacing.ts';
 import {
   addToFilter,
   countOf,
@@ -153,6 +155,8 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
         return noteTrial(command, context);
       case 'states.keep':
         return keep(command, context);
+      case 'states.replace':
+        return replace(command, context);
       case 'states.delete':
         return done(erase(command.id, savesOf(context.rows, command.id), this.#agentRows, context));
       case 'states.clear':
@@ -375,11 +379,12 @@ function take(command: CommandOf<'take'>, { node, number: session }: Incarnation
   const [last, isKept] = rows.get(attempts, [session, id]) ?? [0, false];
   // The holder has given this attempt up, or the record was deleted.
   if (attempt < last || (attempt === last && hold === undefined)) return refused('NOT_FOUND', { id });
+  // `UNKNOWN_OUTCOME` is the code after which every host sends its take again.
+  if (hold === undefined && rows.has(reservations, [id])) return refused('UNKNOWN_OUTCOME', { id });
   const before = savesOf(rows, id);
   if (!command.readsPatches && before.some((save) => save.isPatched)) {
     demandFold(id, context);
     context.commit();
-    // This is the code after which every host sends its take again.
     return refused('UNKNOWN_OUTCOME', { id, reason: 'not-folded' });
   }
   let started: Answer | undefined;

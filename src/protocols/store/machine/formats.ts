@@ -110,6 +110,8 @@ export const featureFormats = {
   packedIndex: 10,
   /** The validators keep an operations log. */
   operationsLog: 10,
+  /** Data can be imported, and the date of each erasure is kept for that. */
+  imports: 10,
   /** The move to a format calls each reducer's `upgraded`. */
   upgradeHooks: 10,
 } as const;

@@ -23,7 +23,9 @@ import { refused } from './refusals.ts';
 /** The most numbers that one call can reserve. */
 export const maxReserved = 2 ** 32;
 
-const next = v.strictObject({ kind: v.literal('sequence.next'), name, count: whole(1, maxReserved) });
+/** An import may move a sequence further than a call. */
+const count = v.union([whole(1, maxReserved), since(10, whole(1))]);
+const next = v.strictObject({ kind: v.literal('sequence.next'), name, count });
 /** Queries the last number issued. */
 const last = v.strictObject({ kind: v.literal('sequence.last'), name });
 const add = v.strictObject({
@@ -81,6 +83,10 @@ export abstract class NumberReducer implements RowReducer<NumberCommand, NumberQ
 
   isBlank(rows: RowReader): boolean {
     return rows.first(this.numbers, []) === undefined;
+  }
+
+  get(rows: RowReader, key: string): number | undefined {
+    return rows.get(this.numbers, [key]);
   }
 
   put(rows: Rows, key: string, number: number, node: NodeId, subject?: string): void {
