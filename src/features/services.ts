@@ -8,6 +8,7 @@ import {
 } from './links/service.ts';
 import { messagesService } from './messages/service.ts';
 import { roundsService } from './rounds/service.ts';
+import { exportsService } from './transfer/export/service.ts';
 import { importsService } from './transfer/import/service.ts';
 
 export const featureServices = {
@@ -16,5 +17,5 @@ export const featureServices = {
   beforeVariables: [linkRoutesService, siteMirrorService],
   afterVariables: [hubMirrorsService],
   afterWorkers: [messagesService],
-  last: [roundsService, importsService, linkTrafficService],
+  last: [roundsService, exportsService, importsService, linkTrafficService],
 } as const;

@@ -73,7 +73,7 @@ export interface Contents {
 /** Reads the large values and the agents' states. Returns the losses, and the node's file of feeds. */
 export async function readContents(contents: Contents): Promise<{ losses: string[]; feedFile: Uint8Array }> {
   const { archive, point, replayed, next, disks, cipher } = contents;
-  const { machine, state, envelopes, blocks, gapUntil } = replayed;
+  const { machine, envelopes, blocks } = replayed;
   const missing = await restoreValues(contents, await blocksOf(archive, next.recovers));
   const [mesh = '', zone] = next.name.split('/');
   const feedFile = Buffer.concat([feedFileHead, ...envelopes.map((one) => feedRecord(one, cipher))]);
@@ -91,10 +91,20 @@ export async function readContents(contents: Contents): Promise<{ losses: string
     const some = stateless.slice(0, 5).join(', ');
     losses.push(`the archive lacks the latest state of ${stateless.length} of the agents, such as ${some}`);
   }
+  return { losses: [...losses, ...(await lossesOfLog(archive, point, replayed))], feedFile };
+}
+
+/** Returns why the replay has stopped short of the point, if it has. */
+export async function lossesOfLog(
+  archive: ArchiveStores,
+  point: Point,
+  { state, gapUntil }: Replayed,
+): Promise<string[]> {
+  const losses: string[] = [];
   if (gapUntil !== undefined)
     losses.push(`the archive has no points between ${iso(dateOf(state))} and ${iso(gapUntil)}`);
   if (await hasLostEnd(archive, point)) losses.push('the archive lacks the last entries of its log');
-  return { losses, feedFile };
+  return losses;
 }
 
 /** Signatures cannot show that the newest entries were removed, but the head says how far the log went. */

@@ -4,11 +4,12 @@
  * One query gives an agent's state with the length and the revision of each list. Later reads name that revision and
  * stop at that length, so they belong to the same moment while the agent goes on. If it replaces items, it is read anew.
  */
+
 import { itemsOf, type ListPart } from '../../../agents/shared/lists/reading.ts';
 import { sizeOf } from '../../../agents/shared/states/commands.ts';
 import { loadState } from '../../../agents/shared/states/reading.ts';
 import { readVersioned } from '../../../agents/shared/states/stored-form.ts';
-import { ignoring } from '../../../base/catching.ts';
+import { ignorePromise, ignoring } from '../../../base/catching.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { stampToMs } from '../../../base/runtime/hlc.ts';
 import type { Value } from '../../../base/value.ts';
@@ -16,10 +17,13 @@ import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { type CommandClient, isReleased, parseReply, unwrap } from '../../../protocols/store/store.ts';
 import type { Call } from '../../../work/schedules/calls.ts';
 import type { ExportedAlarm, ExportLine, LineOf } from '../format/lines.ts';
+import { agentsPage, alarmsPage, maxAgents, type StoredAgent, type StoredAlarm } from '../validator/export-queries.ts';
 import { inPortions, withoutUndefined } from './portions.ts';
-import { agentsPage, alarmsPage, maxAgents, type StoredAgent, type StoredAlarm } from './queries.ts';
+import { missing, omitted } from './source.ts';
 
 type StoredList = StoredAgent['lists'][number];
+/** Completes the line of an agent, or resolves with undefined to leave the agent out. */
+type Finish = (line: LineOf<'agent'>) => Promise<LineOf<'agent'> | undefined>;
 
 /** The line of an agent has up to this many encoded bytes of its lists. */
 const maxListBytes = 1 << 20;
@@ -31,17 +35,27 @@ export async function* linesOfAgent(
   id: string,
   options: OrderingOptions = {},
 ): AsyncGenerator<ExportLine, void> {
-  const reader = new AgentReader(client, options);
+  const reader = new AgentReader(client, { options, withLists: true, finish: async (line) => line });
   for await (const agents of reader.stored([id])) yield* reader.lines(agents);
+}
+
+interface Reading {
+  readonly options: OrderingOptions;
+  readonly withLists: boolean;
+  readonly finish: Finish;
 }
 
 export class AgentReader {
   readonly #client: CommandClient;
   readonly #options: OrderingOptions;
+  readonly #withLists: boolean;
+  readonly #finish: Finish;
 
-  constructor(client: CommandClient, options: OrderingOptions) {
+  constructor(client: CommandClient, { options, withLists, finish }: Reading) {
     this.#client = client;
     this.#options = options;
+    this.#withLists = withLists;
+    this.#finish = finish;
   }
 
   /** Yields those of the agents that exist, in pages. */
@@ -57,18 +71,21 @@ export class AgentReader {
   async *lines(agents: readonly StoredAgent[]): AsyncGenerator<ExportLine, void> {
     const bytesOf = ({ save, lists }: StoredAgent): number => sizeOf(save) + (lists.length > 0 ? maxListBytes : 0);
     for (const portion of inPortions(agents, bytesOf)) {
-      const lines = await Promise.all(portion.map((agent) => this.#lineOf(agent).catch(ignoring(isReleased))));
-      for (const [at, agent] of portion.entries()) yield* this.#whole(agent, lines[at]);
+      const loading = portion.map((agent) => this.#lineOf(agent));
+      // Each failure is met when its agent's turn comes.
+      for (const line of loading) ignorePromise(line);
+      for (const agent of portion) yield* this.#whole(agent, loading.shift());
     }
   }
 
   /** A line that is followed by another of the same agent, before all its items have come, counts for nothing. */
-  async *#whole(first: StoredAgent, loaded: LineOf<'agent'> | undefined): AsyncGenerator<ExportLine, void> {
+  async *#whole(first: StoredAgent, loading: ReturnType<Finish> | undefined): AsyncGenerator<ExportLine, void> {
     const { id } = first;
     let agent: StoredAgent | undefined = first;
     for (let readings = 0; readings < maxReadings && agent !== undefined; readings++) {
       try {
-        const line = (readings === 0 && loaded) || (await this.#lineOf(agent));
+        const line = await (readings === 0 ? loading : this.#lineOf(agent));
+        if (line === undefined) return;
         yield line;
         for (const list of agent.lists.filter((_, at) => 'length' in (line.lists?.[at] ?? {})))
           for await (const { from, items } of this.#partsOf(id, list))
@@ -79,17 +96,17 @@ export class AgentReader {
       }
       [agent] = (await Array.fromAsync(this.stored([id]))).flat();
     }
-    if (agent === undefined) yield { type: 'omitted', what: `the agent '${id}', which was deleted while it was read` };
-    else {
-      const what = `the agent '${id}', which changed during each of ${maxReadings} readings. Pause it, and export it again`;
-      yield { type: 'omitted', what, isMissing: true };
-    }
+    yield agent === undefined
+      ? omitted(`the agent '${id}', which was deleted while it was read`)
+      : missing(
+          `the agent '${id}', which changed during each of ${maxReadings} readings. Pause it, and export it again`,
+        );
   }
 
-  async #lineOf(agent: StoredAgent): Promise<LineOf<'agent'>> {
+  async #lineOf(agent: StoredAgent): ReturnType<Finish> {
     const { id, save, subject, input, revision } = agent;
     const { version, state, removed } = readVersioned((await loadState(this.#client, id, save, this.#options)).state);
-    return withoutUndefined({
+    const line = withoutUndefined<LineOf<'agent'>>({
       type: 'agent',
       id,
       kind: save.kind,
@@ -99,10 +116,11 @@ export class AgentReader {
       state,
       removed: removed as string[][] | undefined,
       input: input && (await this.#client.loadValue<Value>(input, this.#options)),
-      lists: await this.#listsOf(agent),
+      lists: this.#withLists ? await this.#listsOf(agent) : undefined,
       alarms: await this.#alarmsOf(agent),
       revision,
     });
+    return this.#finish(line);
   }
 
   async #listsOf({ id, lists }: StoredAgent): Promise<LineOf<'agent'>['lists']> {
