@@ -4,6 +4,7 @@
  */
 
 export type { AgentState, AgentStatus, RebalanceOptions } from './agents/api/agents.ts';
+export type { AgentPause, PauseOptions, PauseOutcome, PauseTarget } from './agents/api/pauses.ts';
 export type { Placement, Rebalancing } from './agents/api/placement.ts';
 export type { LoggedOperation } from './base/access/attribution.ts';
 export type { Finding, NodeHealth } from './base/reporting/finding.ts';

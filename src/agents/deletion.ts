@@ -7,7 +7,9 @@ import { untilAborted } from '../base/runtime/waiting.ts';
 import type { AgentId } from '../base/value.ts';
 import { checkAgentId, kindOfId } from '../crdt/registry/record.ts';
 import { acrossLink } from '../work/homes/across-link.ts';
+import { homesUnder } from '../work/homes/listing.ts';
 import type { OwnedResources } from '../work/owned-resources.ts';
+import { pausesIn } from '../work/workflows/handles/pauses.ts';
 import type { DeleteAgentOptions } from './api/agents.ts';
 import type { DurableAgents, DurableAgentsParts } from './durable/durable-agents.ts';
 import type { SupervisedAgents, WaitOptions } from './supervised/supervised-agents.ts';
@@ -94,6 +96,9 @@ export async function deleteAgents(
   count += await records.deleteAll(kind, { prefix, ...wait });
   await stopAwake(false);
   durable.sleep.lastErrors.forget(kind, { id: prefix, isPrefix: true });
+  // An agent can be paused before it has a record.
+  for (const { store } of await homesUnder(homes, prefix, wait))
+    for await (const { target } of pausesIn(store, { of: 'agent', prefix }, wait)) await deleteOne({ id: target });
   // Some agents have saves, but have never had a record.
   for await (const saved of records.saved(prefix, wait)) {
     if (isMeant(saved) && (await deleteOne(saved))) count += 1;

@@ -42,6 +42,7 @@ import type {
 } from './api/agents.ts';
 import type { AgentFactory } from './api/factory.ts';
 import type { AgentKindOptions, HostOptions } from './api/options.ts';
+import type { AgentPause, PauseOptions, PauseOutcome, PauseTarget } from './api/pauses.ts';
 import type { Placement, Rebalancing } from './api/placement.ts';
 import type { AnyApi, StartedAgent, StartOptions } from './api/starting.ts';
 import type { Team, TeamOptions } from './api/team.ts';
@@ -65,6 +66,7 @@ import type { Deploys } from './durable/deploys/deploys.ts';
 import { DurableAgents, type DurableAgentsParts } from './durable/durable-agents.ts';
 import { keyedRef, keyedTarget, type RefParts, withId } from './durable/keyed-ref.ts';
 import type { AgentListings, LinkedAgents } from './durable/linked-agents.ts';
+import { AgentPauses } from './durable/pauses/agent-pauses.ts';
 import type { SleepingKinds } from './durable/sleep/kinds.ts';
 import { isClaimOfWake } from './durable/sleep/requests.ts';
 import { KindHosts } from './shared/hosts/kind-hosts.ts';
@@ -109,6 +111,7 @@ export class MeshAgents implements Agents {
   readonly #hosted: HostedKinds;
   readonly #supervised: SupervisedAgents;
   readonly #durable: DurableAgents;
+  readonly #pauses: AgentPauses;
   readonly #refs: RefParts;
   readonly #deletion: DeletionParts;
 
@@ -138,7 +141,9 @@ export class MeshAgents implements Agents {
     this.#supervised = supervised;
     this.#durable = durable;
     this.#deletion = { ...parts, durable, supervised };
+    this.#pauses = new AgentPauses({ ...parts, durable });
     this.#refs = {
+      explain: (id, error) => this.#pauses.explain(id, error),
       messaging: parts.messaging,
       workflows: durable.runs,
       kinds: durable.kinds,
@@ -298,7 +303,21 @@ export class MeshAgents implements Agents {
 
   async inspect(id: AgentId, options: InspectOptions = {}): Promise<AgentDetails | undefined> {
     const { largeValues, signal, timeoutMs } = checkCall('inspect', inspectArguments, options, { id });
-    return this.#durable.inspect(id, largeValues, { signal, timeoutMs });
+    const details = await this.#durable.inspect(id, largeValues, { signal, timeoutMs });
+    const pause = details && (await this.#pauses.of(id, { signal, timeoutMs }));
+    return pause ? { ...details, pause } : details;
+  }
+
+  pause(target: PauseTarget, options?: PauseOptions): Promise<PauseOutcome> {
+    return this.#pauses.change('pause', target, options);
+  }
+
+  unpause(target: PauseTarget, options?: PauseOptions): Promise<PauseOutcome> {
+    return this.#pauses.change('unpause', target, options);
+  }
+
+  paused(options?: Parameters<Agents['paused']>[0]): AsyncIterable<AgentPause> {
+    return this.#pauses.list(checkCall('paused', kindsArguments, options));
   }
 
   async kinds(options?: Parameters<Agents['kinds']>[0]): Promise<readonly KindCount[]> {

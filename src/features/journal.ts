@@ -1,5 +1,6 @@
 /** The parts that features add to the journal. */
 
+import { pausesPart } from '../work/workflows/journal/pauses/part.ts';
 import { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import type { Declared } from '../work/workflows/journal/rows/change.ts';
 import { signedAnswersPart } from './links/validator/signed-answers.ts';
@@ -8,6 +9,9 @@ import { roundsPart } from './rounds/validator/part.ts';
 import { waitKinds } from './waits.ts';
 
 /** Stored logs replay with the parts in this order, so a new one goes last. */
-export const declared: Declared = { parts: [messagesPart, roundsPart, signedAnswersPart], waits: waitKinds };
+export const declared: Declared = {
+  parts: [messagesPart, roundsPart, signedAnswersPart, pausesPart],
+  waits: waitKinds,
+};
 
 export const createJournal = (): JournalReducer => new JournalReducer(declared);

@@ -16,6 +16,7 @@ import { messagingService, waitingCallsService } from './wiring/messaging.ts';
 import { operationsLogService } from './wiring/operations-log.ts';
 import { outboxDeliveryService, outboxService, receiptsService } from './wiring/outbox.ts';
 import { policiesService } from './wiring/ownership.ts';
+import { pausesService } from './wiring/pauses.ts';
 import { entriesService, keptFeedsService, registryService } from './wiring/registry.ts';
 import { schedulesService } from './wiring/schedules.ts';
 import { streamsService } from './wiring/streams.ts';
@@ -53,6 +54,7 @@ const list = [
   keptFeedsService,
   workersService,
   betweenHomesService,
+  pausesService,
   ...featureServices.afterWorkers,
   schedulesService,
   homeDirectoryService,

@@ -14,6 +14,7 @@ import type { AcrossHomes } from '../../work/homes/listing-options.ts';
 import type { AgentDefinition } from '../../work/workflows/agent-definition.ts';
 import type { AgentContext, AgentFactory } from './factory.ts';
 import type { AgentKindOptions, HostOptions } from './options.ts';
+import type { AgentPause, PauseOptions, PauseOutcome, PauseTarget } from './pauses.ts';
 import type { Placement, Rebalancing } from './placement.ts';
 import type { AnyApi, StartedAgent, StartOptions } from './starting.ts';
 import type { Team, TeamOptions } from './team.ts';
@@ -102,6 +103,8 @@ export interface AgentDetails extends Pick<KeyedAgent, 'id' | 'node' | 'bytes' |
   readonly lists: Readonly<Record<string, number>>;
   /** What its factory or a plain method last threw, while that host runs. A failed durable call is a failed run. */
   readonly lastError: AgentError | undefined;
+  /** Its own pause, or else that of its kind. */
+  readonly pause?: AgentPause;
   /**
    * The first 50 delayed messages that it has sent, or that wait for it in its own home, if there are any. A message
    * from another home or site shows only at its sender.
@@ -250,6 +253,19 @@ export interface Agents {
   find(criteria?: Criteria, options?: FindOptions): Promise<FoundAgents>;
   /** Reads what the validators keep of an agent, without waking it. Resolves with undefined if they have no record. */
   inspect(id: AgentId, options?: InspectOptions): Promise<AgentDetails | undefined>;
+  /**
+   * Stops the durable work of a kind or an agent until `unpause`, also through restarts. Calls, messages and alarms are
+   * still stored, queries still answer, and open runs and their children stop before their next step. Undos still run.
+   * Throws `NOT_FOUND` for an unknown kind, `NOT_PERMITTED` for one without durable methods, and `NO_QUORUM`.
+   *
+   * @example
+   * await mesh.agents.pause({ kind: 'payment' }, { reason: 'the provider is down' });
+   */
+  pause(target: PauseTarget, options?: PauseOptions): Promise<PauseOutcome>;
+  /** Ends the pause of exactly this target. Its runs go on gradually, oldest first, unless they were paused singly. */
+  unpause(target: PauseTarget, options?: PauseOptions): Promise<PauseOutcome>;
+  /** Yields the paused kinds, and then the agents that were paused by their ids. */
+  paused(options?: Pick<StartOptions, 'signal' | 'timeoutMs'> & AcrossHomes): AsyncIterable<AgentPause>;
   /** Counts the agents of each kind with `idleMs`. It takes the same time for any number. */
   kinds(options?: Pick<StartOptions, 'signal' | 'timeoutMs'> & AcrossHomes): Promise<readonly KindCount[]>;
   /**

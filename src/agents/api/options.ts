@@ -140,6 +140,11 @@ export interface AgentKindOptions<State = Value, View = unknown>
    * and a barrier waits for it. A round never asks a deleted agent. Needs `idleMs`.
    */
   readonly staysDeleted?: boolean;
+  /**
+   * Tries a one-way message again if its action fails, before it becomes owed. The options are those of a step. A retry
+   * repeats no finished step, and the sender's later messages do not wait for it. Default: no retries.
+   */
+  readonly retryMessages?: { readonly retries: number; readonly backoffMs?: number };
   /** How many messages each agent handles at a time. With 1, it handles them one by one. Default: the node's limit. */
   readonly concurrency?: number;
   /** How many messages may wait for each agent. Default: the node's limit. */
@@ -235,6 +240,7 @@ export interface HostOptions
     | 'keepMs'
     | 'rebalance'
     | 'staysDeleted'
+    | 'retryMessages'
     | 'timeoutMs'
     | 'startTimeoutMs'
     | 'stopTimeoutMs'

@@ -52,6 +52,8 @@ export interface RefParts {
   readonly messaging: LocalMessaging;
   readonly workflows: HomeWorkflows;
   readonly kinds: SleepingKinds;
+  /** Resolves with the error of a durable call, which then says if a pause has caused it. */
+  readonly explain: (id: AgentId, error: unknown) => Promise<unknown>;
   /** Set once this mesh has a link. */
   links?: LinkedAgents;
   /** Starts an agent that no message wakes, because its kind has no `idleMs`, and then calls `send`. */
@@ -296,7 +298,9 @@ async function resent(callee: Callee, given: unknown, asked: CallOptions, first:
       // A later attempt that was not delivered says nothing about the first.
       unknown ??= error;
       if (!(isExcused || isHostLost(error)) || isPlain || !parts.kinds.mayBeDurable(kind) || leftMs() <= againMs)
-        throw unknown;
+        throw mayBeDurableMethod(parts.kinds.factsOf(kind) ?? {}, asked.method ?? '')
+          ? await parts.explain(id, unknown)
+          : unknown;
     }
   }
 }

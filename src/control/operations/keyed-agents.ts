@@ -35,6 +35,16 @@ export const keyedAgents: readonly Operation[] = [
       lacking(homes, (onAbsent) => agents.kinds({ ...options, signal, onAbsent })),
   }),
   operation({
+    name: 'agents paused',
+    access: 'administration',
+    isReading: true,
+    summary: 'list the paused kinds and agents, with who paused them and why',
+    input: { limit, without, timeoutMs },
+    run: ({ agents }, { limit: most, without: homes, ...options }, { signal }) =>
+      lacking(homes, (onAbsent) => collect(agents.paused({ ...options, signal, onAbsent }), { limit: most })),
+    text: describePauses,
+  }),
+  operation({
     name: 'agents find',
     access: 'administration',
     isReading: true,
@@ -111,6 +121,16 @@ async function detailsOf(mesh: Mesh, of: string, largeValues: boolean, waitOptio
   throw new QuorateError('NOT_FOUND', why, { id: of });
 }
 
+function describePauses(pauses: readonly NonNullable<AgentPage['pause']>[]): string {
+  const rows = pauses.map(({ kind, id = `all of ${kind}`, since, by, reason = '' }) => [
+    id,
+    ago(since, Date.now()),
+    by,
+    reason,
+  ]);
+  return rows.length === 0 ? 'Nothing is paused.\n' : table(['PAUSED', 'FOR', 'BY', 'REASON'], rows);
+}
+
 function describeAgent(agent: AgentPage, { nameOf }: Reader): string {
   const { node, bytes, savedAt, stateVersion, lastError, more } = agent;
   const since = (at: number): string => `${ago(at, Date.now())} ago`;
@@ -141,6 +161,7 @@ function describeAgent(agent: AgentPage, { nameOf }: Reader): string {
   const [state] = excerptOf('State', agent.state === undefined ? undefined : toJson(agent.state, 2), command);
   return [
     `${paint.bold(agent.id)} is ${where}, and ${saved}\n`,
+    agent.pause && describePauses([agent.pause]),
     state && `${paint.dim('STATE')}\n${state.lines.join('\n')}\n${part([], [], state.whole?.command)}`,
     part(['LIST', 'ITEMS'], lists),
     part(['ALARM', 'METHOD', 'WHEN', 'NEXT IN', 'ERROR'], alarms, more.alarms),

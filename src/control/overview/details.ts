@@ -102,6 +102,13 @@ export interface AgentPage extends Omit<KeyedRow, 'key' | 'state'> {
   /** The length of each list. */
   readonly lists: Readonly<Record<string, number>>;
   readonly lastError: { readonly at: number; readonly where: string; readonly message: string } | undefined;
+  readonly pause?: {
+    readonly kind: string;
+    readonly id: string | undefined;
+    readonly by: string;
+    readonly reason: string | undefined;
+    readonly since: number;
+  };
   readonly alarms: readonly AlarmRow[];
   readonly delayed?: { readonly messages: readonly DelayedRow[]; readonly hasMore: boolean };
   readonly runs: readonly RunRow[];

@@ -52,9 +52,9 @@ const isShown = ({ id, workflow, state, delay }: Status): boolean =>
 export const queuedBehind = ({ delay }: Status): string | undefined =>
   delay?.kind === 'queued' ? delay.run : undefined;
 
-/** Returns why a run makes no progress, unless its `waitsFor` or its state says that. A node of 0.2.0 has no `delay`. */
+/** Returns why a run makes no progress, unless its `waitsFor` says that. A node of 0.2.0 has no `delay`. */
 export const delayOf = ({ delay, reason }: Status): string | undefined =>
-  ['approval', 'event', 'paused'].includes(delay?.kind ?? '') ? undefined : (delay?.message ?? reason);
+  ['approval', 'event'].includes(delay?.kind ?? '') ? undefined : (delay?.message ?? reason);
 
 /** Tells a call that waits for its turn, which is normal, from a run that no node takes. */
 export const shownState = (run: Status): string => (queuedBehind(run) === undefined ? run.state : 'queued');

@@ -44,6 +44,7 @@ export const manifestSchema = v.variant('type', [
     keepMs: number,
     rebalance: flag,
     staysDeleted: flag,
+    retryMessages: v.exactOptional(v.strictObject({ retries: v.number(), backoffMs: number })),
     home: v.exactOptional(v.picklist(['byKey', 'spread', 'zone'])),
     stateVersion: number,
     patches,

@@ -18,6 +18,7 @@ import { parseReply, type Sent, thingsSchema, unwrap } from '../../protocols/sto
 import type { Home, Homes } from '../../work/homes/homes.ts';
 import { distinct } from '../../work/homes/listing.ts';
 import type { Streams } from '../../work/streams/streams.ts';
+import { pausesIn } from '../../work/workflows/handles/pauses.ts';
 import type { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
 
 /** What the code about subjects uses of a node. */
@@ -150,6 +151,9 @@ export class Inventory {
     const ids = [...stems].flatMap((stem) => spellingsOf(this.user).map((spelled) => `${stem}/${spelled}`));
     for (const id of ids.filter(({ length }) => length < maxNameLength)) {
       if (await this.hasAgent(id)) yield id;
+      // An agent can be paused before it has a record.
+      for await (const { target } of pausesIn(this.home.store, { of: 'agent', prefix: id }, this.options))
+        if (this.#isNamesake(target)) yield target;
       const below = { kind: 'states.records', of: kindOf(id), prefix: `${id}/` };
       for await (const { records } of this.pages(below, recordsSchema)) yield* records.map(([one]) => one);
     }

@@ -31,6 +31,7 @@ import { standInWorkflow } from './journal/stand-in-commands.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import type { Child } from './run/children.ts';
 import { hasHome, type RunStore, untilStored } from './run/tenure.ts';
+import type { WaitKind } from './wait-kind.ts';
 import { coreWaits } from './waits/core-waits.ts';
 import { type WorkerParts, WorkflowWorker } from './worker/workflow-worker.ts';
 import type {
@@ -69,6 +70,7 @@ export type WorkflowStore = RunStore & ReaderStore & { readonly verbs?: Verbs };
 export class MeshWorkflows implements Workflows {
   readonly #store: RunStore;
   readonly worker: WorkflowWorker;
+  readonly waitKinds: readonly WaitKind[];
   readonly #handles: HandleParts;
   /** The number in the last id that was generated. */
   #lastId: number | undefined;
@@ -80,6 +82,7 @@ export class MeshWorkflows implements Workflows {
   ) {
     const stopping = new AbortController();
     this.#store = store;
+    this.waitKinds = store.waitKinds ?? coreWaits;
     this.worker = new WorkflowWorker({
       store,
       verbs: store.verbs ?? coreVerbs,
@@ -90,7 +93,7 @@ export class MeshWorkflows implements Workflows {
     });
     this.#handles = {
       store,
-      reader: new RunReader(store, store.waitKinds ?? coreWaits, warn),
+      reader: new RunReader(store, this.waitKinds, warn),
       stopping: stopping.signal,
       newId: (workflow) => this.#nextId(workflow),
       endOf: (id, signal) => this.worker.endOf(id, signal),

@@ -385,7 +385,8 @@ export interface RunDelay {
    * - `queued`: a durable call waits for an earlier call of its agent.
    * - `host`: no live node defines its workflow in its version, its agent's kind, or that of an agent that a step calls.
    * - `agent`: its agent is about to wake, or cannot.
-   * - `paused`, `stuck`: as its state.
+   * - `paused`: the run, its agent or its kind is paused.
+   * - `stuck`: as its state.
    *
    * In a deadlock, `message` names the cycle. `needsRepair` is then set, unless a deadline of less than a day ends it.
    */

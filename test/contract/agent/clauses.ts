@@ -7,6 +7,7 @@ import { deletion } from './clauses/deletion.ts';
 import { invitations } from './clauses/invitations.ts';
 import { largeStates } from './clauses/large-states.ts';
 import { messages } from './clauses/messages.ts';
+import { pauses } from './clauses/pauses.ts';
 import { rounds } from './clauses/rounds.ts';
 import { search } from './clauses/search.ts';
 import { trials } from './clauses/trials.ts';
@@ -26,4 +27,5 @@ export const clauses: Clauses = {
   ...trials,
   ...busy,
   ...largeStates,
+  ...pauses,
 };

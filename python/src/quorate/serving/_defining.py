@@ -2,7 +2,7 @@
 
 import inspect
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Literal, TypedDict, Unpack
+from typing import Any, Literal, NotRequired, TypedDict, Unpack
 
 from .._definition import Code, Definition, marked
 from .._fields import Duration, given, milliseconds, refuse_unknown
@@ -11,6 +11,11 @@ from .._storing import check_storable
 from .._types import convert
 from .._values import ordered
 from ._agents import ANSWERS, Agent, Coroutines, is_durable, is_invited, methods_of, require_async, state_type
+
+
+class MessageRetries(TypedDict):
+    retries: int
+    backoff: NotRequired[Duration]
 
 
 class AgentOptions(TypedDict, total=False):
@@ -23,6 +28,7 @@ class AgentOptions(TypedDict, total=False):
     home: Literal["byKey", "spread", "zone"] | None
     rebalance: bool
     stays_deleted: bool
+    retry_messages: MessageRetries | None
     initial_state: object
     publish: Sequence[str]
     metadata: Sequence[str]
@@ -86,6 +92,8 @@ def agent(
             Default: an agent gets there when it next wakes.
         stays_deleted: Keeps a deleted agent out of later votes, auctions and barriers too, until its next action.
             Default: it votes and bids from its initial state, and a barrier waits for it.
+        retry_messages: Tries a one-way message again if its action fails, as in `{"retries": 5, "backoff": 2}`. The
+            options are those of a step. The sender's later messages do not wait for a retry.
         initial_state: Default: the defaults of the state's class, or an empty dict.
         publish: The fields of the state that watchers may see.
         metadata: The fields of the state by which searches find the agent, also while it sleeps. Criteria name them
@@ -246,6 +254,7 @@ def _kind_fields(definition: Definition, options: AgentOptions) -> dict[str, Any
         home=options.get("home"),
         rebalance=options.get("rebalance") or None,
         staysDeleted=options.get("stays_deleted") or None,
+        retryMessages=_message_retries(options.get("retry_messages")),
         concurrency=definition.offer.get("concurrency", None if definition.is_durable else 1),
         initialState=None if initial is None else ordered(initial, [*publish, *metadata]),
         patches=_patch_list(options.get("patches")),
@@ -256,6 +265,14 @@ def _kind_fields(definition: Definition, options: AgentOptions) -> dict[str, Any
         votes="$vote" in definition.methods or None,
         bids="$bid" in definition.methods or None,
     )
+
+
+def _message_retries(options: MessageRetries | None) -> dict[str, Any] | None:
+    if options is None:
+        return None
+    if not isinstance(options, Mapping) or set(options) - {"backoff"} != {"retries"}:
+        raise TypeError(f'retry_messages must be like {{"retries": 5, "backoff": 2}}, not {options!r}.')
+    return given(retries=options["retries"], backoffMs=milliseconds(options.get("backoff")))
 
 
 def _patch_list(names: Sequence[str] | None) -> list[str] | None:

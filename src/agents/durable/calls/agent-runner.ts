@@ -19,6 +19,7 @@ import { accepted } from '../../../work/workflows/journal/refusals.ts';
 import { foundSchema, type NextCall, queuedSchema, type WaitingCall } from '../../../work/workflows/journal/replies.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import { traceReceiver } from '../../../work/workflows/run/spans.ts';
+import type { WaitKind } from '../../../work/workflows/wait-kind.ts';
 import type { Assignment, OwnedRuns } from '../../../work/workflows/worker/owned-runs.ts';
 import type { WorkflowWorker } from '../../../work/workflows/worker/workflow-worker.ts';
 import { type Commit, drafts, type Memory } from '../../shared/instance/memory.ts';
@@ -32,6 +33,7 @@ import { BriefCalls } from './brief-calls.ts';
 import { changesIn, newDraft, withCheckedSteps } from './drafts.ts';
 import { type Arrival, Intake, startOf, termsOf } from './intake.ts';
 import { type InvitedInput, invitationFor } from './invited.ts';
+import { retryOf } from './retries.ts';
 import { StoredCalls } from './stored-calls.ts';
 
 /** By `KIND.ACTION`: what its last call on this node was like. An action that has needed its token keeps that mark. */
@@ -40,6 +42,7 @@ export type Habits = Map<string, 'brief' | 'long' | 'needsToken'>;
 interface RunnerParts {
   readonly homes: Homes;
   readonly worker: WorkflowWorker;
+  readonly waitKinds: readonly WaitKind[];
   readonly owned: OwnedRuns;
   readonly context: OwnContext;
   readonly config: KindConfig;
@@ -344,8 +347,10 @@ export class AgentRunner {
     const draft = newDraft(memory, () => execution, after);
     const rested = Promise.withResolvers<Written | undefined>();
     const versioned = assignment.version === 0 ? { ...assignment, version: config.stateVersion } : assignment;
+    const retries = isMessage && config.retryMessages;
     const execution: Execution = worker.executionOf(versioned, owned, {
       terms: isMessage && termsOf(config),
+      retryOf: retries && ((error) => retryOf(execution, this.#parts.waitKinds, retries, error)),
       slots: this.#slots,
       patches: config.patches,
       optimistic: traits?.optimistic === true,
@@ -370,7 +375,9 @@ export class AgentRunner {
       },
       onFirstRest: (end) => {
         if (round !== undefined) return;
-        const isBrief = end !== undefined && (end.value?.length ?? 0) <= maxValueBytes;
+        // An end that shares a command cannot start a retry.
+        const mayRetry = retries !== undefined && end?.kind === 'failing';
+        const isBrief = end !== undefined && !mayRetry && (end.value?.length ?? 0) <= maxValueBytes;
         if (habits.get(workflow) !== 'needsToken') habits.set(workflow, isBrief ? 'brief' : 'long');
         if (isBrief) this.#ending.add(execution);
         rested.resolve(isBrief ? end : undefined);

@@ -83,13 +83,14 @@ export class DurableHost implements DurableRuns {
     if (record?.isHeld !== true || !(isDurable || record.isDue)) return undefined;
     if (isDurable) memory.seal();
     const home = this.#homes.at(record.store.home);
-    const { worker } = this.#workflows.at(home);
+    const { worker, waitKinds } = this.#workflows.at(home);
     const { id } = record;
     const owned = this.#owned.at(home);
     const context = this.#context;
     const runner = new AgentRunner({
       homes: this.#homes,
       worker,
+      waitKinds,
       owned,
       context,
       config,

@@ -53,7 +53,7 @@ export const ofKind = <Name extends string>(...names: Name[]) => v.entriesFromLi
 export const hostOptions = {
   ...ofKind('idleMs', 'timeoutMs', 'startTimeoutMs', 'stopTimeoutMs', 'maxFailures'),
   ...ofKind('hosts', 'home', 'placement', 'requires', 'concurrency', 'mailboxSize'),
-  ...ofKind('capabilities', 'version', 'custom', 'keepMs', 'rebalance', 'staysDeleted'),
+  ...ofKind('capabilities', 'version', 'custom', 'keepMs', 'rebalance', 'staysDeleted', 'retryMessages'),
 };
 const hostArguments = v.object({ ...hostOptions, ...ofKind('replace') });
 

@@ -17,6 +17,7 @@ import { fieldNames } from '../../../crdt/registry/record-fields.ts';
 import type { AgentHandler } from '../../../protocols/messaging/messaging.ts';
 import { metadataProblems } from '../../../protocols/registry/metadata.ts';
 import { schemeOfOption } from '../../../work/homes/names.ts';
+import { maxMessageRetries } from '../../../work/workflows/journal/commands.ts';
 import { patchList } from '../../../work/workflows/patches.ts';
 import type { AgentKindOptions } from '../../api/options.ts';
 import type { PlacementRules } from '../../api/placement.ts';
@@ -51,6 +52,9 @@ const own = {
   keepMs: v.optional(v.custom<number>(isRetention, 'must be a whole number of at least 60000, or Infinity')),
   rebalance: flag,
   staysDeleted: flag,
+  retryMessages: v.optional(
+    v.strictObject({ retries: wholeFrom(0, maxMessageRetries), backoffMs: v.optional(wholeFrom(1, 24 * hour), 1_000) }),
+  ),
   migrate: v.optional(functionOf<NonNullable<AgentKindOptions['migrate']>>()),
   publish: v.optional(functionOf<NonNullable<AgentKindOptions['publish']>>()),
   metadata: v.optional(functionOf<NonNullable<AgentKindOptions['metadata']>>()),
@@ -149,6 +153,8 @@ function problemsOf(given: Readonly<Record<string, unknown>>) {
     if (given[option] !== undefined && given['idleMs'] === undefined)
       problems[option] = 'needs idleMs, so that the validators keep the state';
   }
+  if (given['retryMessages'] !== undefined && (given['idleMs'] === undefined || given['initialState'] === undefined))
+    problems['retryMessages'] = 'needs idleMs and initialState, because only durable methods take messages';
   for (const option of ['rebalance', 'staysDeleted']) {
     if (given[option] === true && given['idleMs'] === undefined)
       problems[option] = 'needs idleMs, because it applies only to agents that sleep';

@@ -104,6 +104,10 @@ export const featureFormats = {
   delayIndex: 10,
   /** The validators also say for which barrier, vote, auction or round a run waits. */
   gatherings: 10,
+  /** A kind or an agent can be paused. */
+  pauses: 10,
+  /** The end of a failed message can start its retry. */
+  messageRetries: 10,
   /** One command can start several calls of an agent, or end several that are stored. */
   sharedCommits: 10,
   /** New runs are in the packed index and in one share for each subject, and the ids of their messages have stamps. */

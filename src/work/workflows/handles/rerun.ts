@@ -16,7 +16,7 @@ const maxListed = 20;
 
 export class RerunPlan {
   readonly #kinds: readonly WaitKind[];
-  readonly #head: Head;
+  readonly #head: Pick<Head, 'id' | 'state'>;
   /** The result or the error of the run, or why it is stuck. */
   readonly #outcome: Value;
   /** By call. */
@@ -29,9 +29,11 @@ export class RerunPlan {
   readonly #holdings = new Map<number, string>();
   /** The awards of allocations, and whether each has an outcome. One that failed was declined, and is not a fault. */
   readonly #awards = new Map<number, boolean>();
+  /** The calls that are done, and whether each was undone since, or an undo was tried. */
+  readonly #done = new Map<number, 'done' | 'undone' | 'notUndone'>();
   #calls = 0;
 
-  constructor(kinds: readonly WaitKind[], head: Head, outcome: Value) {
+  constructor(kinds: readonly WaitKind[], head: Pick<Head, 'id' | 'state'>, outcome: Value) {
     this.#kinds = kinds;
     this.#head = head;
     this.#outcome = outcome;
@@ -49,6 +51,7 @@ export class RerunPlan {
     // An outcome with `tries` is that of a step, or counts like one, as the failure of a callee does.
     const { freedBy, blamedFor } = (tries === undefined ? wait.kind?.rerun : undefined) ?? {};
     if (kind === 'done' && freedBy !== undefined) this.#holdings.set(call, freedBy(wait.name));
+    if (kind === 'done' || kind === 'undone' || kind === 'notUndone') this.#done.set(call, kind);
     this.#name(call, name);
     if (tagIn(name) === awardTag)
       this.#awards.set(call, this.#awards.get(call) || kind === 'done' || kind === 'failed');
@@ -73,6 +76,24 @@ export class RerunPlan {
     const { id } = this.#head;
     const text = `Run '${id}' cannot go on from there: it had '${this.nameOf(step)}' then, which a rerun must take anew. Run it again with from: ${step}.`;
     throw new QuorateError('NOT_PERMITTED', text, { id, step, reason: 'spoiled' });
+  }
+
+  /**
+   * Like `reusedBefore`, for a retry that no person has looked at. That must repeat no call whose effect stands. Returns
+   * undefined if it would have to.
+   */
+  reusedByRetry(): number | undefined {
+    const harmless = new Set(['sleep', ...this.#holdings.values()]);
+    let least = this.#awards.keys().reduce((most, call) => Math.max(most, call + 1), 0);
+    let most = this.#calls;
+    for (const [call, state] of this.#done) {
+      const isHarmless = this.#holdings.has(call) || harmless.has(this.#names.get(call) ?? '');
+      if (state !== 'undone' && !isHarmless) least = Math.max(least, call + 1);
+      if (state !== 'done') most = Math.min(most, call);
+    }
+    const blamed = [...this.#faults, this.#lastWaits.get(thrownIn(this.#outcome).code) ?? most];
+    const reused = this.#beforeHoldings(blamed.filter((call) => call >= least).reduce((a, b) => Math.min(a, b), most));
+    return reused >= least && this.#awards.values().every(Boolean) ? reused : undefined;
   }
 
   /** Accepted awards stand, so only an explicit `from` may send one again. */

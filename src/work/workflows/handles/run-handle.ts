@@ -169,9 +169,12 @@ async function awaitResult(parts: HandleParts, id: string, { signal, timeoutMs }
   const { store, reader, stopping } = parts;
   const { client, clock } = store;
   let unserved: { readonly since: number; reason?: string | undefined } | undefined;
+  let isPaused = false;
   let lacksPatchSince: number | undefined;
   const late = (): Error => {
-    const advice = unserved?.reason ?? 'Raise timeoutMs, or check its status.';
+    const advice = isPaused
+      ? 'It is paused, and its status says how it goes on.'
+      : (unserved?.reason ?? 'Raise timeoutMs, or check its status.');
     const text = `Run '${id}' has not ended within ${duration(timeoutMs ?? 0)}. ${advice}`;
     return new QuorateError('TIMED_OUT', text, { id, afterMs: timeoutMs });
   };
@@ -186,6 +189,7 @@ async function awaitResult(parts: HandleParts, id: string, { signal, timeoutMs }
     needsArchive: true,
     async read(within) {
       const { head, outcome } = await reader.find(id, { signal: within });
+      isPaused = head.state === 'paused';
       const lacksPatch = head.state === 'stuck' && fieldOf(decoded(outcome), 'patch') !== undefined;
       const now = clock.now();
       lacksPatchSince = lacksPatch ? (lacksPatchSince ?? now) : undefined;

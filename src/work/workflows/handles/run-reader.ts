@@ -160,6 +160,8 @@ const heldByLimit = 'A rate limit, a budget or a breaker holds one of its steps 
 
 function reasonOf({ state }: Head, delay: Delay | undefined): string | undefined {
   if (state !== 'waiting' && state !== 'stuck') return undefined;
+  // Clients see this text, and must not learn who has paused the agent, or why.
+  if (delay?.kind === 'paused') return 'Its agent is paused.';
   // The command line of 0.2.0 takes the id from this sentence.
   return delay?.kind === 'queued' ? queuedBehind(`${delay.run}`) : delay?.message;
 }

@@ -108,7 +108,9 @@ function takeFree(change: Change, node: NodeId): void {
   }
   const portion = [...found].sort((a, b) => a - b).map((number) => runs.get(number) as Run);
   for (const run of portion) assign(change, run);
-  const hasMoved = portion.some(({ owner, ended, isInLine }) => isInLine || (owner ?? ended) !== undefined);
+  const hasMoved = portion.some(
+    ({ owner, ended, heldBy, isInLine }) => isInLine || (owner ?? ended ?? heldBy) !== undefined,
+  );
   if (found.size === maxRunsAtOnce && hasMoved) context.schedule(timer('takes', node, time), asWorker(node));
 }
 

@@ -15,6 +15,7 @@ import {
   trace,
   whole,
 } from '../../../protocols/store/declare.ts';
+import { pauseQueries } from './pauses/requests.ts';
 import { bytesOfMessages, type Committed, dependent, homeName, outgoing, sends, terms } from './rows/message.ts';
 
 /**
@@ -75,6 +76,21 @@ const waits = v.strictObject({
   message: since(9, v.optional(outgoing)),
 });
 
+/** The backoff of a step or a message doubles up to this, unless it begins higher. Milliseconds. */
+export const longestBackoffMs = 60_000;
+/**
+ * The `retries` of `retryMessages`. Each try is a run of its own. More are refused with `INVALID_ARGUMENT`.
+ * @limit Agents
+ */
+export const maxMessageRetries = 1_000;
+/** How a failed message is tried again. `reused` is as in `journal.rerun`. */
+const retry = v.strictObject({
+  retries: whole(0, maxMessageRetries),
+  backoffMs: whole(1, 2 ** 40),
+  reused: whole(0, maxCalls),
+});
+export type Retry = v.InferOutput<typeof retry>;
+
 /** The other entries that only the owner of a run may write. */
 const written = v.variant('kind', [
   v.strictObject({
@@ -91,7 +107,13 @@ const written = v.variant('kind', [
     /** The call is a `flow.send` of this message. */
     message: since(9, v.optional(outgoing)),
   }),
-  v.strictObject({ kind: v.literal('ended'), name: v.picklist(['done', 'failed', 'cancelled']), value, sends: sent }),
+  v.strictObject({
+    kind: v.literal('ended'),
+    name: v.picklist(['done', 'failed', 'cancelled']),
+    value,
+    sends: sent,
+    retry: since(10, v.optional(retry)),
+  }),
   v.strictObject({ kind: v.picklist(['undone', 'notUndone']), call, name: label, value, tookMs }),
   // Notes: see `isNote`.
   v.strictObject({ kind: v.literal('began'), call: v.optional(call), name: v.optional(label), value }),
@@ -484,6 +506,7 @@ export const journalQueries = v.variant('kind', [
     gatherings: since(10, flag),
     after: v.optional(v.union([name, whole()])),
   }),
+  ...pauseQueries.options,
   v.strictObject({ kind: v.literal('journal.defined') }),
   /** With `cancelled`, it is about the other messages that are owed. */
   v.strictObject({ kind: since(9, v.literal('journal.failedMessages')), cancelled: since(10, flag) }),

@@ -32,6 +32,7 @@ const isResumed = ({ id, rerunAs }: Run): boolean => rerunAs === id;
 /** Cancels an open run that is not being undone yet. */
 export function cancel(change: Change, run: Run, node: NodeId): void {
   add(change.rows, run, { kind: 'cancel', at: change.date, node });
+  run.heldBy = undefined;
   cancelChildren(change, run);
   if (run.owner === undefined) assign(change, run);
   else tellOwner(change, run);

@@ -8,7 +8,7 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { kindAbove } from '../../host-lists.ts';
 import { type Follower, runTopic } from './commands.ts';
-import { end, giveToHolder, isDropped, saveQueues } from './owners.ts';
+import { end, giveToHolder, isDropped, pauseOf, saveQueues } from './owners.ts';
 import { isUntouched } from './preview.ts';
 import type { Change } from './rows/change.ts';
 import { noteTerms } from './rows/inboxes.ts';
@@ -22,6 +22,7 @@ export function endFollower(change: Change, node: NodeId, leader: Run, follower:
   const { rows, runs, context, date } = change;
   const { agent } = leader;
   if (agent === undefined || leader.isBeside || leader.ended === undefined) return false;
+  if (pauseOf(rows, agent) !== undefined) return false;
   // Most followers can end straight from their inboxes. But a message's turn depends on when it joins the queue, and a
   // message that the follower sends to its own agent must not find that queue empty.
   const hasTurns = rows.has(kindsWithTurns, [kindAbove(agent)]) || rows.first(turns, [agent]) !== undefined;

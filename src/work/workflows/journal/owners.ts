@@ -8,13 +8,14 @@
  * Invariants:
  * - Only the first run in an agent's queue has an owner, and the invitations beside it. The owner can write only while it
  *   holds the record.
- * - An agent is due (`work/holds.ts`) exactly while one of those is neither parked, stuck nor being copied.
+ * - An agent is due (`work/holds.ts`) exactly while one of those `canGoOn`.
  */
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import { type RowDeadline, type RowReader, timeOfDate } from '../../../protocols/store/declare.ts';
 import { holderToken, setDue, validHoldOf } from '../../holds.ts';
+import { kindAbove } from '../../host-lists.ts';
 import {
   entryRow,
   forEver,
@@ -25,6 +26,7 @@ import {
   type WholeEntry,
   type Written,
 } from './commands.ts';
+import type { StoredPause } from './pauses/requests.ts';
 import { keep } from './retention.ts';
 import type { Change } from './rows/change.ts';
 import { add, addMove, entryAt, watchTimeouts } from './rows/entries.ts';
@@ -36,6 +38,7 @@ import {
   canGoOn,
   hasInbox,
   hasSentInput,
+  hasStopped,
   isOutOfQueue,
   mayReopen,
   ownerKeyOf,
@@ -43,7 +46,7 @@ import {
   payerWith,
   type Run,
 } from './rows/run.ts';
-import { children, part, ready } from './rows/tables.ts';
+import { children, part, pauses, ready } from './rows/tables.ts';
 import { droppedUpTo, firstOpenOf } from './rows/turns.ts';
 import type { PlacementHints } from './rows/workers.ts';
 import { leaseIfResting } from './worker-leases.ts';
@@ -63,6 +66,7 @@ function assignToWorker(change: Change, run: Run, hints: PlacementHints): void {
   const hasWaited = run.token === 0 || (run.parkedUntil ?? run.place) !== undefined;
   const where = hasWaited && run.undoing === undefined ? 'back' : 'front';
   endParking(change, run);
+  if (followPause(change, run)) return;
   const isBehind =
     where === 'back' && hasLine(change.rows, run.workflow) && change.workers.choose(run, hints) !== 'unserved';
   if (isBehind || giveToWorker(change, run, hints) === 'full') joinLine(change, run, where);
@@ -70,6 +74,7 @@ function assignToWorker(change: Change, run: Run, hints: PlacementHints): void {
 
 export function giveToWorker(change: Change, run: Run, hints: PlacementHints): 'given' | 'full' | 'unserved' {
   const { workers } = change;
+  if (followPause(change, run)) return 'unserved';
   // Once a node may have begun a step, the keys must stay as they are.
   const marking = run.isReused && run.token === 0 ? workers.choose({ ...run, isLarge: true }, hints) : 'unserved';
   if (marking !== 'unserved') Object.assign(run, { isMarked: true, isLarge: true });
@@ -157,6 +162,42 @@ export function end(change: Change, run: Run): void {
   change.deferred.add(run);
 }
 
+/** Returns the pause of an agent, or else that of its kind. */
+export function pauseOf(rows: RowReader, agent: string | undefined): StoredPause | undefined {
+  if (agent === undefined || rows.first(pauses, []) === undefined) return undefined;
+  const pause = rows.get(pauses, ['agent', agent]) ?? rows.get(pauses, ['kind', kindAbove(agent)]);
+  return pause?.isPaused ? pause : undefined;
+}
+
+/** Holds a run if its agent is paused, and returns whether it is held. One that is being undone never is. */
+export function followPause(change: Change, run: Run): boolean {
+  if (hasStopped(run)) setHeld(change, run, undefined);
+  else if (run.heldBy === undefined) setHeld(change, run, pauseOf(change.rows, agentOf(run))?.target);
+  return run.heldBy !== undefined;
+}
+
+/** Lets a run go on after the pause that held it, unless another one covers it. */
+export function releaseHeld(change: Change, run: Run): void {
+  setHeld(change, run, pauseOf(change.rows, agentOf(run))?.target);
+  if (run.heldBy === undefined && run.owner === undefined) assign(change, run);
+}
+
+function setHeld(change: Change, run: Run, target: string | undefined): void {
+  const isNews = (run.heldBy === undefined) !== (target === undefined);
+  run.heldBy = target;
+  if (!isNews || run.ended !== undefined) return;
+  run.isInLine = false;
+  noteHold(change, run);
+  if (run.owner !== undefined) tellOwner(change, run);
+  change.context.emit(runTopic(run.id), true);
+}
+
+/** Owners of every release obey the last `pause` or `resume` in a journal. An untouched run needs neither. */
+export function noteHold({ rows, date }: Change, run: Run): void {
+  if (run.isPaused || run.length === 1) return;
+  add(rows, run, { kind: run.heldBy === undefined ? 'resume' : 'pause', at: date, node: run.starter, name: 'agent' });
+}
+
 export const parkedPrefix = 'parked ';
 
 const timer = ({ number }: Run, at: number): RowDeadline => ({ at, key: `${parkedPrefix}${number}`, kind: 'timer' });
@@ -202,7 +243,9 @@ export function turnsOf({ rows, runs }: Change, agent: string): Run[] {
 /** Gives an agent's runs to its holder, or has the agent woken. Its holder is not told of `claimed`. */
 export function advance(change: Change, agent: string, claimed?: Run): void {
   saveQueues(change);
-  const due = turnsOf(change, agent).filter(canGoOn);
+  const turns = turnsOf(change, agent);
+  for (const run of turns) followPause(change, run);
+  const due = turns.filter(canGoOn);
   setDue(agent, due[0] && payerWith(due[0]), change.context);
   for (const run of due) {
     // An invitation may have been beyond the first ones when the record changed hands.
@@ -216,6 +259,7 @@ export function advance(change: Change, agent: string, claimed?: Run): void {
 export function enqueue(change: Change, run: Run, agent: string, isClaimed = true): void {
   const { rows, context } = change;
   if (context.features.leanCalls && !run.isBeside && firstOpenOf(rows, agent) === undefined) {
+    if (followPause(change, run)) return;
     setDue(agent, payerWith(run), context);
     giveToHolder(change, run, agent, isClaimed);
   } else if (isClaimed) advance(change, agent, run);
@@ -223,6 +267,7 @@ export function enqueue(change: Change, run: Run, agent: string, isClaimed = tru
 
 /** Like `enqueue`, for the question of a round. One command brings many, so the first of an agent needs no `advance`. */
 export function enqueueQuestion(change: Change, run: Run, agent: string): void {
+  if (followPause(change, run)) return;
   if (change.rows.first(ready, [agent]) !== undefined) change.agents.add(agent);
   else {
     setDue(agent, payerWith(run), change.context);

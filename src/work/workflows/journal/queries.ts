@@ -9,6 +9,7 @@ import { activitiesOf } from './activity.ts';
 import { asHost, isLargeValue, isNote, type JournalQuery, maxWaitsShown, type WholeEntry } from './commands.ts';
 import { maxPageRows, pageOfOpenRuns } from './open-runs.ts';
 import { aheadOf, firstEntriesOf, isDropped, ownedRowOf } from './owners.ts';
+import { answerAboutPauses } from './pauses/queries.ts';
 import { refused } from './refusals.ts';
 import type { Head } from './replies.ts';
 import { keptFor } from './retention.ts';
@@ -58,6 +59,7 @@ export function answerTo(query: JournalQuery, rows: RowReader, kinds: JournalWai
     return done(owedMessages(rows, query.cancelled ? 'cancelled' : 'failed'));
   if (query.kind === 'journal.resting') return done(restingWorkers(rows));
   if (query.kind === 'journal.restingSince') return done(restingSince(rows, query.node));
+  if (query.kind === 'journal.pauses' || query.kind === 'journal.pauseOf') return done(answerAboutPauses(rows, query));
   if (query.kind === 'journal.defined') return done(definedNames(rows));
   if (query.kind === 'journal.versions') return done(definedVersions(rows, query.workflow));
   const run = findRun(rows, query.id);

@@ -50,18 +50,22 @@ import { answerDoubt, doubtAllLocks } from './doubts.ts';
 import { endFollower } from './followers.ts';
 import { free, hold, settleHolding } from './holdings.ts';
 import { invitations } from './invitations.ts';
+import { retryMessage } from './message-retries.ts';
 import {
   advance,
   assign,
   end,
   firstEntriesOf,
+  followPause,
   handOver,
   hasLostRecord,
   isDropped,
   lose,
+  noteHold,
   ownedRowOf,
   park,
   parkedPrefix,
+  pauseOf,
   release,
   repark,
   saveQueues,
@@ -87,7 +91,17 @@ import { historyOf } from './rows/history.ts';
 import { noteTerms, stepAside } from './rows/inboxes.ts';
 import { takesLarge } from './rows/large-runs.ts';
 import { linePrefix } from './rows/lines.ts';
-import { findRun, hasPartRows, hasStopped, hostedUnder, isOneWay, payerOf, type Run, readRun } from './rows/run.ts';
+import {
+  agentOf,
+  findRun,
+  hasPartRows,
+  hasStopped,
+  hostedUnder,
+  isOneWay,
+  payerOf,
+  type Run,
+  readRun,
+} from './rows/run.ts';
 import { callees, calls, part, spent } from './rows/tables.ts';
 import { firstOpenOf } from './rows/turns.ts';
 import { events, labelOf } from './rows/waits.ts';
@@ -341,6 +355,7 @@ function append(change: Change, node: NodeId, run: Run, command: Command<'append
     return refused('CONFLICT', { id });
   if (refusal !== undefined) return refusal;
   if (command.terms !== undefined && run.sender !== undefined) noteTerms(rows, run, command.terms);
+  followPause(change, run); // The owner must read of a pause before the outcome that leads to its next step.
   const from = run.length;
   for (const entry of entries) {
     if (run.token !== token || run.owner !== node) break;
@@ -349,6 +364,7 @@ function append(change: Change, node: NodeId, run: Run, command: Command<'append
     else if (!hasStopped(run)) added.apply(change, run, entry);
     if ('frees' in entry && entry.frees !== undefined) free(change, run, entry.frees);
   }
+  if (hasStopped(run)) followPause(change, run);
   if (entries.some((entry) => 'timeoutMs' in entry)) watchTimeouts(change, run);
   followUp(change); // Those who watch this run should find its children cancelled.
   if (entries.some(({ kind }) => news.has(kind))) context.emit(runTopic(id), true);
@@ -398,6 +414,7 @@ function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void
   else if (entry.kind === 'failing') cancelChildren(change, run);
   else if (entry.kind === 'ended') end(change, run);
   else if (entry.kind === 'undone' || entry.kind === 'notUndone') invalidateSources(change, run, entry.call);
+  if (entry.kind === 'ended' && entry.retry !== undefined) retryMessage(change, run, entry.retry);
 }
 
 /** Returns the field of a wait that a part has declared, with its value. */
@@ -483,6 +500,8 @@ function applyControl(
   const { undoing, isPaused, refusal } = run;
   const isSo = { cancel: undoing !== undefined, pause: isPaused, resume: !isPaused && refusal === undefined };
   if (isSo[what]) {
+    if (what === 'resume' && run.heldBy !== undefined && pauseOf(rows, agentOf(run)) !== undefined)
+      return refused('CONFLICT', { id: run.id, reason: 'agent-paused' });
     // A repeated request suggests that the owner is not acting on the first one.
     if (what !== 'pause' && date - corrected(run.lastAt, context) >= silentMs) handOver(change, run);
     return done();
@@ -494,6 +513,7 @@ function applyControl(
     return done();
   }
   add(rows, run, { kind: what, at: date, node });
+  if (run.heldBy !== undefined) noteHold(change, run);
   if (run.owner === undefined) assign(change, run, takes && { to: node });
   return announce(change, run);
 }

@@ -6,6 +6,7 @@ export const { accepted, refusalError, refused, tooMany } = defineRefusals({
     'events-per-run': 'events of one node for one run',
   },
   reasons: {
+    'agent-paused': "the run's agent or kind is paused, and 'quorate agents unpause' ends that",
     'later-session': 'a later session of this node has begun',
     'not-undoable': 'the run was not started as a child that can be undone',
   },

@@ -109,7 +109,7 @@ export function isAwaited(change: Change, run: Run): boolean {
   const { runs, time } = change;
   const parent = run.parent === undefined ? undefined : runs.get(run.parent);
   if (parent === undefined || parent.ended !== undefined) return false;
-  const isRunning = parent.owner !== undefined && !parent.isPaused;
+  const isRunning = parent.owner !== undefined && !parent.isPaused && parent.heldBy === undefined;
   return !isRunning || Math.max(timeOf(change, parent.runningSince), timeOf(change, run.lastAt)) > time - collectMs;
 }
 

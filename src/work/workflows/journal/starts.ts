@@ -11,7 +11,7 @@ import { dropRun } from './agent-changes.ts';
 import { type BriefEnd, type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
 import { cancelChildren } from './deferred-work.ts';
 import { type Attends, noteInvitation } from './invitations.ts';
-import { assign, end, enqueue, isDropped, release, tellOwner } from './owners.ts';
+import { assign, end, enqueue, isDropped, pauseOf, release, tellOwner } from './owners.ts';
 import { refused } from './refusals.ts';
 import { forget, isAwaited, keep, keepFor, mayBeUndone, mayHaveBeenUsed } from './retention.ts';
 import { isAnswer } from './rows/asked.ts';
@@ -158,9 +158,12 @@ export function queueCalls(
   return done(claims);
 }
 
-/** Returns whether code that began before its call was stored has had the right state, and about the right date. */
+/** Returns whether code could begin before its call was stored: on the right state, near the right date, and unpaused. */
 const mayHaveBegun = ({ rows, date }: Change, agent: string, { at }: Start): boolean =>
-  at !== undefined && Math.abs(date - at) <= recordLeaseMs && firstOpenOf(rows, agent) === undefined;
+  at !== undefined &&
+  Math.abs(date - at) <= recordLeaseMs &&
+  firstOpenOf(rows, agent) === undefined &&
+  pauseOf(rows, agent) === undefined;
 
 /** An ordinary call creates a deleted agent anew, and makes a guest stay. A group without tombstones saves the digest. */
 export function revive({ rows, context }: Change, agent: string): void {
@@ -323,6 +326,7 @@ export function rerun(
   node: NodeId,
   source: Run,
   { id, as, reused, version = 0, generated, resumes }: JournalCommand & { kind: 'journal.rerun' },
+  ofRetry?: Pick<Run, 'dueDate' | 'retried' | 'sender'>,
 ): Answer {
   const { rows, runs, date } = change;
   if (isAnswer(source) || source.sender?.isFinal) return refused('NOT_PERMITTED', { id, reason: 'of-round' });
@@ -358,6 +362,7 @@ export function rerun(
   // The caller of a message has had its one result, and a rerun is new work of its subject.
   run.sender = source.sender && { ...source.sender, call: undefined, since: undefined };
   run.dueDate = source.dueDate;
+  Object.assign(run, ofRetry);
   takeTurn(rows, run);
   add(rows, run, { kind: 'started', at: date, node, value: entryAt(rows, source, 0).value });
   const hasNoRetention = isOwed(source);

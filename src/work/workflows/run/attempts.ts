@@ -12,6 +12,7 @@ import { isNonRetryable } from '../../../base/thrown.ts';
 import { underLease } from '../../../protocols/store/store.ts';
 import type { StepContext } from '../calls.ts';
 import { encodeAbort, encodeFailure, tooLate } from '../failures.ts';
+import { longestBackoffMs } from '../journal/commands.ts';
 import type { Activity } from './core/parking.ts';
 import type { OwnJournal } from './own-journal.ts';
 import { parentSpanIn } from './spans.ts';
@@ -38,7 +39,6 @@ export const abandoned = new Error('The job has no outcome on this node.');
 /** A step that takes this long is noted while it runs, in milliseconds. A quicker one costs no second command. */
 export const noteAfterMs = 1_000;
 
-const longestBackoffMs = 60_000;
 /** The most notes of what one attempt waits for, so that a link which comes and goes cannot fill the journal. */
 const maxHoldUps = 16;
 

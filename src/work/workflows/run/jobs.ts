@@ -138,7 +138,9 @@ export class Jobs {
       const undoing = this.#undo(call, name, undo, typeof result === 'number' ? await journal.valueAt(result) : result);
       if (!(await this.#attempts.track(undoing, undo.isChild))) return;
     }
-    await journal.write(end);
+    const hasFailed = end.kind === 'ended' && end.name === 'failed';
+    const retry = hasFailed && this.#tenure.run.retryOf?.(end.value);
+    await journal.write(hasFailed && retry ? { ...end, retry } : end);
   }
 
   async #undo(call: number, name: string, undo: Undo, result: Uint8Array | undefined): Promise<void> {

@@ -15,7 +15,7 @@ import { kindAbove } from '../../host-lists.ts';
 import type { StepContext, StepOptions } from '../calls.ts';
 import { notOwner } from '../failures.ts';
 import type { FlowServices, WaitingRun } from '../flow-services.ts';
-import type { Entry, Written } from '../journal/commands.ts';
+import type { Entry, Retry, Written } from '../journal/commands.ts';
 import type { Head, NextCall, WaitingCall } from '../journal/replies.ts';
 import type { AskingRound } from '../journal/rows/asked.ts';
 import type { Terms } from '../journal/rows/message.ts';
@@ -77,6 +77,8 @@ export interface OwnedRun extends RunTerms, Pick<Head, 'workflow'> {
   readonly subject?: string | undefined;
   /** Set if the run's input is a message. Each append brings them to the validators. */
   readonly terms?: Terms | undefined;
+  /** Set for a message of a kind with `retryMessages`. It is called when the run has failed, and is undone. */
+  readonly retryOf?: ((error: Uint8Array | undefined) => Retry | undefined) | undefined;
   /** Set if the run answers this round. */
   readonly round?: AskingRound | undefined;
   /** If set, it loads the input. */

@@ -48,7 +48,16 @@ export interface WorkerParts {
 type Hosting = Pick<Definition, 'code' | 'slots' | 'optimistic' | 'patches'> &
   Pick<
     HostedRun,
-    'context' | 'agreedNow' | 'onEntry' | 'sendEnd' | 'mayLookAhead' | 'onFirstRest' | 'onNext' | 'preview' | 'terms'
+    | 'context'
+    | 'agreedNow'
+    | 'onEntry'
+    | 'sendEnd'
+    | 'mayLookAhead'
+    | 'onFirstRest'
+    | 'onNext'
+    | 'preview'
+    | 'terms'
+    | 'retryOf'
   > & {
     /** Called when the code has returned or continues as new. If it throws, the run fails. */
     readonly beforeEnd?: () => void;
@@ -383,6 +392,7 @@ export class WorkflowWorker {
       onNext: hosting.onNext,
       preview: hosting.preview,
       terms: hosting.terms,
+      retryOf: hosting.retryOf,
       round,
       questions: round && this.#questions,
     });

@@ -35,6 +35,7 @@ import {
   free,
   halted,
   heads,
+  held,
   inboxes,
   type Letter,
   lines,
@@ -134,6 +135,7 @@ interface IndexKeys {
   /** The run's place in its agent's queue. */
   readonly queued: number | undefined;
   readonly halted: [state: string, run: number] | undefined;
+  readonly heldBy: string | undefined;
   readonly owned: [owner: string, token: number] | undefined;
   readonly free: [workflow: string, large: number, version: number, run: number] | undefined;
   readonly line: [workflow: string, version: number, place: number, run: number] | undefined;
@@ -146,6 +148,7 @@ const unindexed: IndexKeys = {
   isBeside: false,
   queued: undefined,
   halted: undefined,
+  heldBy: undefined,
   owned: undefined,
   free: undefined,
   line: undefined,
@@ -164,6 +167,7 @@ function indexKeysOf(run: Run): IndexKeys {
     isBeside: ended === undefined && queued !== number,
     queued,
     halted: isHalted(state) || isOwed(run) ? [state, number] : undefined,
+    heldBy: ended === undefined ? run.heldBy : undefined,
     owned: owner === undefined ? undefined : [ownerKeyOf(run), token],
     line: isFree && isInLine ? [workflow, version, place, number] : undefined,
     free: isFree && !isInLine && run.agent === undefined ? [workflow, levelOfRun(run), version, number] : undefined,
@@ -317,6 +321,10 @@ class Runs {
     if (!isSame(before.halted, now.halted)) {
       if (before.halted !== undefined) rows.delete(halted, before.halted);
       if (now.halted !== undefined) rows.put(halted, now.halted, workflow, payer);
+    }
+    if (before.heldBy !== now.heldBy) {
+      if (before.heldBy !== undefined) rows.delete(held, [before.heldBy, number]);
+      if (now.heldBy !== undefined) rows.put(held, [now.heldBy, number], true, payer);
     }
     if (!isSame(before.owned, now.owned)) {
       if (before.owned !== undefined) rows.delete(owned, before.owned);

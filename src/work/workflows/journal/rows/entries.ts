@@ -81,6 +81,8 @@ function settle(rows: Rows, run: Run, call: number, node: string): void {
 function applyControl(run: Run, { kind, at, node, name }: Entry, index: number): void {
   if (kind === 'taken') run.taken = index;
   if (kind === 'taken' || kind === 'resume') run.runningSince = at;
+  // With a name, these only tell the owner about the pause of its agent.
+  if ((kind === 'pause' || kind === 'resume') && name !== undefined) return;
   if (kind === 'pause' || kind === 'resume' || kind === 'cancel') run.isPaused = kind === 'pause';
   if (kind === 'refused') run.refusal = index;
   else if (kind === 'resume' || kind === 'cancel') run.refusal = undefined;

@@ -160,6 +160,10 @@ export interface Run {
   ordinal: number | undefined;
   /** The date at which its last long sleep ended. What it asks for since then belongs to a new chain. */
   restedAt: number | undefined;
+  /** The kind or agent whose pause holds the run. `isPaused` is only for a pause of the run itself. */
+  heldBy: string | undefined;
+  /** For a message: how many tries have failed before this one (`message-retries.ts`). */
+  retried: number;
 }
 
 export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
@@ -244,6 +248,8 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   maxCalls: undefined,
   ordinal: undefined,
   restedAt: undefined,
+  heldBy: undefined,
+  retried: 0,
 });
 
 // Packing and unpacking name each field, because a loop would be the slowest part of a step. Only append fields.
@@ -261,7 +267,7 @@ const fieldsOf = (run: Run): Value[] => [
   run.isInLine, run.place, run.callees, run.sender, run.home, run.hasStaged, run.sent, run.dependent,
   run.roundKey, run.passedUpTo, run.isEndedWithSubject, run.dueDate, run.isFollowUp,
   run.release, shortened(run.origin, run), run.depth, run.chainSince, shortened(run.askedBy, run),
-  run.maxDepth, run.maxCalls, run.ordinal, run.restedAt,
+  run.maxDepth, run.maxCalls, run.ordinal, run.restedAt, run.heldBy, run.retried,
 ];
 
 /** The id of a message's sender is in the row already, so `true` stands for it. */
@@ -301,6 +307,7 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   isFollowUp: at[70] ?? false,
   release: at[71], origin: expanded(at[72], at[61]), depth: at[73] ?? 0, chainSince: at[74],
   askedBy: expanded(at[75], at[61]), maxDepth: at[76], maxCalls: at[77], ordinal: at[78], restedAt: at[79],
+  heldBy: at[80], retried: at[81] ?? 0,
 }) as Run;
 
 const unset = fieldsOf(unpackRun(0, []));
@@ -342,14 +349,16 @@ export function stateOf(run: Run): Head['state'] {
   const { ended, refusal, isPaused, undoing, owner, parkedUntil, isSuspended, isInLine } = run;
   if (ended !== undefined) return ended;
   if (refusal !== undefined) return 'stuck';
-  if (isPaused) return 'paused';
+  if (isPaused || run.heldBy !== undefined) return 'paused';
   if (owner === undefined && parkedUntil === undefined && !isSuspended && !isInLine) return 'waiting';
   return undoing === undefined ? 'running' : 'undoing';
 }
 
-/** Returns whether nothing but its turn keeps an open call of an agent from going on. */
+/** Returns whether nothing but its turn keeps an open call of an agent from going on. The owner of a held run finishes its step. */
 export const canGoOn = (run: Run): boolean =>
-  (run.parkedUntil ?? run.refusal ?? run.copying) === undefined && !run.isSuspended;
+  (run.parkedUntil ?? run.refusal ?? run.copying) === undefined &&
+  !run.isSuspended &&
+  (run.heldBy === undefined || run.owner !== undefined);
 
 /** Runs in these states are few among many, and wait for a person. So they have an index. */
 export const isHalted = (state: Head['state'] | undefined): state is 'waiting' | 'paused' | 'stuck' =>

@@ -7,6 +7,7 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { table } from '../../../../protocols/store/declare.ts';
 import type { EntryKind } from '../commands.ts';
+import type { StoredPause } from '../pauses/requests.ts';
 import type { Message, Route, Subscribed } from './message.ts';
 
 /** The parts before `result` are needed only while the run is open. The head comes last, so it is deleted last. */
@@ -130,6 +131,14 @@ export const dropped = table<[agent: string], number>('journal.dropped');
 export const dropping = table<[agent: string], number>('journal.dropping');
 /** The ids of its recent calls, so that a caller who sends one again does not bring the agent back. */
 export const spent = table<[id: string]>('journal.spent');
+
+// Pauses. See `pauses/part.ts`.
+
+export const pauses = table<[sort: 'kind' | 'agent', target: string], StoredPause>('journal.pause');
+/** An index of `Run.heldBy`. */
+export const held = table<[target: string, run: number]>('journal.held');
+/** The last key of `owned` that the sweep has visited, and whether it must then begin again. */
+export const pauseSweep = table<[], { after: [owner: string, token: number]; repeats: boolean }>('journal.sweep');
 
 // Messages. See `features/messages/validator`.
 

@@ -1,0 +1,23 @@
+/**
+ * Tries a one-way message again. The retry is a rerun that waits for a date, and starts in the command that ends the
+ * failed run. So the message is at all times open or owed.
+ */
+
+import { runIdOf } from '../../../base/access/owned-ids.ts';
+import { backoffDelay } from '../../../base/runtime/backoff.ts';
+import { isOfEndedWork } from '../../ended-work.ts';
+import { longestBackoffMs, type Retry } from './commands.ts';
+import type { Change } from './rows/change.ts';
+import { isOwed, type Run } from './rows/run.ts';
+import { rerun } from './starts.ts';
+
+/** If the rerun is refused, as for the award of an allocation, the message stays owed. */
+export function retryMessage(change: Change, failed: Run, { retries, backoffMs, reused }: Retry): void {
+  const { id, number, agent = '', workflow, subject, sender, retried, starter } = failed;
+  if (failed.ended !== 'failed' || !isOwed(failed) || retried >= retries) return;
+  if (isOfEndedWork(change.context, subject, sender?.since)) return;
+  const as = `${runIdOf(agent, workflow.slice(agent.indexOf('/') + 1), `retry-${number}`)}~m`;
+  const dueDate = change.date + backoffDelay(retried, backoffMs, Math.max(backoffMs, longestBackoffMs));
+  const command = { kind: 'journal.rerun', id, as, reused, generated: true } as const;
+  rerun(change, starter, failed, command, { dueDate, retried: retried + 1, sender });
+}

@@ -1,0 +1,94 @@
+/**
+ * The pause of a kind or an agent is one row, so it costs the same for any number of runs. A run is *held* when it next
+ * would get an owner, or appends (`followPause` in `owners.ts`). A sweep tells the owners of the others, which may only
+ * be waiting to retry a step.
+ *
+ * Invariants:
+ * - A run that a pause covers gets no owner, unless it is being undone.
+ * - The target that holds a run is paused, or has a deadline that releases its runs.
+ */
+
+import { type Answer, done, type Payer, type RowDeadline } from '../../../../protocols/store/declare.ts';
+import { followPause, releaseHeld } from '../owners.ts';
+import { type Change, type JournalPart, maxRunsAtOnce } from '../rows/change.ts';
+import { payerWith, type Run } from '../rows/run.ts';
+import { held, owned, pauseSweep, pauses } from '../rows/tables.ts';
+import { type PauseCommand, pauseCommands, pausesTopic, sortOf } from './requests.ts';
+
+const sweepPrefix = 'pausing ';
+const releasePrefix = 'unpausing ';
+/**
+ * Held runs that go on in each second after a pause has ended, in each home. The calls behind them follow as usual.
+ * @limit Agents
+ */
+const releasedPerSecond = 200;
+const releasedAtOnce = 20;
+
+const timer = (key: string, at: number): RowDeadline => ({ at, key, kind: 'timer' });
+
+export const pausesPart: JournalPart<PauseCommand> = {
+  commands: {
+    schemas: pauseCommands.options,
+    quotaClasses: { 'journal.pause': 'open', 'journal.unpause': 'end' },
+    apply: (change, command, { client }) => setPause(change, command, { node: client, name: 'pauses' }),
+  },
+  timers: { [sweepPrefix]: sweepSome, [releasePrefix]: releaseSome },
+  onAgentDeleted({ rows, context }, agent) {
+    if (context.features.pauses && rows.delete(pauses, ['agent', agent])) context.emit(pausesTopic('agent'), true);
+  },
+};
+
+function setPause(change: Change, command: PauseCommand, payer: Payer): Answer {
+  const { rows, context, date } = change;
+  const { kind, target, changedAt, ...attribution } = command;
+  const sort = sortOf(target);
+  const isPaused = kind === 'journal.pause';
+  const before = rows.get(pauses, [sort, target]) ?? { target, isPaused: false, changedAt: 0 };
+  const isNews = changedAt === undefined ? isPaused !== before.isPaused : changedAt > before.changedAt;
+  if (!isNews) return done({ hasChanged: false, pause: before });
+
+  const pause = { target, isPaused, changedAt: changedAt ?? Math.max(date, before.changedAt + 1), ...attribution };
+  // The end of a kind's pause is kept, so that a home which has missed it cannot bring the pause back.
+  if (isPaused || sort === 'kind') rows.put(pauses, [sort, target], pause, payer);
+  else rows.delete(pauses, [sort, target]);
+  context.emit(pausesTopic(sort), true);
+  if (isPaused) beginSweep(change, payer);
+  else releaseSome(change, target);
+  return done({ hasChanged: true, pause });
+}
+
+/** All pauses share one sweep. One that is under way goes round once more. */
+function beginSweep(change: Change, payer: Payer): void {
+  const current = change.rows.get(pauseSweep, []);
+  if (current === undefined) sweepSome(change);
+  else change.rows.put(pauseSweep, [], { ...current, repeats: true }, payer);
+}
+
+/** Visits a portion of the runs that have an owner. Those are in some node's memory, and so are few among all. */
+function sweepSome(change: Change): void {
+  const { rows, runs, context, time } = change;
+  const { after, repeats = false } = rows.get(pauseSweep, []) ?? {};
+  const portion = rows.range(owned, [], { after }).take(maxRunsAtOnce).toArray();
+  for (const [, number] of portion) followPause(change, runs.get(number) as Run);
+  const last = portion[maxRunsAtOnce - 1];
+  if (last === undefined) {
+    rows.delete(pauseSweep, []);
+    if (repeats) sweepSome(change);
+    return;
+  }
+  const payer = payerWith(runs.get(last[1]) as Run);
+  rows.put(pauseSweep, [], { after: last[0], repeats }, payer);
+  context.schedule(timer(sweepPrefix, time), payer);
+}
+
+/** Releases the oldest runs that a target holds, unless it has been paused again. */
+function releaseSome(change: Change, target: string): void {
+  const { rows, runs, context, time } = change;
+  if (rows.get(pauses, [sortOf(target), target])?.isPaused) return;
+  const keys = rows.range(held, [target]).take(releasedAtOnce + 1);
+  const oldest = Array.from(keys, ([[, number]]) => runs.get(number) as Run);
+  const [next] = oldest.splice(releasedAtOnce);
+  for (const run of oldest) releaseHeld(change, run);
+  const againAt = time + (1_000 * releasedAtOnce) / releasedPerSecond;
+  if (next !== undefined) context.schedule(timer(releasePrefix + target, againAt), payerWith(next));
+}

@@ -1,0 +1,38 @@
+/** The requests about paused kinds and agents, and their answers. A *target* is a kind, or an id with its slash. */
+
+import * as v from 'valibot';
+import { name, since, whole } from '../../../../protocols/store/declare.ts';
+
+const text = v.optional(v.pipe(v.string(), v.maxLength(1_000)));
+/** Set in the copy of another home's change. The higher one wins. */
+const changedAt = v.optional(whole(1, 2 ** 48));
+
+export const pauseCommands = v.variant('kind', [
+  v.strictObject({ kind: since(10, v.literal('journal.pause')), target: name, changedAt, by: text, reason: text }),
+  v.strictObject({ kind: since(10, v.literal('journal.unpause')), target: name, changedAt }),
+]);
+export type PauseCommand = v.InferOutput<typeof pauseCommands>;
+
+export const pauseQueries = v.variant('kind', [
+  v.strictObject({
+    kind: since(10, v.literal('journal.pauses')),
+    of: v.picklist(['kind', 'agent']),
+    prefix: v.optional(v.string()),
+    after: v.optional(name),
+  }),
+  v.strictObject({ kind: since(10, v.literal('journal.pauseOf')), of: v.picklist(['agent', 'run']), id: name }),
+]);
+export type PauseQuery = v.InferOutput<typeof pauseQueries>;
+
+const pauseSchema = v.object({ target: name, isPaused: v.boolean(), changedAt: whole(), by: text, reason: text });
+export type StoredPause = v.InferOutput<typeof pauseSchema>;
+
+export const changeSchema = v.object({ hasChanged: v.boolean(), pause: pauseSchema });
+export const pausesSchema = v.object({ pauses: v.array(pauseSchema), next: v.optional(name) });
+/** `isAlone`: the run was paused by its own id. */
+export const pauseOfSchema = v.object({ pause: v.optional(pauseSchema), isAlone: v.boolean() });
+
+export const sortOf = (target: string): 'kind' | 'agent' => (target.includes('/') ? 'agent' : 'kind');
+
+/** Returns the topic that reports each change of a pause of this sort. */
+export const pausesTopic = (sort: 'kind' | 'agent'): string => `journal/pauses/${sort}`;
