@@ -252,3 +252,30 @@ async def test_an_agent_gets_typed_items_of_the_topics_that_its_host_may_read(no
                 await kitchen.subscribe(name, "cooked")
             await kitchen.subscribe(name)
             assert await until(kitchen.cooked) == [Sale(item="tea")]
+
+
+async def test_a_failed_message_is_tried_again_without_its_finished_steps(mesh, name):
+    steps, done = [], asyncio.Event()
+
+    @quorate.agent(name, retry_messages={"retries": 2, "backoff": 0.01})
+    class Mailer(quorate.Agent):
+        @quorate.action
+        async def post(self) -> None:
+            await quorate.send(Mailer, "other").deliver()
+
+        @quorate.action
+        async def deliver(self) -> None:
+            await self.flow.step("render", lambda: steps.append("render"))
+            await self.flow.step("mail", mail)
+
+    async def mail():
+        steps.append("mail")
+        if len(steps) < 4:
+            raise ConnectionError("down")
+        done.set()
+
+    mesh.host(Mailer)
+    async with mesh.serving():
+        await mesh.agents.get(Mailer, "ada").post()
+        await done.wait()
+    assert steps == ["render", "mail", "mail", "mail"]
