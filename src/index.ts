@@ -59,6 +59,7 @@ export type { AgentContext, AgentFactory, RunContext } from './agents/api/factor
 export type { AgentList, AgentLists } from './agents/api/lists.ts';
 export type { AgentKindOptions, HostOptions } from './agents/api/options.ts';
 export type { PlacementRules, PlacementStrategy } from './agents/api/placement.ts';
+export type { AgentPageOptions, AgentSelection, SelectedAgent } from './agents/api/selection.ts';
 export type { AnyApi, StartedAgent, StartOptions } from './agents/api/starting.ts';
 export type { AskAllOptions, Team, TeamOptions, TeamRole } from './agents/api/team.ts';
 export { defineAgent } from './agents/durable/definition/define-agent.ts';
@@ -367,6 +368,18 @@ export type {
 } from './work/schedules/schedules.ts';
 export { tickOf } from './work/schedules/tick-id.ts';
 export type {
+  RunFields,
+  RunPageOptions,
+  ScanOptions,
+  Selection,
+  SelectionCount,
+  SelectionCountOptions,
+  SelectionGroup,
+  SelectionPage,
+  SelectionPageOptions,
+  Where,
+} from './work/selection/selection.ts';
+export type {
   AgentStreams,
   AppendOptions,
   ListStreamsOptions,
@@ -400,7 +413,9 @@ export type {
   ListRunsOptions,
   RerunOptions,
   RunDelay,
+  RunSelection,
   RunStatusOptions,
+  SelectedRun,
   StartRunOptions,
   Workflow,
   WorkflowOptions,

@@ -23,6 +23,7 @@ LEFT_OUT = {
         validators/list validators/add validators/remove validators/replace
         tasks/pause tasks/resume tasks/groups tasks/limit""",
     "They show an operator what goes on.": """
+        agents/select agents/count workflows/select workflows/count
         agents/kinds agents/saved agents/inspect breakers/list limits/list lock/show lock/list streams/list
         streams/subscriptions tasks/list tasks/questions workflows/show workflows/steps workflows/input""",
     "They are the operator's forms of votes/ and barriers/.": "barrier propose vote proposals",

@@ -20,6 +20,7 @@ import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { NamedValue } from '../protocols/replication/feed-journal.ts';
 import { acrossLink, needsRoot } from '../work/homes/across-link.ts';
 import type { OperationsLog } from '../work/operations-log/operations-log.ts';
+import type { Where } from '../work/selection/selection.ts';
 import { isAgentDefinition } from '../work/workflows/agent-definition.ts';
 import { agentNamed } from '../work/workflows/agent-named.ts';
 import type { HomeWorkflows } from '../work/workflows/home-workflows.ts';
@@ -44,6 +45,7 @@ import type { AgentFactory } from './api/factory.ts';
 import type { AgentKindOptions, HostOptions } from './api/options.ts';
 import type { AgentPause, PauseOptions, PauseOutcome, PauseTarget } from './api/pauses.ts';
 import type { Placement, Rebalancing } from './api/placement.ts';
+import type { AgentSelection } from './api/selection.ts';
 import type { AnyApi, StartedAgent, StartOptions } from './api/starting.ts';
 import type { Team, TeamOptions } from './api/team.ts';
 import {
@@ -67,6 +69,7 @@ import { DurableAgents, type DurableAgentsParts } from './durable/durable-agents
 import { keyedRef, keyedTarget, type RefParts, withId } from './durable/keyed-ref.ts';
 import type { AgentListings, LinkedAgents } from './durable/linked-agents.ts';
 import { AgentPauses } from './durable/pauses/agent-pauses.ts';
+import { selectAgents } from './durable/search/select-agents.ts';
 import type { SleepingKinds } from './durable/sleep/kinds.ts';
 import { isClaimOfWake } from './durable/sleep/requests.ts';
 import { KindHosts } from './shared/hosts/kind-hosts.ts';
@@ -299,6 +302,11 @@ export class MeshAgents implements Agents {
 
   find(criteria?: Criteria, options?: FindOptions): Promise<FoundAgents> {
     return (this.#refs.links ?? this.own).find(criteria, options);
+  }
+
+  select(where: Where): AgentSelection {
+    const { search, kinds } = this.#durable;
+    return selectAgents({ homes: this.#parts.homes, search, kinds }, where);
   }
 
   async inspect(id: AgentId, options: InspectOptions = {}): Promise<AgentDetails | undefined> {

@@ -23,6 +23,7 @@ import { lock } from './commands/lock.ts';
 import { mcp } from './commands/mcp.ts';
 import { repo } from './commands/repo.ts';
 import { restore } from './commands/restore.ts';
+import { listRuns, searchAgents } from './commands/select.ts';
 import { top } from './commands/top.ts';
 import { up } from './commands/up.ts';
 import { verify } from './commands/verify.ts';
@@ -33,7 +34,7 @@ import { asking } from './operation-command.ts';
 import { reportError } from './output.ts';
 
 /** Commands that do more than send their operation and print the reply. */
-const special: readonly CliCommand[] = [doctor, lock, claim, claims, top];
+const special: readonly CliCommand[] = [doctor, lock, claim, claims, top, listRuns, searchAgents];
 
 function commandsOf(operation: Operation): readonly CliCommand[] {
   const own = special.find(({ name }) => name === operation.name);

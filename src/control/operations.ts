@@ -35,6 +35,7 @@ import { rateLimits } from './operations/rate-limits.ts';
 import { schedules } from './operations/schedules.ts';
 import { scoped } from './operations/scope.ts';
 import { search } from './operations/search.ts';
+import { selecting } from './operations/selecting.ts';
 import { serving } from './operations/serving.ts';
 import { status } from './operations/status.ts';
 import { storage } from './operations/storage.ts';
@@ -66,6 +67,7 @@ const declared: Readonly<Record<string, readonly Operation[]>> = {
     agents,
     agentsList,
     search,
+    ...selecting,
     ...keyedAgents,
     ...supervision,
     call,

@@ -139,7 +139,7 @@ export const claim = named(
   }),
 );
 
-const runFields = {
+export const runFields = {
   id: text,
   workflow: text,
   version: v.optional(whole),
@@ -198,6 +198,7 @@ const runFields = {
   rerunOf: maybeText,
   rerunAs: maybeText,
   isOwed: v.optional(v.boolean()),
+  failure: v.optional(thrown),
   caller: maybeText,
   topic: maybeText,
   sent: v.optional(list(text)),

@@ -8,7 +8,7 @@ import type { Where } from '../work/selection/selection.ts';
 import { ofAgents, ofRuns } from '../work/selection/vocabularies.ts';
 import { criteria, type Kind, option } from './field.ts';
 
-const isJson = (given: unknown): given is string => typeof given === 'string' && /^\s*[[{]/.test(given);
+const isJson = (given: unknown): boolean => typeof given === 'string' && /^\s*[[{]/.test(given);
 
 /** Terms stay as they were typed, so that the node's clock decides what `1h` means. */
 function termsOf(vocabulary: Vocabulary): Kind<Where> {
@@ -16,7 +16,7 @@ function termsOf(vocabulary: Vocabulary): Kind<Where> {
     schema: v.pipe(
       v.unknown(),
       v.transform((given) => {
-        const where = isJson(given) ? criteria.parse(given) : given;
+        const where = isJson(given) ? criteria.parse(given as string) : given;
         conditionsOf(where, vocabulary, 0); // This throws `INVALID_CRITERIA`, with its suggestion.
         return where as Where;
       }),

@@ -1,7 +1,8 @@
 /** The parts that features add to the journal. */
 
+import { ConvertingJournalReducer } from '../migrate/format-9/failures.ts';
 import { pausesPart } from '../work/workflows/journal/pauses/part.ts';
-import { JournalReducer } from '../work/workflows/journal/reducer.ts';
+import type { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import type { Declared } from '../work/workflows/journal/rows/change.ts';
 import { signedAnswersPart } from './links/validator/signed-answers.ts';
 import { messagesPart } from './messages/validator/part.ts';
@@ -14,4 +15,4 @@ export const declared: Declared = {
   waits: waitKinds,
 };
 
-export const createJournal = (): JournalReducer => new JournalReducer(declared);
+export const createJournal = (): JournalReducer => new ConvertingJournalReducer(declared);

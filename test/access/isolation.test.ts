@@ -11,7 +11,16 @@ import { giveThings, grantOf, inputsFor, meshOfUsers, stateOf, type Things } fro
 
 const granted = servedRoutes(false);
 /** They name nothing, so they need a grant for all names, or for a prefix. */
-const ofAllNames = ['agents/call-all', 'agents/search', 'tasks/questions', 'lock/list'];
+const ofAllNames = [
+  'agents/call-all',
+  'agents/search',
+  'agents/select',
+  'agents/count',
+  'workflows/select',
+  'workflows/count',
+  'tasks/questions',
+  'lock/list',
+];
 
 async function worldOf(transport: Transport, users: string[]) {
   const mesh = await meshOfUsers();

@@ -120,6 +120,7 @@ const unused = [
   ...['revealMs', 'startPrice', 'increment', 'quietMs', 'hardEndMs', 'stepBy', 'stepMs'],
   ...['context', 'among', 'user'],
   ...['keepKeys', 'includeOwed'],
+  ...['oldestFirst', 'fields'],
   ...['tokens', 'burst', 'total', 'per'],
   ...['failureThreshold', 'failureRatio', 'windowMs', 'recoveryTimeMs', 'maxRecoveryTimeMs', 'slowCallMs'],
   // A step is looked up under the client's own subject (test/control/open-steps.test.ts).

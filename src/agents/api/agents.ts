@@ -11,11 +11,13 @@ import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { FindOptions, FoundAgents } from '../../crdt/registry/search.ts';
 import type { AgentHandler, Messaging } from '../../protocols/messaging/messaging.ts';
 import type { AcrossHomes } from '../../work/homes/listing-options.ts';
+import type { Where } from '../../work/selection/selection.ts';
 import type { AgentDefinition } from '../../work/workflows/agent-definition.ts';
 import type { AgentContext, AgentFactory } from './factory.ts';
 import type { AgentKindOptions, HostOptions } from './options.ts';
 import type { AgentPause, PauseOptions, PauseOutcome, PauseTarget } from './pauses.ts';
 import type { Placement, Rebalancing } from './placement.ts';
+import type { AgentSelection } from './selection.ts';
 import type { AnyApi, StartedAgent, StartOptions } from './starting.ts';
 import type { Team, TeamOptions } from './team.ts';
 
@@ -251,6 +253,14 @@ export interface Agents {
    * const { agents, next } = await mesh.agents.find({ capabilities: 'review', custom: { language: 'ts' } });
    */
   find(criteria?: Criteria, options?: FindOptions): Promise<FoundAgents>;
+  /**
+   * Selects agents by the fields of `find`, and by `key`, `prefix`, `home`, `savedAt` and `state.*`. It wakes none, and
+   * leaves out those of linked sites. Throws `INVALID_CRITERIA` for a term that is empty or mistyped.
+   *
+   * @example
+   * for await (const { id } of mesh.agents.select('kind=order state.cents<0')) console.log(id);
+   */
+  select(where: Where): AgentSelection;
   /** Reads what the validators keep of an agent, without waking it. Resolves with undefined if they have no record. */
   inspect(id: AgentId, options?: InspectOptions): Promise<AgentDetails | undefined>;
   /**

@@ -27,7 +27,7 @@ const hostOfUrl = /^https?:\/\/[a-z.-]+(?=$|[/?]|:\d+(?:$|\/))/;
 const mistakes: ReadonlySet<string> = new Set(['TypeError', 'ReferenceError', 'AttributeError', 'NameError']);
 
 /** Returns what the application threw, without the errors of the steps, calls and runs that have passed it on. */
-function originOf(thrown: Thrown): Thrown {
+export function originOf(thrown: Thrown): Thrown {
   const isPassedOn = thrown.code === 'HANDLER_FAILED' || thrown.code === 'WORKFLOW_FAILED';
   return isPassedOn && thrown.cause !== undefined ? originOf(thrown.cause) : thrown;
 }

@@ -2,26 +2,26 @@
 
 import * as v from 'valibot';
 import { homesInWords } from '../../base/absent-homes.ts';
+import type { FoundAgent } from '../../crdt/registry/search.ts';
 import { argument, criteria, option, text, timeout, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
-import { operation } from '../operation.ts';
+import { operation, type Reader } from '../operation.ts';
 import * as replies from '../replies.ts';
 import { quote } from '../shell/join-line.ts';
 import { paint, table } from '../text.ts';
 
 const maybeText = v.optional(replies.text);
+export const foundAgent = {
+  id: replies.text,
+  kind: maybeText,
+  node: v.optional(v.pipe(replies.text, v.description('Absent while the agent sleeps.'))),
+  zone: replies.text,
+  capabilities: replies.list(replies.text),
+  version: maybeText,
+  custom: v.record(replies.text, v.any()),
+};
 const page = v.object({
-  agents: replies.list(
-    v.object({
-      id: replies.text,
-      kind: maybeText,
-      node: v.optional(v.pipe(replies.text, v.description('Absent while the agent sleeps.'))),
-      zone: replies.text,
-      capabilities: replies.list(replies.text),
-      version: maybeText,
-      custom: v.record(replies.text, v.any()),
-    }),
-  ),
+  agents: replies.list(v.object(foundAgent)),
   next: v.optional(v.pipe(replies.text, v.description('Set if more agents may match: pass it as `after`.'))),
   indexing: v.pipe(replies.list(replies.text), v.description('The kinds whose new metadata is still being indexed.')),
   absent: v.optional(
@@ -72,23 +72,14 @@ The metadata of an agent is below 'custom'.
     timeoutMs: timeout(),
   },
   run: ({ agents }, { where, ...options }, { signal }) => agents.find(where, { ...options, signal }),
-  text({ agents, next, indexing, absent }, { nameOf }) {
-    const rows = agents.map(({ id, capabilities, zone, node, custom }) => [
-      paint.bold(id),
-      capabilities.join(','),
-      zone,
-      node === undefined ? paint.dim('asleep') : nameOf(node),
-      Object.entries(custom)
-        .map(([name, value]) => `${name}=${toJson(value)}`)
-        .join(' '),
-    ]);
+  text({ agents, next, indexing, absent }, reader) {
     const notes = [
-      rows.length === 0 && (next ?? absent) === undefined && 'No agent matches.',
+      agents.length === 0 && (next ?? absent) === undefined && 'No agent matches.',
       absent !== undefined && `The validators of ${homesInWords(absent)} did not answer, so agents may be missing.`,
       next !== undefined && `More agents may match. For the next page, add: --after ${quote(next)}`,
       ...indexing.map((kind) => `The metadata of '${kind}' is still being indexed, so its agents may be missing.`),
     ];
-    const listed = rows.length === 0 ? '' : table(['AGENT', 'CAPABILITIES', 'ZONE', 'NODE', 'CUSTOM'], rows);
+    const listed = agents.length === 0 ? '' : describeAgents(agents, reader);
     return listed + notes.flatMap((note) => (note ? [`${paint.dim(note)}\n`] : [])).join('');
   },
   outcome({ agents, next, absent }) {
@@ -96,3 +87,16 @@ The metadata of an agent is below 'custom'.
     return agents.length === 0 && next === undefined ? 'noMatch' : undefined;
   },
 });
+
+export function describeAgents(agents: readonly FoundAgent[], { nameOf }: Reader): string {
+  const rows = agents.map(({ id, capabilities, zone, node, custom }) => [
+    paint.bold(id),
+    capabilities.join(','),
+    zone,
+    node === undefined ? paint.dim('asleep') : nameOf(node),
+    Object.entries(custom)
+      .map(([name, value]) => `${name}=${toJson(value)}`)
+      .join(' '),
+  ]);
+  return table(['AGENT', 'CAPABILITIES', 'ZONE', 'NODE', 'CUSTOM'], rows);
+}

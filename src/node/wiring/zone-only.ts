@@ -54,6 +54,7 @@ export function noAgents(): MeshParts<unknown>['agents'] & {
   return {
     host: refuse('host'),
     define: refuse('define'),
+    select: refuse('define'),
     start: async () => refuse('start')(),
     stop: async () => refuse('stop')(),
     delete: async () => refuse('delete')(),

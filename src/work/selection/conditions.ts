@@ -9,7 +9,7 @@ import { didYouMean } from '../../base/checks/known-names.ts';
 import { momentProblem, parseMoment } from '../../base/moments.ts';
 import { type Literal, operatorSymbols, readLiterals, readTerm, splitTerms } from '../../base/terms.ts';
 import type { Value } from '../../base/value.ts';
-import { compileCriteria, invalidCriteria, type Operator, type Path } from '../../crdt/registry/criteria.ts';
+import { compileCriteria, fieldTest, invalidCriteria, type Operator, type Path } from '../../crdt/registry/criteria.ts';
 import type { Where } from './selection.ts';
 
 /** A list has the only texts that the field can have. `data` is the application's: any value, with paths into it. */
@@ -20,6 +20,8 @@ export interface Vocabulary {
   /** With its article, for messages. */
   readonly noun: string;
   readonly fields: Readonly<Record<string, FieldType>>;
+  /** Returns advice for a name that resembles no field. Default: a list of the fields. */
+  readonly adviceFor?: (name: string) => string;
   /** The field that `since` and `until` compare. */
   readonly time: string;
 }
@@ -75,11 +77,28 @@ export function checkExcluded(conditions: readonly Condition[], field: string, k
   refuse(`there is no ${field} '${name}' to leave out${didYouMean(name, known)}; correct the term, or remove it`);
 }
 
-export function fieldProblem({ noun, fields }: Vocabulary, [field = '', ...rest]: Path): string | undefined {
+/** Returns a test for whether the conditions allow a home. */
+export function homeTest(conditions: readonly Condition[]): (home: string) => boolean {
+  return (home) => conditions.every(([[field], value, op]) => field !== 'home' || fieldTest(op, value)(home));
+}
+
+/** Throws `INVALID_CRITERIA` if a condition names another home than these. */
+export function checkHomes(conditions: readonly Condition[], homes: readonly { readonly name: string }[]): void {
+  const known = homes.map(({ name }) => name);
+  for (const name of [...(valuesOf(conditions, 'home') ?? []), ...excludedOf(conditions, 'home')].map(String)) {
+    if (known.includes(name)) continue;
+    refuse(
+      `this mesh keeps no home '${name}'${didYouMean(name, known)}; the root is home="", and a linked site selects by itself`,
+    );
+  }
+}
+
+export function fieldProblem({ noun, fields, adviceFor }: Vocabulary, [field = '', ...rest]: Path): string | undefined {
   const names = Object.keys(fields);
   if (!names.includes(field)) {
     const hint = didYouMean(field, [...names, 'since', 'until']);
-    return `is not a field of ${noun}${hint || `; the fields are ${names.join(', ')}`}`;
+    const advice = adviceFor?.(field) ?? `the fields are ${names.join(', ')}`;
+    return `is not a field of ${noun}${hint || `; ${advice}`}`;
   }
   if (rest.length === 0 || fields[field] === 'data') return undefined;
   return `is neither a field of ${noun} nor an operator (eq, neq, gt, gte, lt, lte, in, notIn, contains)`;
@@ -148,8 +167,9 @@ function typedAs(type: FieldType, name: string, value: Value, now: number): Valu
   if (type === 'boolean') return typeof value === 'boolean' ? value : refuse(`${name} must be true or false`);
   if (type === 'number') return Number.isFinite(value) ? value : refuse(`${name} must be a number`);
   if (type === 'time') {
-    const date = typeof value === 'string' ? parseMoment(value, now) : value?.valueOf();
-    return Number.isFinite(date) ? (date as number) : refuse(`${name} ${momentProblem}`);
+    const date = typeof value === 'string' ? parseMoment(value, now) : value;
+    const ms = date instanceof Date ? date.getTime() : date;
+    return Number.isFinite(ms) ? ms : refuse(`${name} ${momentProblem}`);
   }
   if (typeof value === 'string' && type.includes(value)) return value;
   return refuse(`${name} must be one of ${type.join(', ')}${typeof value === 'string' ? didYouMean(value, type) : ''}`);

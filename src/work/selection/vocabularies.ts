@@ -33,6 +33,7 @@ export const ofRuns: Vocabulary = {
 export const ofAgents: Vocabulary = {
   noun: 'an agent',
   time: 'savedAt',
+  adviceFor: (name) => `a field of your own is custom.${name} or state.${name}`,
   fields: {
     ...Object.fromEntries(recordFields.map((field) => [field, 'data'])),
     id: 'text',

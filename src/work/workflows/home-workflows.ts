@@ -13,6 +13,8 @@ import type { Store } from '../../protocols/store/store.ts';
 import { Homed } from '../homes/homed.ts';
 import { type Home, type Homes, PerHome } from '../homes/homes.ts';
 import { askEach, homesUnder, merged } from '../homes/listing.ts';
+import { selectRuns } from '../selection/select-runs.ts';
+import type { Where } from '../selection/selection.ts';
 import { isUnstorable } from './failures.ts';
 import type { Verb } from './flow/verb.ts';
 import { standInWorkflow } from './journal/stand-in-commands.ts';
@@ -22,6 +24,7 @@ import { noRoomFor, PatientSteps, stuckMessageIn } from './patient-steps.ts';
 import { inRun } from './run/tenure.ts';
 import type {
   ListRunsOptions,
+  RunSelection,
   StartRunOptions,
   Workflow,
   WorkflowOptions,
@@ -150,6 +153,10 @@ export class HomeWorkflows implements Workflows {
     };
     const newestFirst = merged(homes, runsOf, ({ startedAt }) => -startedAt, onAbsent);
     return takeFirst(newestFirst, wanted.limit);
+  }
+
+  select(where: Where): RunSelection {
+    return selectRuns({ homes: this.#homes, readerAt: (home) => this.at(home).reader }, where);
   }
 
   readonly [cleanup] = async (options: CleanupOptions): Promise<CleanupReport> => {

@@ -56,6 +56,7 @@ export const listArguments = v.object({
   subject: v.optional(givenName),
   seenBy: v.optional(givenName),
   skipsAnswers: v.optional(v.boolean('must be true or false')),
+  withFailures: v.optional(v.boolean('must be true or false')),
   owed: v.optional(v.boolean('must be true or false')),
   open: v.optional(v.boolean('must be true or false')),
   state: v.optional(v.picklist(states, `must be one of ${states.join(', ')}`)),
@@ -67,7 +68,7 @@ export const listArguments = v.object({
 /** A home's store, with what its node adds for runs. Without `verbs`, flows have only those of the core. */
 export type WorkflowStore = RunStore & ReaderStore & { readonly verbs?: Verbs };
 
-export class MeshWorkflows implements Workflows {
+export class MeshWorkflows implements Omit<Workflows, 'select'> {
   readonly #store: RunStore;
   readonly worker: WorkflowWorker;
   readonly waitKinds: readonly WaitKind[];
@@ -98,6 +99,10 @@ export class MeshWorkflows implements Workflows {
       newId: (workflow) => this.#nextId(workflow),
       endOf: (id, signal) => this.worker.endOf(id, signal),
     };
+  }
+
+  get reader(): RunReader {
+    return this.#handles.reader;
   }
 
   define<Input = Value, Result = Value>(

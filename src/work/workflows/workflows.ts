@@ -5,10 +5,13 @@
  *
  * The code between steps must therefore be deterministic: no clock, no randomness and no I/O outside of steps.
  */
+
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Thrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import type { ForSubject } from '../../protocols/store/options.ts';
 import type { AcrossHomes } from '../homes/listing-options.ts';
+import type { RunFields, RunPageOptions, Selection, Where } from '../selection/selection.ts';
 import type { Approval } from './calls.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import type { StepsOptions, WorkflowStep } from './step.ts';
@@ -68,6 +71,13 @@ export interface Workflows {
   get<Result = Value>(id: string): WorkflowRun<Result>;
   /** Lists the runs of all homes, newest first. Questions above 32 KiB are left out: `status` has them. */
   list(options?: ListRunsOptions): Promise<readonly WorkflowStatus[]>;
+  /**
+   * Selects runs of all homes by the fields of `RunFields`. Throws `INVALID_CRITERIA` for a term that is empty or mistyped.
+   *
+   * @example
+   * const { groups } = await mesh.workflows.select('state=failed since=1h').count({ by: ['error', 'release'] });
+   */
+  select(where: Where): RunSelection;
   /** Returns the names of up to 200 workflows that live nodes define. */
   defined(options?: WaitLimits): Promise<readonly string[]>;
 }
@@ -175,6 +185,13 @@ export interface StartRunOptions extends WaitLimits {
   readonly id?: string | undefined;
 }
 
+export interface RunSelection extends Selection<SelectedRun, RunPageOptions> {}
+
+export interface SelectedRun extends Omit<WorkflowStatus, keyof RunFields>, RunFields {
+  /** What would be lost with an ended run, besides its history. @internal */
+  readonly keptFor: 'debt' | 'dependent' | 'key' | undefined;
+}
+
 export interface ListRunsOptions extends WaitLimits, AcrossHomes {
   readonly workflow?: string | undefined;
   /** Lists only the calls of this agent's durable methods, and asks only its home. */
@@ -183,6 +200,8 @@ export interface ListRunsOptions extends WaitLimits, AcrossHomes {
   readonly seenBy?: string | undefined;
   /** Leaves out the runs that answer rounds, unless they have failed, and searches only the newest runs. @internal */
   readonly skipsAnswers?: boolean | undefined;
+  /** Gives each failed run its `failure`. @internal */
+  readonly withFailures?: boolean | undefined;
   /** `true` lists only the messages that are owed (`isOwed`). It is fast, however many other runs there are. */
   readonly owed?: boolean | undefined;
   /**
@@ -354,6 +373,8 @@ export interface WorkflowStatus {
   readonly rerunAs: string | undefined;
   /** Set for a one-way message that has failed, or that a ban has ended. It is kept until you rerun or delete it. */
   readonly isOwed?: true;
+  /** What a failed run has thrown. Only a selection gives it. */
+  readonly failure?: Thrown | undefined;
   /** The id of the run that has called or sent this one, in any home. A client with a grant does not get it. */
   readonly caller?: string;
   /** The topic whose item has caused this run. A client with a grant does not get it. */

@@ -49,7 +49,13 @@ export const findArguments = v.object({
 });
 
 /** An agent as the criteria see it. A sleeping one has no node and no claim. */
-type Candidate = Omit<AgentRecord, 'node' | 'claimedAt' | 'strong'> & { readonly node?: NodeId | undefined };
+export type Candidate = Omit<AgentRecord, 'node' | 'claimedAt' | 'strong'> & {
+  readonly node?: NodeId | undefined;
+  /** The home that has listed it. */
+  readonly keeper?: Home;
+};
+
+export type Candidates = Omit<FoundAgents, 'agents'> & { readonly agents: readonly Candidate[] };
 
 /** A kind that may have matches. */
 interface Searched {
@@ -88,6 +94,12 @@ export class AgentSearch {
   }
 
   async find(criteria: Criteria | undefined, options: FindOptions = {}): Promise<FoundAgents> {
+    const page = await this.candidates(criteria, options);
+    return { ...page, agents: page.agents.map(foundOf) };
+  }
+
+  /** Like `find`, with all fields of each agent. */
+  async candidates(criteria: Criteria | undefined, options: FindOptions): Promise<Candidates> {
     const { limit, prefix, after = '', home: only, ...wait } = checkCall('find', findArguments, options);
     const copy = defensiveCopy(criteria); // The caller may change the criteria meanwhile.
     const tests = compileCriteria(copy);
@@ -95,7 +107,7 @@ export class AgentSearch {
       `${kind}/`.startsWith(prefix) || prefix.startsWith(`${kind}/`);
     const searchIn = async (home: Home) => {
       const kinds = (await this.#kindsFor(home, tests, wait)).filter(mayHavePrefix);
-      const isWanted = (id: AgentId): boolean => only === undefined || this.#homeOf(id, home) === only;
+      const isWanted = (id: AgentId): boolean => only === undefined || this.homeOf(id, home) === only;
       // One more than the limit tells whether there is a next page.
       return { kinds, ...(await this.#stored(kinds, tests, { limit: limit + 1, prefix, after, isWanted, wait })) };
     };
@@ -107,7 +119,7 @@ export class AgentSearch {
     const isInPage = ({ id }: Candidate): boolean =>
       id > after && id.startsWith(prefix) && (through === undefined || id <= through);
     const isInHome = ({ id }: Candidate): boolean =>
-      only === undefined || this.#homeOf(id, this.#parts.homes.known(id)) === only;
+      only === undefined || this.homeOf(id, this.#parts.homes.known(id)) === only;
     const registered = this.#parts.registry.query(copy).filter(isInPage).filter(isInHome);
     const matches = parts.flatMap((part) => part.matches).filter(isInPage);
     const stored = new Set(matches.map(({ id }) => id));
@@ -119,7 +131,7 @@ export class AgentSearch {
     const readsMetadata = tests.some(({ path }) => path[0] === 'custom');
     const indexing = parts.flatMap(({ kinds }) => kinds).filter(({ isIndexing }) => isIndexing && readsMetadata);
     return {
-      agents: ids.slice(0, limit).map((id) => foundOf(byId.get(id) as Candidate)),
+      agents: ids.slice(0, limit).map((id) => byId.get(id) as Candidate),
       next: ids.length > limit ? ids[limit - 1] : through,
       indexing: [...new Set(indexing.map(({ kind }) => kind))],
       ...(absent.length > 0 && { absent }),
@@ -137,7 +149,7 @@ export class AgentSearch {
   }
 
   /** A single process keeps the agents of all zones in one store, so their ids decide. */
-  #homeOf(id: AgentId, keeper: Home | undefined): string | undefined {
+  homeOf(id: AgentId, keeper: Home | undefined): string | undefined {
     return this.#parts.homes.schemeOf(kindAbove(id)) === 'zone' ? zoneIn(id) : keeper?.name;
   }
 
@@ -258,13 +270,13 @@ export class AgentSearch {
       const awake = registry.lookup(id);
       // The registry hears of new metadata later than the validators do.
       const custom = { ...blank.custom, ...decodeMetadata(metadata) };
-      return awake === undefined ? { ...blank, id, zone, node, custom } : { ...awake, custom };
+      return { ...(awake ?? { ...blank, id, zone, node }), custom, keeper: home };
     });
     return { candidates, next: next ?? (left?.length === ids?.length ? undefined : ids?.at(-1)) };
   }
 }
 
-const foundOf = ({ id, kind, node, zone, capabilities, version, custom }: Candidate): FoundAgent => ({
+export const foundOf = ({ id, kind, node, zone, capabilities, version, custom }: Candidate): FoundAgent => ({
   id,
   kind,
   node,

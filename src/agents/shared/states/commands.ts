@@ -47,6 +47,8 @@ export const backlogIds = 100;
 export const maxSpans = 64;
 export const maxFoundIds = 32;
 export const maxCandidates = 500;
+/** So many of the longest ids fit into a query. */
+export const maxLatestIds = 128;
 
 const save = v.strictObject({
   kind: name,
@@ -196,6 +198,12 @@ const probedIds = v.pipe(v.array(name), v.maxLength(maxProbedIds));
 
 export const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('states.get'), id: name, readsPatches }),
+  /** The answer may cover only the first of the agents. */
+  v.strictObject({
+    kind: since(10, v.literal('states.latest')),
+    ids: v.pipe(v.array(name), v.maxLength(maxLatestIds)),
+    withStates: v.boolean(),
+  }),
   /** The base and the patches of a save. */
   v.strictObject({ kind: since(10, v.literal('states.parts')), id: name, savedAt: whole(1) }),
   /** The agents that have patches. */
@@ -258,6 +266,7 @@ export const sizeOf = ({ state }: Pick<OrderedSave, 'state'>): number => (state 
 
 const next = v.optional(v.string());
 export const savesSchema = v.array(v.object({ ...save.entries, isPatched: v.optional(v.literal(true)) }));
+export const latestSchema = v.array(v.optional(v.pick(savesSchema.item, ['savedAt', 'state', 'isPatched'])));
 export const partsSchema = v.object({ base: bytes(), patches: v.array(bytes()) });
 export const chainsSchema = v.array(v.tuple([v.string(), whole()]));
 export const foldRequestSchema = v.tuple([v.string(), whole(), v.optional(knownNode)]);

@@ -27,7 +27,7 @@ export async function querySaves(
 export async function loadState(
   client: CommandClient,
   id: AgentId,
-  { state, savedAt, isPatched }: Omit<OrderedSave, 'kind'>,
+  { state, savedAt, isPatched }: Pick<OrderedSave, 'state' | 'savedAt' | 'isPatched'>,
   options?: OrderingOptions,
 ): Promise<LoadedState> {
   if (isPatched !== true) return { state: state && (await client.loadValue<Value>(state, options)), weight: 0 };

@@ -78,6 +78,7 @@ import {
   sizeOf,
 } from './commands.ts';
 import { keyedMarks, kindMark } from './id-filter.ts';
+import { latestSaves } from './latest-saves.ts';
 import { deleteLists, editLists, listsOf, pageOfItems, sweepLists } from './list-rows.ts';
 import { list } from './listing-rows.ts';
 import { chains, demandFold, isFoldTimer, onFoldTimer, pageOfChains } from './patch-rows.ts';
@@ -180,6 +181,8 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
       case 'states.get':
       case 'states.peek':
         return read(query, rows);
+      case 'states.latest':
+        return done(latestSaves(rows, query));
       case 'states.parts':
         return partsOfSave(rows, query.id, query.savedAt);
       case 'states.chains':

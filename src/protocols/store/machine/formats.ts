@@ -116,6 +116,8 @@ export const featureFormats = {
   operationsLog: 10,
   /** Data can be imported, and the date of each erasure is kept for that. */
   imports: 10,
+  /** Failed runs have an index, and lists can give their errors. */
+  failureIndex: 10,
   /** The move to a format calls each reducer's `upgraded`. */
   upgradeHooks: 10,
 } as const;

@@ -3,9 +3,10 @@
 import type * as v from 'valibot';
 import { maxLargeValueBytes } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Thrown } from '../../../base/thrown.ts';
 import type { OrderingOptions, ReadOptions } from '../../../protocols/store/options.ts';
 import { type ErrorMessages, parseReply } from '../../../protocols/store/store.ts';
-import { decoded } from '../failures.ts';
+import { decoded, failureIn } from '../failures.ts';
 import { accepted } from '../journal/refusals.ts';
 import {
   definedSchema,
@@ -71,8 +72,10 @@ export class RunReader {
   /** Yields the heads of the matching runs, newest first. */
   async *pages(wanted: ListRunsOptions, options: ReadOptions): AsyncGenerator<readonly Head[], void> {
     const { workflow, agent, subject, seenBy, skipsAnswers, open, owed, state } = wanted;
+    const hasErrors = wanted.withFailures && (await this.#store.client.supports('failureIndex', options));
     const query = {
       kind: 'journal.list',
+      ...(hasErrors && { errors: true }),
       ...(workflow !== undefined && { workflow }),
       ...(agent !== undefined && { agent }),
       ...(subject !== undefined && { subject }),
@@ -87,17 +90,29 @@ export class RunReader {
   }
 
   async list(wanted: ListRunsOptions & ReadOptions & { limit: number }): Promise<WorkflowStatus[]> {
-    const { workflow, agent, subject, seenBy, skipsAnswers, open, owed, state, limit, ...options } = wanted;
+    const { workflow, agent, subject, seenBy, skipsAnswers, open, owed, state, limit, withFailures, ...options } =
+      wanted;
     const found: WorkflowStatus[] = [];
     let pagesLeft = skipsAnswers ? maxSkippingPages : Number.POSITIVE_INFINITY;
     for await (const runs of this.pages(wanted, options)) {
-      const heads = runs.slice(0, limit - found.length);
-      const delays = new DelayReader(this.#store, this.kinds, heads, options);
-      found.push(...(await Promise.all(heads.map(async (head) => statusOf(this.kinds, head, await delays.of(head))))));
+      found.push(...(await this.statusesOf(runs.slice(0, limit - found.length), options)));
       pagesLeft -= 1;
       if (found.length === limit || pagesLeft === 0) break;
     }
     return found;
+  }
+
+  statusesOf(heads: readonly Head[], options: ReadOptions): Promise<WorkflowStatus[]> {
+    const delays = new DelayReader(this.#store, this.kinds, heads, options);
+    const statuses = heads.map(async (head) => ({
+      ...statusOf(this.kinds, head, await delays.of(head)),
+      ...(head.error && { failure: await this.loadFailure(head.error, options) }),
+    }));
+    return Promise.all(statuses);
+  }
+
+  async loadFailure(stored: Uint8Array, options: ReadOptions): Promise<Thrown> {
+    return failureIn(await loadIfKept(this.#store.client, stored, options));
   }
 
   async owedMessages(state: 'failed' | 'cancelled', options: ReadOptions): Promise<FailedMessages> {

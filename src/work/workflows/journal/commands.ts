@@ -17,6 +17,7 @@ import {
 } from '../../../protocols/store/declare.ts';
 import { pauseQueries } from './pauses/requests.ts';
 import { bytesOfMessages, type Committed, dependent, homeName, outgoing, sends, terms } from './rows/message.ts';
+import { selectionQueries } from './selection/queries.ts';
 
 /**
  * Steps, sleeps, waits and children of one run. One more fails the run, so use `flow.continueAsNew` or `flow.child`.
@@ -471,12 +472,14 @@ export const journalQueries = v.variant('kind', [
     skipsAnswers: since(9, flag),
     open: v.optional(v.boolean()),
     owed: since(10, v.optional(v.boolean())),
+    errors: since(10, flag),
     state: v.optional(v.picklist(states)),
     after: v.optional(whole()),
     details: flag,
     links,
     uses,
   }),
+  ...selectionQueries,
   /** The open runs, for dry runs. */
   v.strictObject({
     kind: since(8, v.literal('journal.open')),

@@ -4,7 +4,7 @@ import { encodeValue } from '../../../base/encoding/codec.ts';
 import { valueBytes } from '../../../base/encoding/value-reference.ts';
 import { principalsOf, shortNameOf } from '../../../base/links/users.ts';
 import type { Value } from '../../../base/value.ts';
-import { type Answer, done, type RowReader, type Table } from '../../../protocols/store/declare.ts';
+import { type Answer, done, type RowReader } from '../../../protocols/store/declare.ts';
 import { activitiesOf } from './activity.ts';
 import { asHost, isLargeValue, isNote, type JournalQuery, maxWaitsShown, type WholeEntry } from './commands.ts';
 import { maxPageRows, pageOfOpenRuns } from './open-runs.ts';
@@ -16,24 +16,14 @@ import { keptFor } from './retention.ts';
 import { isAnswer, sealed } from './rows/asked.ts';
 import type { JournalWaits } from './rows/change.ts';
 import { entryAt, isResult, isShort } from './rows/entries.ts';
+import { errorOf } from './rows/failures.ts';
 import { historyOf } from './rows/history.ts';
 import { indexIn, waitIdOf } from './rows/questions.ts';
-import { agentOf, findRun, isHalted, isOwed, type Run, readRun, stateOf, subjectOf, unpackRun } from './rows/run.ts';
-import {
-  beside,
-  byWorkflow,
-  entries,
-  halted,
-  open,
-  owned,
-  part,
-  queued,
-  results,
-  runRows,
-  versionRanges,
-  waits,
-} from './rows/tables.ts';
+import { agentOf, findRun, isHalted, isOwed, type Run, readRun, stateOf, subjectOf } from './rows/run.ts';
+import { byWorkflow, entries, halted, open, owned, part, results, versionRanges, waits } from './rows/tables.ts';
+import { allRuns, endOfRuns, openSectionsOf, owedSections, runsIn, type Visit } from './rows/walks.ts';
 import { readWorker } from './rows/workers.ts';
+import { pageOfNames, pageOfSelected } from './selection/pages.ts';
 import { pageOfContended, waitsOf } from './wait-for.ts';
 import { restingSince, restingWorkers } from './worker-leases.ts';
 
@@ -46,8 +36,13 @@ const maxPageNames = 200;
 /** The most bytes of questions in one head. */
 const maxQuestionBytes = 40 * 1024;
 
+const wholeHead = { details: true, links: true, uses: true } as const;
+
 export function answerTo(query: JournalQuery, rows: RowReader, kinds: JournalWaits): Answer {
   if (query.kind === 'journal.list') return done(pageOfRuns(rows, query));
+  if (query.kind === 'journal.select') return done(pageOfSelected(rows, query, (run) => headOf(rows, run, wholeHead)));
+  if (query.kind === 'journal.end') return done(endOfRuns(rows));
+  if (query.kind === 'journal.names') return done(pageOfNames(rows, query.after));
   if (query.kind === 'journal.owned') return done(pageOfOwned(rows, query));
   if (query.kind === 'journal.open') return done(pageOfOpenRuns(rows, query));
   if (query.kind === 'journal.activity') return done(activitiesOf(rows, kinds, query.ids));
@@ -181,7 +176,7 @@ function pageOfRuns(rows: RowReader, query: Listing): Value {
     visited = number;
     rowsLeft -= run === undefined ? 1 : 2;
     if (!isWanted) continue;
-    const head = headOf(rows, run, query);
+    const head = { ...headOf(rows, run, query), ...(query.errors && { error: errorOf(rows, run) }) };
     runs.push(head);
     next = number;
     room -= encodeValue(head).length;
@@ -208,36 +203,17 @@ const matches = (
   isOpen !== (run.ended !== undefined) &&
   (state === undefined || state === stateOf(run));
 
-/** The rows of an index that begin with a name. Their keys end with the number of a run. */
-type Section = readonly [index: Table<[name: string, run: number], unknown>, name: string];
-
-function runsOf(rows: RowReader, agent: string, query: Listing): Generator<readonly [number, Run | undefined], void> {
-  if (!query.open) return historyOf(rows, 'agent', agent, query.after);
-  const sections = [queued, beside].map((index): Section => [index, agent]);
-  return runsIn(rows, sections, query);
-}
-
-const owedSections = ['failed', 'cancelled'].map((state): Section => [halted, state]);
-
-/** Yields the runs of all these sections, newest first. */
-function* runsIn(
-  rows: RowReader,
-  sections: readonly Section[],
-  { after = Number.MAX_SAFE_INTEGER }: Listing,
-): Generator<readonly [number, Run | undefined], void> {
-  const before = (number: number): number =>
-    Math.max(
-      ...sections.map(
-        ([index, name]) => rows.first(index, [name], { after: [name, number], reverse: true })?.[0][1] ?? 0,
-      ),
-    );
-  for (let number = before(after); number > 0; number = before(number)) yield [number, readRun(rows, number)];
+function runsOf(rows: RowReader, agent: string, query: Listing): Iterable<Visit> {
+  const { after = Number.MAX_SAFE_INTEGER } = query;
+  if (!query.open) return historyOf(rows, 'agent', agent, after);
+  return runsIn(rows, openSectionsOf(agent), { after, reverse: true });
 }
 
 /** Yields the numbers in the index that suits the query, each with its run unless the index rules that out. */
-function* candidates(rows: RowReader, query: Listing): Generator<readonly [number, Run | undefined], void> {
+function* candidates(rows: RowReader, query: Listing): Generator<Visit, void> {
   const { workflow, state, subject, after = Number.MAX_SAFE_INTEGER } = query;
-  if (query.owed) yield* runsIn(rows, owedSections, query);
+  const walk = { after, reverse: true };
+  if (query.owed) yield* runsIn(rows, owedSections, walk);
   else if (subject !== undefined) yield* historyOf(rows, 'requester', subject, after);
   else if (isHalted(state)) {
     for (const [[, number], its] of rows.range(halted, [state], { after: [state, after], reverse: true })) {
@@ -247,18 +223,7 @@ function* candidates(rows: RowReader, query: Listing): Generator<readonly [numbe
     for (const [[number], its] of rows.range(open, [], { after: [after], reverse: true })) {
       yield [number, (workflow ?? its) === its ? readRun(rows, number) : undefined];
     }
-  } else if (workflow !== undefined) {
-    for (const [[, number]] of rows.range(byWorkflow, [workflow], { after: [workflow, after], reverse: true })) {
-      yield [number, readRun(rows, number)];
-    }
-  } else {
-    // The last row of each run is its head.
-    const before = (number: number) => rows.first(runRows, [], { after: [number], reverse: true });
-    for (let found = before(after); found !== undefined; found = before(found[0][0])) {
-      const [[number], head] = found;
-      yield [number, unpackRun(number, head as readonly Value[])];
-    }
-  }
+  } else yield* workflow === undefined ? allRuns(rows, walk) : runsIn(rows, [[byWorkflow, workflow]], walk);
 }
 
 function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.owned' }): Value {

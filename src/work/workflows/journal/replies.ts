@@ -35,6 +35,8 @@ export const headSchema = v.strictObject({
   sent: v.optional(v.array(v.string())),
   /** With `uses`: the run is an owed message, work in another home may ask for it again, or it has an idempotency key. */
   keptFor: v.optional(v.picklist(['debt', 'dependent', 'key'])),
+  /** With `errors`: what a failed run has thrown. */
+  error: v.optional(bytes()),
 });
 export type Head = v.InferOutput<typeof headSchema>;
 

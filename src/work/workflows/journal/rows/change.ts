@@ -4,6 +4,7 @@ import type { Value } from '../../../../base/value.ts';
 import { type RowContext, type Rows, shareOf } from '../../../../protocols/store/declare.ts';
 import { countRun, runsOfAgent } from '../../../holds.ts';
 import type { Kinded } from '../commands.ts';
+import { failures, indexFailure } from './failures.ts';
 import { levelOfRun } from './large-runs.ts';
 import { updateIndex } from './packed-index.ts';
 import type { PartOf } from './part.ts';
@@ -15,6 +16,7 @@ import {
   hasInbox,
   inboxOf,
   isHalted,
+  isKeptFailure,
   isOwed,
   isPacked,
   isSame,
@@ -130,6 +132,7 @@ export const letterOf = (run: Run, message: Letter['message'], route: Letter['ro
 interface IndexKeys {
   readonly isKnown: boolean;
   readonly isOpen: boolean;
+  readonly isFailure: boolean;
   readonly isReady: boolean;
   readonly isBeside: boolean;
   /** The run's place in its agent's queue. */
@@ -144,6 +147,7 @@ interface IndexKeys {
 const unindexed: IndexKeys = {
   isKnown: false,
   isOpen: false,
+  isFailure: false,
   isReady: false,
   isBeside: false,
   queued: undefined,
@@ -163,6 +167,7 @@ function indexKeysOf(run: Run): IndexKeys {
   return {
     isKnown: !isForgotten,
     isOpen: ended === undefined,
+    isFailure: isKeptFailure(run),
     isReady: run.isBeside && ended === undefined && canGoOn(run),
     isBeside: ended === undefined && queued !== number,
     queued,
@@ -318,6 +323,8 @@ class Runs {
     else if (before.isOpen && !now.isOpen) rows.delete(open, [number]);
     if ((agentOf(run) ?? run.subject) !== undefined) this.#indexByOwner(run, before, now, packs);
     if (run.agent !== undefined) this.#indexQueue(run, run.agent, before, now);
+    if (now.isFailure && this.#context.features.failureIndex) indexFailure(rows, run);
+    else if (before.isFailure) rows.delete(failures, [number]);
     if (!isSame(before.halted, now.halted)) {
       if (before.halted !== undefined) rows.delete(halted, before.halted);
       if (now.halted !== undefined) rows.put(halted, now.halted, workflow, payer);

@@ -364,6 +364,8 @@ export const canGoOn = (run: Run): boolean =>
 export const isHalted = (state: Head['state'] | undefined): state is 'waiting' | 'paused' | 'stuck' =>
   state === 'waiting' || state === 'paused' || state === 'stuck';
 
+export const isKeptFailure = ({ ended, isForgotten }: Run): boolean => ended === 'failed' && !isForgotten;
+
 export const isOneWay = ({ sender }: Run): boolean => sender !== undefined && sender.call === undefined;
 
 /**

@@ -1,0 +1,1 @@
+export { selectRuns as selectAgents } from '../../../work/selection/select-runs.ts';

@@ -1,0 +1,151 @@
+/**
+ * `quorate workflows list` and `quorate agents search`. A line that their own operations can answer goes to those, which
+ * also work during an upgrade, and search linked sites. Every other line is a selection.
+ */
+
+import * as v from 'valibot';
+import type { SelectedAgent } from '../../agents/api/selection.ts';
+import { attempt } from '../../base/catching.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { readTerm, splitTerms } from '../../base/terms.ts';
+import { cellsOf, checkColumns, columnOptions } from '../../control/columns.ts';
+import { parseTerms } from '../../control/criteria-syntax.ts';
+import { argument, flag, names, option, wholeFrom } from '../../control/field.ts';
+import { toJson } from '../../control/json.ts';
+import { maxListed } from '../../control/operations/listing.ts';
+import { describeRuns, runList } from '../../control/operations/run-list.ts';
+import { describeAgents, search } from '../../control/operations/search.ts';
+import { oldestFirst, paging } from '../../control/operations/selecting.ts';
+import { agentTerms, runTerms, timeOptions, withFields } from '../../control/selector.ts';
+import { paint, plural } from '../../control/text.ts';
+import { compileCriteria } from '../../crdt/registry/criteria.ts';
+import { ofAgents, ofRuns } from '../../work/selection/vocabularies.ts';
+import type { SelectedRun } from '../../work/workflows/workflows.ts';
+import { type CommandContext, command } from '../command.ts';
+import { exitCodes } from '../exit-codes.ts';
+import { asking } from '../operation-command.ts';
+import { type Shown, showSelection, usualLimit, type View } from '../selection-output.ts';
+
+const selectionOptions = {
+  ...timeOptions,
+  count: option('--count', 'print only how many match', flag),
+  countBy: option('--count-by <fields>', 'count by the values of these fields, the largest group first', names),
+  ...columnOptions,
+  limit: option('--limit <n>', 'maximum number of rows (default 100; --fields with --csv prints all)', wholeFrom(1)),
+};
+
+const hasOnly = (input: object, fields: object): boolean => Object.keys(input).every((field) => field in fields);
+
+function refuse(text: string): never {
+  throw new QuorateError('INVALID_ARGUMENT', text);
+}
+
+function checkShown(shown: Shown & { readonly oldestFirst?: boolean }, json: boolean, known: object): void {
+  const { count, countBy, fields, csv, after, limit } = shown;
+  if (csv && json) refuse('--csv and --json are two forms of output. Choose one.');
+  if ((count || countBy) && (fields || after || shown.oldestFirst))
+    refuse('A count lists nothing, so leave out --fields, --after and --oldest-first.');
+  if (count && !countBy && (csv || limit)) refuse('--count prints one number, so leave out --csv and --limit.');
+  if (!countBy) checkColumns(shown, Object.keys(known));
+}
+
+export const listRuns = command({
+  name: runList.name,
+  summary: runList.summary,
+  isDefault: true,
+  help: `${runList.help}
+
+  quorate workflows list kind=payment state=failed 'error~timed out'
+  quorate workflows list state=failed --since 1h --count-by error,release
+  quorate workflows list agent=order/17 --fields id,state,startedAt --csv`,
+  input: {
+    where: argument('[terms...]', `conditions on ${Object.keys(ofRuns.fields).join(', ')}`, runTerms),
+    ...runList.input,
+    ...selectionOptions,
+    oldestFirst,
+    after: paging.after,
+  },
+  run(input, context) {
+    if (hasOnly(input, runList.input)) return listNewest(input, context);
+    checkShown(input, context.json, ofRuns.fields);
+    const { where = 'all', workflow, agent, open, owed, state, since, until } = input;
+    if (input.subject !== undefined) refuse('--subject is only for a plain list. Write the term subject=ID instead.');
+    const view: View<SelectedRun> = {
+      group: 'workflows',
+      noun: 'run',
+      vocabulary: ofRuns,
+      pageInput: { oldestFirst: input.oldestFirst },
+      codeIfEmpty: exitCodes.ok,
+      cellsOf,
+      table: describeRuns,
+      json: ({ items }) => items,
+    };
+    return showSelection(view, withFields(where, { workflow, agent, open, owed, state, since, until }), input, context);
+  },
+});
+
+/** The operation's reply is a plain list, so one more run is asked for, which shows whether that is whole. */
+async function listNewest({ limit = usualLimit, ...input }: Shown, context: CommandContext): Promise<number> {
+  const asked = limit < maxListed ? limit + 1 : limit;
+  let hasMore = false;
+  const cut: typeof runList = {
+    ...runList,
+    text: (runs, reader) => describeRuns(runs.slice(0, limit), reader),
+    json: (runs) => runs.slice(0, limit),
+  };
+  const code = await asking(cut, (runs) => {
+    hasMore = (runs as readonly unknown[]).length === asked;
+  }).run({ ...input, limit: asked }, context);
+  const note = `Only the newest ${plural(limit, 'run')}: more match. Raise --limit, add --count, or add 'all' for pages.`;
+  if (hasMore) context.terminal.err(`${context.json ? toJson({ hasMore }) : paint.dim(note)}\n`);
+  return code;
+}
+
+/** The words as they were typed, because a search and a selection read them by different rules. */
+const typedTerms = {
+  schema: v.array(v.string()),
+  parse: (...words: string[]) => words,
+  piped: (all: string) => [agentTerms.piped?.(all), all.trim() === '' ? [''] : []].flat(),
+};
+
+/** Returns whether the terms name only fields of the registry, and have no quotes and no sign of a slip. */
+function isSearch(words: readonly string[]): boolean {
+  const isPlain = (word: string): boolean => {
+    const term = readTerm(word);
+    if (term === undefined) return true;
+    if (term.path.startsWith('custom.')) return !/(^|,)["']/.test(term.typed);
+    return splitTerms(word).length === 1 && !/(^|,)([=<>~!"']|$)/.test(term.typed);
+  };
+  return words.every(isPlain) && attempt(() => compileCriteria(parseTerms(words)), isQuorateError) !== undefined;
+}
+
+export const searchAgents = command({
+  name: search.name,
+  summary: search.summary,
+  help: `${search.help}
+  quorate agents search kind=order 'state.cents<0' --count
+  quorate agents search kind=order --fields id,state.cents --csv`,
+  input: {
+    ...search.input,
+    where: argument('[terms...]', `${search.input.where.help}; also key, savedAt and state.*`, typedTerms),
+    ...selectionOptions,
+  },
+  run({ where: words = [], ...input }, context) {
+    if (hasOnly(input, search.input) && isSearch(words))
+      return asking(search).run({ ...input, where: parseTerms(words) }, context);
+    checkShown(input, context.json, ofAgents.fields);
+    const where = v.parse(agentTerms.schema, agentTerms.parse(...words) ?? 'all');
+    const { prefix, home, since, until } = input;
+    const view: View<SelectedAgent> = {
+      group: 'agents',
+      noun: 'agent',
+      vocabulary: ofAgents,
+      pageInput: { fields: input.fields },
+      codeIfEmpty: exitCodes.noMatch,
+      cellsOf: (agent, fields) => fields.map((field) => agent.fields?.[field]),
+      table: describeAgents,
+      json: ({ items, ...rest }) => [{ agents: items, indexing: [], ...rest }],
+    };
+    return showSelection(view, withFields(where, { prefix, home, since, until }), input, context);
+  },
+});

@@ -1,0 +1,164 @@
+/** Prints a selection as a table, JSON, CSV or counts, and then says what it has left out. */
+
+import { homesInWords } from '../base/absent-homes.ts';
+import type { Value } from '../base/value.ts';
+import { csvRow } from '../control/columns.ts';
+import { preview, toJson } from '../control/json.ts';
+import { given, type Reader } from '../control/operation.ts';
+import type { WithAbsent } from '../control/operations/selecting.ts';
+import { quote } from '../control/shell/join-line.ts';
+import { readable } from '../control/shell/readable.ts';
+import { chooseNode } from '../control/shell/running-node.ts';
+import { paint, plural, table } from '../control/text.ts';
+import type { Vocabulary } from '../work/selection/conditions.ts';
+import { maxSelected } from '../work/selection/scan.ts';
+import type { SelectionCount, SelectionPage, Where } from '../work/selection/selection.ts';
+import type { CommandContext } from './command.ts';
+import { exitCodes } from './exit-codes.ts';
+
+/** How runs or agents are asked for and shown. */
+export interface View<Item> {
+  readonly group: 'workflows' | 'agents';
+  readonly noun: string;
+  readonly vocabulary: Vocabulary;
+  /** Further input of the operation that reads a page. */
+  readonly pageInput: object;
+  readonly codeIfEmpty: number;
+  cellsOf(item: Item, fields: readonly string[]): readonly unknown[];
+  table(items: readonly Item[], reader: Reader): string;
+  json(page: WithAbsent<SelectionPage<Item>>): readonly unknown[];
+}
+
+export interface Shown {
+  readonly count?: boolean;
+  readonly countBy?: readonly string[];
+  readonly fields?: readonly string[];
+  readonly csv?: boolean;
+  readonly after?: string;
+  readonly limit?: number;
+  /** The homes whose absence is no failure. */
+  readonly without?: readonly string[];
+  readonly timeoutMs?: number;
+}
+
+interface Job<Item> extends Shown, Pick<CommandContext, 'terminal' | 'json'> {
+  readonly view: View<Item>;
+  readonly reader: Reader;
+  ask<Reply>(verb: 'select' | 'count', input: object): Promise<Reply>;
+  /** Tells what the output lacks: in words, or with `--json` as data. */
+  note(text: string, data?: object): void;
+}
+
+export const usualLimit = 100;
+const maxCellLength = 200;
+
+/** Resolves with the exit code. */
+export async function showSelection<Item>(
+  view: View<Item>,
+  where: Where,
+  shown: Shown,
+  context: CommandContext,
+): Promise<number> {
+  const { terminal, json, interrupted } = context;
+  const { count, countBy, csv, without, timeoutMs } = shown;
+  using client = (await chooseNode(context.node)).client;
+  const absent = new Set<string>();
+  const job: Job<Item> = {
+    ...shown,
+    view,
+    terminal,
+    json,
+    reader: { self: client.greeting.node, nameOf: client.nameOf },
+    async ask<Reply>(verb: string, more: object) {
+      const input = given({ where, timeoutMs, ...more }) as Record<string, Value>;
+      const reply = (await client.request(`${view.group} ${verb}`, input, interrupted)) as WithAbsent<Reply>;
+      for (const home of reply.absent ?? []) absent.add(home);
+      return reply;
+    },
+    // Programs read JSON, CSV and a bare number, so notes on those go to standard error.
+    note(text, data) {
+      if (!json) terminal[csv || count ? 'err' : 'out'](`${paint.dim(readable(text))}\n`);
+      else if (data !== undefined) terminal.err(`${toJson(data)}\n`);
+    },
+  };
+  const code = await (count || countBy ? showCount(job) : showItems(job));
+  if (absent.size === 0) return code;
+  const homes = [...absent];
+  job.note(`The validators of ${homesInWords(homes)} did not answer, so ${view.noun}s may be missing.`, {
+    absent: homes,
+  });
+  return homes.every((home) => without?.includes(home)) ? code : exitCodes.failure;
+}
+
+async function showCount<Item>({
+  view,
+  countBy: by,
+  csv,
+  limit,
+  json,
+  terminal,
+  ask,
+  note,
+}: Job<Item>): Promise<number> {
+  const counted = await ask<SelectionCount>('count', { by, limit });
+  const { total, groups, others, isExact } = counted;
+  if (json || by === undefined) {
+    terminal.out(`${json ? toJson(counted) : total}\n`);
+    return exitCodes.ok;
+  }
+  const headings = ['count', ...by, 'example'];
+  const rows = groups.map(({ count, values, example }) =>
+    withDates(view, headings, [count, ...by.map((field) => values[field]), example]),
+  );
+  terminal.out(csv ? [headings, ...rows].map(csvRow).join('') : tableOf(headings, rows));
+  note(`${plural(total, view.noun)} in all.`);
+  if (others > 0) note(`Smaller groups have ${plural(others, view.noun)}. To see more groups, raise --limit.`);
+  if (!isExact) note('There were too many groups to hold, so their counts may be too low. Narrow the terms.');
+  return exitCodes.ok;
+}
+
+async function showItems<Item>(job: Job<Item>): Promise<number> {
+  const { view, fields, csv, json, terminal, limit = csv ? Number.POSITIVE_INFINITY : usualLimit } = job;
+  // A table needs all its rows for the widths of its columns. The other forms are printed page by page.
+  const held: Item[] = [];
+  const rowOf = (item: Item) => withDates(view, fields ?? [], view.cellsOf(item, fields ?? []));
+  const objectOf = (item: Item) =>
+    Object.fromEntries(view.cellsOf(item, fields ?? []).map((cell, at) => [fields?.[at], cell]));
+  let header = csvRow(fields ?? []);
+  let [after, found] = [job.after, 0];
+  do {
+    const range = { after, limit: Math.min(limit - found, maxSelected) };
+    const page = await job.ask<SelectionPage<Item>>('select', { ...view.pageInput, ...range });
+    if (csv) terminal.out(header + page.items.map(rowOf).map(csvRow).join(''));
+    else if (!json) held.push(...page.items);
+    else for (const line of fields ? page.items.map(objectOf) : view.json(page)) terminal.out(`${toJson(line)}\n`);
+    await terminal.drained?.();
+    header = '';
+    after = page.next;
+    found += page.items.length;
+  } while (after !== undefined && found < limit);
+  if (held.length > 0) terminal.out(fields ? tableOf(fields, held.map(rowOf)) : view.table(readable(held), job.reader));
+  if (after !== undefined)
+    job.note(`More ${view.noun}s may match. For the next page, add: --after ${quote(after)}`, { next: after });
+  if (found === 0) job.note(`No ${view.noun} matches.`);
+  return found === 0 ? view.codeIfEmpty : exitCodes.ok;
+}
+
+function withDates(
+  { vocabulary }: Pick<View<unknown>, 'vocabulary'>,
+  fields: readonly string[],
+  cells: readonly unknown[],
+): unknown[] {
+  const isTime = (at: number): boolean => vocabulary.fields[fields[at] as string] === 'time';
+  return cells.map((cell, at) => (typeof cell === 'number' && isTime(at) ? new Date(cell).toJSON() : cell));
+}
+
+function tableOf(headings: readonly string[], rows: readonly (readonly unknown[])[]): string {
+  if (rows.length === 0) return '';
+  // An id must stay whole, to be copied.
+  const cellOf = (cell: unknown): string => (typeof cell === 'string' ? cell : preview(cell ?? '-', maxCellLength));
+  return table(
+    headings.map((heading) => heading.toUpperCase()),
+    readable(rows.map((row) => row.map(cellOf))),
+  );
+}

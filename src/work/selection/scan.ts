@@ -1,0 +1,147 @@
+/** Makes pages, counts and an iterator out of a *scan*: a walk over the matches that can go on from any cursor. */
+
+import * as v from 'valibot';
+import { checkCall, wholeFrom } from '../../base/checks/arguments.ts';
+import { pause } from '../../base/runtime/clock.ts';
+import { invalidCriteria, type Path } from '../../crdt/registry/criteria.ts';
+import { orderingOptions, type Store } from '../../protocols/store/store.ts';
+import { acrossHomes } from '../homes/listing.ts';
+import { type Condition, fieldProblem, type Vocabulary, whereOf } from './conditions.ts';
+import type { ScanOptions, Selection, SelectionPage, SelectionPageOptions } from './selection.ts';
+import { type Counted, Tally } from './tally.ts';
+
+/** A match, or the end of a read. */
+export interface ScanStep<Item> {
+  readonly item?: Item | undefined;
+  /** The size of the application's values in the item. */
+  readonly bytes?: number | undefined;
+  /** Returns the cursor behind this step. Call it before taking the next one. */
+  cursor(): string;
+}
+
+export type Resumed<Options> = Options & { readonly after: string };
+
+export interface Scanner<Item, PageOptions> {
+  readonly vocabulary: Vocabulary;
+  readonly conditions: readonly Condition[];
+  /** The options of `page` that only this kind of selection has. */
+  readonly pageOptions: v.ObjectEntries;
+  start(options: ScanOptions): Promise<string>;
+  /** `limit` is how many items the caller expects to take. */
+  items(options: Resumed<PageOptions & { readonly limit: number }>, pace: Pace): AsyncIterable<ScanStep<Item>>;
+  /** Like `items`, but these need only have the fields in `paths`. */
+  counted(paths: readonly Path[], options: Resumed<ScanOptions>, pace: Pace): AsyncIterable<ScanStep<Counted>>;
+}
+
+/**
+ * Items in a page of a selection, and groups in a count. A higher `limit` is refused with `INVALID_ARGUMENT`.
+ * @limit Workflows
+ */
+export const maxSelected = 1_000;
+const usualLimit = 100;
+/** A page ends early after this many reads, so that a request takes seconds at most. */
+const maxPageReads = 200;
+/** It also ends once its values have this size. */
+const maxPageBytes = 4 * 1024 * 1024;
+/** A count of this many reads is over so soon that it need not make way. */
+const unpacedReads = 100;
+/** While the node has other work, a scan rests this many times as long as its last read took, up to `maxRestMs`. */
+const [restFactor, maxRestMs] = [4, 200];
+
+/** Spaces the reads of one scan, so that calls do not wait behind it. */
+export class Pace {
+  readonly #signal: AbortSignal | undefined;
+  #unpaced: number;
+  #restMs: number | undefined;
+
+  constructor(signal: AbortSignal | undefined, unpaced = 0) {
+    this.#signal = signal;
+    this.#unpaced = unpaced;
+  }
+
+  async read<T>({ clock, client, load }: Store, read: () => Promise<T>): Promise<T> {
+    const { answered } = client;
+    // A single process answers at once, so without a timer nothing else would get a turn.
+    if (this.#restMs !== undefined) await pause(clock, this.#restMs, this.#signal);
+    const began = clock.now();
+    const result = await read();
+    const hasWork = client.answered !== answered || (load?.admitted.waiting ?? 0) > 0;
+    this.#unpaced -= 1;
+    this.#restMs = hasWork && this.#unpaced < 0 ? Math.min(maxRestMs, restFactor * (clock.now() - began)) : 0;
+    return result;
+  }
+}
+
+const startArguments = v.object({ ...acrossHomes, ...orderingOptions });
+const scanOptions = {
+  ...startArguments.entries,
+  after: v.optional(v.string('must be the next of a page')),
+  limit: v.optional(wholeFrom(1, maxSelected), usualLimit),
+};
+const countArguments = v.object({
+  ...scanOptions,
+  by: v.optional(v.array(v.string('must be a field'), 'must be a list of fields'), []),
+});
+
+export function selectionOf<Item, PageOptions extends SelectionPageOptions>(
+  scanner: Scanner<Item, PageOptions>,
+): Selection<Item, PageOptions> {
+  const pageArguments = v.object({ ...scanOptions, ...scanner.pageOptions });
+  const resumed = async <Options extends ScanOptions>(given: Options): Promise<Resumed<Options>> => {
+    const options = { ...given, onAbsent: given.onAbsent && onceForEach(given.onAbsent) };
+    return { ...options, after: options.after ?? (await scanner.start(options)) };
+  };
+  const scanItems = async (options: SelectionPageOptions, limit: number) =>
+    scanner.items(await resumed({ ...(options as PageOptions), limit }), new Pace(options.signal));
+  return {
+    where: whereOf(scanner.conditions),
+    start: async (options) => (await resumed(checkCall('start', startArguments, options))).after,
+    async page(given?: SelectionPageOptions) {
+      const { limit, ...options } = checkCall('page', pageArguments, given);
+      // One more than the limit tells whether there is a next page.
+      return pageOf(await scanItems(options, limit + 1), limit);
+    },
+    async count(given) {
+      const { by, limit, ...options } = checkCall('count', countArguments, given);
+      const paths = by.map((field) => pathOf(field, scanner.vocabulary));
+      const tally = new Tally(paths);
+      const steps = scanner.counted(paths, await resumed(options), new Pace(options.signal, unpacedReads));
+      for await (const { item } of steps) if (item !== undefined) tally.add(item);
+      return tally.result(limit);
+    },
+    async *[Symbol.asyncIterator]() {
+      for await (const { item } of await scanItems({}, usualLimit)) if (item !== undefined) yield item;
+    },
+  };
+}
+
+async function pageOf<Item>(steps: AsyncIterable<ScanStep<Item>>, limit: number): Promise<SelectionPage<Item>> {
+  const items: Item[] = [];
+  let next: string | undefined;
+  let [reads, room] = [0, maxPageBytes];
+  for await (const { item, bytes = 0, cursor } of steps) {
+    const isFull = items.length === limit || room <= 0;
+    if (reads === maxPageReads || (item !== undefined && isFull)) return { items, next };
+    if (item === undefined) reads += 1;
+    else items.push(item);
+    room -= bytes;
+    next = cursor();
+  }
+  return { items, next: undefined };
+}
+
+/** Throws `INVALID_CRITERIA` unless items have this field. */
+export function pathOf(field: string, vocabulary: Vocabulary): Path {
+  const path = field.split('.');
+  const problem = field === 'prefix' ? 'is only for terms' : fieldProblem(vocabulary, path);
+  if (problem !== undefined) throw invalidCriteria([`${field} ${problem}`]);
+  return path;
+}
+
+function onceForEach(tell: (home: string) => void): (home: string) => void {
+  const told = new Set<string>();
+  return (home) => {
+    if (!told.has(home)) tell(home);
+    told.add(home);
+  };
+}

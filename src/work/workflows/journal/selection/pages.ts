@@ -1,0 +1,77 @@
+/** The validators' side of a selection of runs. */
+
+import { encodeValue } from '../../../../base/encoding/codec.ts';
+import { nameOfWorkflow } from '../../../../base/reporting/run-names.ts';
+import type { Value } from '../../../../base/value.ts';
+import { fieldTest } from '../../../../crdt/registry/criteria.ts';
+import type { RowReader } from '../../../../protocols/store/declare.ts';
+import { isDropped } from '../owners.ts';
+import type { Head } from '../replies.ts';
+import { answersPrefix, isAnswer } from '../rows/asked.ts';
+import { entryAt } from '../rows/entries.ts';
+import { errorOf } from '../rows/failures.ts';
+import { isOwed, type Run, stateOf } from '../rows/run.ts';
+import { walkFor, workflowNames } from './plan.ts';
+import type { RunFacts, SelectQuery } from './queries.ts';
+
+/** A validator does nothing else while it answers, so a page passes over few runs. */
+const maxVisits = 128;
+/** A page ends when it has this many bytes. Its last run may exceed that. */
+const maxPageBytes = 64 * 1024;
+const maxPageNames = 100;
+
+/** Cancelling the mesh's own runs, such as the stand-ins that hold locks, would harm work that was not selected. */
+const isInternal = ({ workflow }: Run): boolean => /^quorate[./]/.test(workflow);
+
+export function pageOfSelected(rows: RowReader, query: SelectQuery, headOf: (run: Run) => Head): Value {
+  const { above, below, heads } = query;
+  const tests = query.tests.map(([field, value, op]) => ({ field, passes: fieldTest(op, value) }));
+  const runs: Value[] = [];
+  let [room, visitsLeft] = [maxPageBytes, maxVisits];
+  // Until a run is seen, the page must not let the runs of other homes go first.
+  let at = query.oldestFirst ? 0 : Number.MAX_SAFE_INTEGER;
+  for (const [number, run, copiedError] of walkFor(rows, query)) {
+    if (number <= above || number >= below) break;
+    if (run !== undefined && !run.isForgotten && !isInternal(run)) {
+      at = run.continued === 0 ? run.startedAt : entryAt(rows, run, 0).at;
+      const facts = factsOf(run);
+      if (tests.every(({ field, passes }) => passes(facts[field])) && !isDropped(rows, run)) {
+        const found = { number, at, facts, error: copiedError ?? errorOf(rows, run), head: heads && headOf(run) };
+        runs.push(found);
+        room -= encodeValue(found).length;
+      }
+    }
+    visitsLeft -= 1;
+    if (visitsLeft === 0 || room <= 0 || runs.length === heads) return { runs, next: { number, at } };
+  }
+  return { runs };
+}
+
+function factsOf(run: Run): RunFacts {
+  const { id, workflow, agent, subject, startedAt, lastAt, ended } = run;
+  const dot = workflow.lastIndexOf(isAnswer(run) ? `.${answersPrefix}` : '.');
+  return {
+    id,
+    workflow,
+    agent,
+    kind: agent && workflow.slice(0, dot),
+    action: agent && nameOfWorkflow(workflow.slice(dot + 1)),
+    state: stateOf(run),
+    open: ended === undefined,
+    owed: isOwed(run),
+    rerun: run.rerunAs !== undefined,
+    child: run.parent !== undefined,
+    subject,
+    release: run.release,
+    origin: run.origin ?? id,
+    depth: run.depth,
+    startedAt,
+    changedAt: lastAt,
+    endedAt: ended && lastAt,
+  };
+}
+
+export function pageOfNames(rows: RowReader, after = ''): Value {
+  const names = workflowNames(rows, '', after).take(maxPageNames).toArray();
+  return { names, next: names[maxPageNames - 1] };
+}

@@ -1,0 +1,66 @@
+/** The queries behind `workflows.select`, and their answers. */
+
+import * as v from 'valibot';
+import { bytes, integer, name, since, whole } from '../../../../protocols/store/declare.ts';
+
+const maybeText = v.optional(v.string());
+
+/** The fields of a run that the validators can compare. Errors are grouped by the reader, whose rules may change. */
+const factsSchema = v.object({
+  id: v.string(),
+  workflow: v.string(),
+  agent: maybeText,
+  kind: maybeText,
+  action: maybeText,
+  state: v.string(),
+  open: v.boolean(),
+  owed: v.boolean(),
+  rerun: v.boolean(),
+  child: v.boolean(),
+  subject: maybeText,
+  release: maybeText,
+  origin: v.string(),
+  depth: integer,
+  startedAt: v.number(),
+  changedAt: v.number(),
+  endedAt: v.optional(v.number()),
+});
+export type RunFacts = v.InferOutput<typeof factsSchema>;
+
+const field = v.keyof(factsSchema);
+const plain = v.union([v.string(), v.number(), v.boolean(), v.null()]);
+const test = v.union([
+  v.strictTuple([field, v.array(plain), v.picklist(['in', 'notIn'])]),
+  v.strictTuple([field, plain, v.picklist(['gt', 'gte', 'lt', 'lte', 'contains'])]),
+]);
+
+/** The runs that pass all tests, among those whose numbers lie between `above` and `below`. */
+const select = v.strictObject({
+  kind: since(10, v.literal('journal.select')),
+  tests: v.pipe(v.array(test), v.maxLength(128)),
+  above: whole(),
+  below: whole(),
+  oldestFirst: v.boolean(),
+  /** Asks for the heads too, and for at most so many runs. */
+  heads: v.optional(whole(1)),
+});
+export type SelectQuery = v.InferOutput<typeof select>;
+
+export const selectionQueries = [
+  select,
+  /** A number above those of all runs so far. */
+  v.strictObject({ kind: since(10, v.literal('journal.end')) }),
+  /** The names of the workflows that have runs. */
+  v.strictObject({ kind: since(10, v.literal('journal.names')), after: v.optional(name) }),
+] as const;
+
+/** `at` is the date at which a run got its number. The runs of several homes are merged by it. */
+const place = { number: integer, at: v.number() };
+
+export const selectedSchema = v.object({
+  runs: v.array(v.object({ ...place, facts: factsSchema, error: v.optional(bytes()), head: v.optional(v.any()) })),
+  /** The last run that was passed, unless the range has ended. */
+  next: v.optional(v.object(place)),
+});
+
+export const namesSchema = v.object({ names: v.array(v.string()), next: maybeText });
