@@ -87,6 +87,7 @@ export type {
   SubjectUsage,
 } from './base/access/subjects.ts';
 export type { Arrived } from './base/arrived.ts';
+export type { ChainLimits } from './base/chain.ts';
 export { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from './base/errors.ts';
 export { isNodeId, type NodeId } from './base/identity/node-id.ts';
 export type { MirrorAge } from './base/links/mirror-age.ts';
@@ -399,6 +400,7 @@ export type {
   TopicSubscription,
 } from './work/streams/streams.ts';
 export type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './work/workflows/calls.ts';
+export type { ChainOptions, Chains, RunInTree, RunTree, RunTreeOptions } from './work/workflows/chains/chains.ts';
 export type {
   FlowVariable,
   MeshFlow,

@@ -3,6 +3,7 @@
  * so limits and load do not hold it back. But it may know a step's result that is not stored yet, and then has to wait.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import type { Chain } from './chain.ts';
 import type { Dependent } from './dependent.ts';
 import { copyPayload } from './encoding/payload-copy.ts';
 import type { LoadControl } from './load/load-control.ts';
@@ -21,6 +22,7 @@ export interface RunScope {
     };
     readonly isOfAgent: boolean;
     readonly over: { readonly aborted: boolean };
+    chainBelow(): Chain;
     beforeEffect(): Promise<void> | undefined;
     beforeRead(): Promise<unknown> | undefined;
   };
@@ -48,6 +50,15 @@ export function currentDependent(): Dependent | undefined {
   if (tenure === undefined) return undefined;
   const { id, token, store } = tenure.run;
   return { home: store.home, run: id, token, call: step?.isUndo ? undefined : step?.call };
+}
+
+/** Set in a request that a client sends for a run which it serves. The request takes only its chain from that run. */
+export const askerScope = new AsyncLocalStorage<RunScope>();
+
+/** Returns the place of a run that the calling code asks for. An undo has none, so that no limit or stop prevents it. */
+export function currentChain(): Chain | undefined {
+  const place = runScope.getStore() ?? askerScope.getStore();
+  return place === undefined || place.step?.isUndo || place.tenure.over.aborted ? undefined : place.tenure.chainBelow();
 }
 
 /** Set in the handlers of tasks. */

@@ -3,13 +3,16 @@
 /** Version of this package. */
 export const version = '0.5.0';
 
-/** The newest versions that a release knows of the wire protocol and of the agreed state. For display only. */
+/** The newest versions that a release knows of the wire protocol and of the agreed state. */
 export interface Formats {
   readonly wire: number;
   readonly state: number;
 }
 
 export const formats: Formats = { wire: 2, state: 10 };
+
+/** Returns whether a node with these formats knows the chains of runs. */
+export const knowsChains = (known: Formats | undefined): boolean => (known?.state ?? 0) >= 10;
 
 export const describeFormats = ({ wire, state }: Formats): string => `wire ${wire}, state ${state}`;
 

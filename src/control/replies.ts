@@ -200,11 +200,26 @@ export const runFields = {
   isOwed: v.optional(v.boolean()),
   failure: v.optional(thrown),
   caller: maybeText,
+  origin: maybeText,
+  depth: v.optional(whole),
+  askedBy: maybeText,
   topic: maybeText,
   sent: v.optional(list(text)),
 };
 export const run = named('Run', v.object(runFields));
 export const startedRun = named('StartedRun', v.object({ ...runFields, defined: v.optional(list(text)) }));
+const runInTree = named(
+  'RunInTree',
+  v.object({
+    ...v.pick(v.object(runFields), ['id', 'workflow', 'state', 'startedAt', 'endedAt', 'askedBy', 'rerunOf']).entries,
+    level: whole,
+    error: maybeText,
+  }),
+);
+export const runTree = named(
+  'RunTree',
+  v.object({ origin: maybeText, runs: list(runInTree), hasMore: v.boolean(), isStopped: v.boolean() }),
+);
 const runEvent = named(
   'RunEvent',
   v.object({ at: time, what: text, node: text, name: maybeText, tries: v.optional(whole), value, omittedBytes }),

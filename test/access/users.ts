@@ -125,6 +125,8 @@ const unused = [
   ...['failureThreshold', 'failureRatio', 'windowMs', 'recoveryTimeMs', 'maxRecoveryTimeMs', 'slowCallMs'],
   // A step is looked up under the client's own subject (test/control/open-steps.test.ts).
   'inStep',
+  // So is a run (test/control/open-runs.test.ts).
+  'askedBy',
   // These only choose a group. The grant decides by the names in it.
   ...['home', 'inHome', 'without', 'zone'],
   ...[

@@ -41,6 +41,11 @@ _ids = itertools.count(1)
 step_name: ContextVar[Callable[["Requests"], str | None]] = ContextVar("quorate.step_name")
 """Returns the name of the calling step, if it is still open and the node of these requests knows it."""
 
+asking_run: ContextVar[Callable[["Requests"], str | None]] = ContextVar("quorate.asking_run")
+"""Likewise returns the id of the run whose chain the calling step continues."""
+
+_ASKS = ("agents/call", "workflows/start", "streams/append")
+
 
 class _Lane(asyncio.Lock):
     failures = 0
@@ -75,6 +80,8 @@ class Requests:
         exchange = _Exchange(self, route, is_write=is_write, is_patient=route.endswith("/result"), timeout=timeout)
         if _names_run(route, fields, key) and (name_for := step_name.get(None)) and (step := name_for(self)):
             fields = {**fields, "inStep": step}
+        if route in _ASKS and (run_for := asking_run.get(None)) and (run := run_for(self)):
+            fields = {**fields, "askedBy": run}
         if key is None and is_write and repeat == "keyed":
             key = f"auto.{self.connection.key_prefix}{exchange.id:010x}"  # A node knows a generated key by this form.
         # A call has its key in its fields, where only a durable method heeds it. So other calls store nothing.

@@ -55,6 +55,9 @@ class RunStatus:
     topic: str | None = None
     rerun_as: str | None = None
     is_owed: bool = False
+    origin: str | None = None
+    depth: int | None = None
+    asked_by: str | None = None
 
 
 def _delay_of(delay: dict[str, Any]) -> Delay:
@@ -68,6 +71,7 @@ def _status_of(run: dict[str, Any]) -> RunStatus:
     reason, delay = run.get("reason"), _delay_of(run["delay"]) if run.get("delay") else None
     links: dict[str, Any] = {"caller": run.get("caller"), "sent": tuple(run.get("sent", ())), "topic": run.get("topic")}
     links |= {"rerun_as": run.get("rerunAs"), "is_owed": bool(run.get("isOwed"))}
+    links |= {"origin": run.get("origin"), "depth": run.get("depth"), "asked_by": run.get("askedBy")}
     return RunStatus(
         run["id"], run["workflow"], run["state"], reason, run["steps"], waits, started, ended, delay, **links
     )

@@ -129,7 +129,7 @@ export type AgentApi<Actions, Queries> = {
 /** The argument of `defineAgent`. `Action` and `Query` are the names of its methods. */
 export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action extends string, Query extends string>
   extends Omit<HostOptions, 'replace'>,
-    Pick<AgentKindOptions, 'description' | 'stateVersion' | 'patches'> {
+    Pick<AgentKindOptions, 'description' | 'stateVersion' | 'patches' | 'chain'> {
   /** The name of the kind. The ids of its agents are `NAME/KEY`. */
   readonly name: string;
   /**

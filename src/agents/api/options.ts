@@ -1,5 +1,6 @@
 /** The options of a kind of agents. `kind-options.ts` checks them. */
 
+import type { ChainLimits } from '../../base/chain.ts';
 import type { Value } from '../../base/value.ts';
 import type { AgentMetadata } from '../../crdt/registry/record.ts';
 import type { PlacementRules } from './placement.ts';
@@ -122,6 +123,11 @@ export interface AgentKindOptions<State = Value, View = unknown>
    * Default: no list, and any call goes on whose steps match.
    */
   readonly patches?: readonly string[];
+  /**
+   * Limits the chains of calls that pass through these agents, so that a loop ends by itself. A run beyond a limit fails
+   * with a `NonRetryableError` whose `code` is `CHAIN_LIMIT`, before its code runs. Default: no limit.
+   */
+  readonly chain?: ChainLimits;
   /**
    * How long an ended durable call and its `idempotencyKey` are kept, in milliseconds: at least a minute, or `Infinity`.
    * It applies to the calls that begin from now on. A full storage never shortens it for a call with a key. Default: a

@@ -21,6 +21,8 @@ export interface Finding {
    * `margin` says that one more failure would stop a group of validators that once survived one. `changes` says that
    * a group has used three quarters of the 1,024 changes of validators that it can make. The node stays ready.
    *
+   * `chains`, on validators, names a chain of calls that has been getting deeper for minutes. The node stays ready.
+   *
    * `deadlocks`, on validators, names runs that wait for each other until one is cancelled. The node stays ready.
    *
    * `link` says why a site has no link. A hub has `clones` for a day after it has refused a copy of a site's disk, and
@@ -53,7 +55,7 @@ export interface Finding {
   /** Set if this problem makes the node not ready for work. */
   readonly unready?: true;
   /** For `failures`, `retries` and `backlog`: the kind of agents or the workflow that is hit hardest. */
-  readonly about?: { readonly sort: 'kind' | 'workflow'; readonly name: string };
+  readonly about?: { readonly sort: 'kind' | 'workflow' | 'chain'; readonly name: string };
   /** When the condition began, in milliseconds since 1970. Absent for a one-time check. */
   readonly since?: number;
 }

@@ -19,6 +19,9 @@ const hidden = [
   'rerunOf',
   'rerunAs',
   'caller',
+  'origin',
+  'depth',
+  'askedBy',
   'topic',
   'sent',
 ];

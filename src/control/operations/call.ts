@@ -14,6 +14,7 @@ import { argument, criteria, flag, json, milliseconds, oneOf, option, requiredOp
 import { toJson } from '../json.ts';
 import { type Input, needs, type Operation, type OperationContext, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
+import { askedByRun, askerField } from '../serving/open-runs.ts';
 import { stepField, withinStep } from '../serving/open-steps.ts';
 import { paint } from '../text.ts';
 
@@ -153,20 +154,22 @@ export const calls: readonly Operation[] = [
         flag,
       ),
       inStep: stepField,
+      askedBy: askerField,
     },
     check(asked) {
       checkTarget(asked);
       if (asked.again && asked.key === undefined) throw refused('--again needs the --key of the first attempt.');
     },
-    async run(mesh, { key, again, inStep, ...asked }, context) {
+    async run(mesh, { key, again, inStep, askedBy, ...asked }, context) {
       const [target, message, plain] = callOf(asked, context);
       const options = { ...plain, ...keyOption(asked, key, context.client), ...linkOptions(asked, context) };
       if (again) await untilHosted(mesh, asked, context.signal);
       // Only now may this node know which methods the kind opens.
       if (again && context.client) demand(context.client, calling.needs(asked)[0]);
       const ofKind = messagingOf(mesh, asked);
-      const send = (): Promise<Value> =>
+      const call = (): Promise<Value> =>
         again ? callAgain(ofKind, target, message, options) : (ofKind ?? mesh).call(target, message, options);
+      const send = askedBy === undefined ? call : () => askedByRun(askedBy, context.client, call);
       const request = { inStep, timeoutMs: asked.timeoutMs, isLinked: ofKind?.isLinked };
       const sending = inStep === undefined ? send() : withinStep(mesh, request, context, send);
       return { result: await sending };

@@ -77,6 +77,7 @@ export function describeRun(status: Status & { readonly error?: Thrown | undefin
     parent && `child of ${parent}`,
     caller && `called by ${caller}`,
     status.topic && `for an item of the topic ${status.topic}`,
+    status.askedBy !== (parent ?? caller) && status.askedBy && `asked by ${status.askedBy}`,
     continued > 0 && `continued as new ${plural(continued, 'time')}`,
     rerunOf && `rerun of ${rerunOf}`,
     rerunAs && `run again as ${rerunAs}`,
@@ -85,6 +86,7 @@ export function describeRun(status: Status & { readonly error?: Thrown | undefin
   const lines = [
     `${paint.bold(run)} (${nameOfWorkflow(workflow)}) is ${paintState(shownState(status))}${where}, ${plural(steps, 'step')} done`,
     ...(relatives.length === 0 ? [] : [`  ${relatives.join(', ')}`]),
+    ...(status.origin === undefined ? [] : [`  at depth ${status.depth} of the chain of ${status.origin}`]),
     ...sent.map((message) => `  sent ${message}`),
     ...(reason === undefined
       ? []

@@ -6,6 +6,7 @@ import { argument, flag, json, oneOf, option, text, timeout, wholeFrom } from '.
 import { toJson } from '../json.ts';
 import { needs, type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
+import { askedByRun, askerField } from '../serving/open-runs.ts';
 import { paint, paintState, plural, table } from '../text.ts';
 import { collect, lacking, limit, without } from './listing.ts';
 
@@ -113,9 +114,12 @@ export const streams: readonly Operation[] = [
       value: argument('<value>', 'JSON, or plain text', json),
       keepMs: option('--keep <ms>', 'how long the topic keeps each item (default: 7 days)', wholeFrom(1)),
       keepBytes: option('--keep-bytes <n>', 'the oldest items are removed beyond this size', wholeFrom(1)),
+      askedBy: askerField,
     },
-    run: async (mesh, { name, value, ...retention }, { client }) => ({
-      offset: await mesh.streams.get(name, retention).append(value, { subject: client?.subject }),
+    run: async (mesh, { name, value, askedBy, ...retention }, { client }) => ({
+      offset: await askedByRun(askedBy, client, () =>
+        mesh.streams.get(name, retention).append(value, { subject: client?.subject }),
+      ),
     }),
   }),
   operation({

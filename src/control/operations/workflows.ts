@@ -9,6 +9,7 @@ import { plainValue } from '../json.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
 import { failureOf, type Status, type WaitOptions } from '../overview/runs.ts';
 import * as replies from '../replies.ts';
+import { askedByRun, askerField } from '../serving/open-runs.ts';
 import { stepField, withinStep } from '../serving/open-steps.ts';
 import { paint } from '../text.ts';
 import { userName } from '../user-name.ts';
@@ -17,6 +18,7 @@ import { omitted } from './listing.ts';
 import { describeEntries, entriesFor } from './log.ts';
 import { runList } from './run-list.ts';
 import { runPage } from './run-page.ts';
+import { runTree } from './run-tree.ts';
 import { describeEvent, describeRun, describeStep, describeSteps, id, oneStep, withCommands } from './runs.ts';
 
 const timeoutMs = timeout();
@@ -148,11 +150,14 @@ input', 'workflows result' or 'workflows steps --step'.`,
       id: option('--id <id>', 'the id of the run; the same id and input refer to the same run', text),
       timeoutMs,
       inStep: stepField,
+      askedBy: askerField,
     },
-    async run(mesh, { workflow, input, inStep, ...options }, context) {
+    async run(mesh, { workflow, input, inStep, askedBy, ...options }, context) {
       const { signal, client } = context;
       const start = () => mesh.workflows.start(workflow, input, { ...options, signal, subject: client?.subject });
-      const run = await withinStep(mesh, { inStep, timeoutMs: options.timeoutMs }, context, start);
+      const run = await withinStep(mesh, { inStep, timeoutMs: options.timeoutMs }, context, () =>
+        askedByRun(askedBy, client, start),
+      );
       const status = await run.status({ signal });
       return { ...status, ...(status.state === 'waiting' && { defined: await mesh.workflows.defined({ signal }) }) };
     },
@@ -247,6 +252,7 @@ includes the id, so a late answer never reaches the next question:
     },
     text: describeRun,
   }),
+  runTree,
   ...runPage,
 ];
 

@@ -15,6 +15,7 @@ const notAList = <Schema extends v.GenericSchema>(schema: Schema) =>
   ]);
 const fields = notAList(v.record(v.string(), v.any()));
 const patches = v.exactOptional(v.array(name));
+const chain = v.exactOptional(v.strictObject({ maxDepth: number, maxCalls: number }));
 const description = v.exactOptional(v.string());
 /** The task keys, runs or agents whose work the client still has from a lost session. */
 const resumes = v.exactOptional(v.pipe(v.array(v.string()), v.maxLength(20_000)));
@@ -47,6 +48,7 @@ export const manifestSchema = v.variant('type', [
     retryMessages: v.exactOptional(v.strictObject({ retries: v.number(), backoffMs: number })),
     home: v.exactOptional(v.picklist(['byKey', 'spread', 'zone'])),
     stateVersion: number,
+    chain,
     patches,
     initialState: v.exactOptional(fields),
     /** The state fields that watchers see, each with its default value. */
@@ -71,6 +73,7 @@ export const manifestSchema = v.variant('type', [
     waitingInMemory: number,
     optimistic: flag,
     namedKeys: flag,
+    chain,
     patches,
     resumes,
   }),

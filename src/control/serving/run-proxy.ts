@@ -11,6 +11,7 @@ import { describeThrown } from '../../base/thrown.ts';
 import { isInternal } from '../internal-names.ts';
 import { EagerStep } from './eager-step.ts';
 import type { FlowCall } from './messages.ts';
+import { openRun } from './open-runs.ts';
 import { openStep } from './open-steps.ts';
 import { type Flow, performIfGranted, type VerbCall } from './verb-calls.ts';
 import { errorIn, type Scope, type Worker } from './worker.ts';
@@ -72,6 +73,7 @@ class RunProxy {
       patches,
       ahead,
       inStep: true,
+      takesAskedBy: true,
       takesMessages: true,
       takesRounds: true,
       takesTrials: true,
@@ -85,7 +87,9 @@ class RunProxy {
       onLost: () => void control.abandon(),
       onDrain: () => void control.handOver(),
     });
+    const opened = openRun(worker.client, run);
     control.over.listen(() => {
+      opened[Symbol.dispose]();
       this.#takeEager()?.drop();
       worker.send({ type: 'cancel', id: this.#id });
       worker.end(this.#id);

@@ -4,7 +4,7 @@ import type { HomeStatus } from './mesh-homes.ts';
 
 const maxNamed = 3;
 /** The checks of a home that its validators or hosts know, and a node's own view of the group does not. */
-const workChecks = ['runs', 'messages', 'deadlocks', 'alarms', 'channels', 'losses', 'hosts'];
+const workChecks = ['runs', 'messages', 'deadlocks', 'chains', 'alarms', 'channels', 'losses', 'hosts'];
 
 const few = (names: readonly string[]): string =>
   `${names.slice(0, maxNamed).join(', ')}${names.length > maxNamed ? ` and ${names.length - maxNamed} more` : ''}`;

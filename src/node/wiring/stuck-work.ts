@@ -12,6 +12,7 @@ import { firstGapIn } from '../../work/streams/mesh-streams.ts';
 import { Sweep } from '../../work/workflows/deadlocks/deadlocks.ts';
 import type { AgentFacts, ReaderStore } from '../../work/workflows/handles/delay-reader.ts';
 import { RunReader } from '../../work/workflows/handles/run-reader.ts';
+import { GrowingChains } from '../health/growing-chains.ts';
 import { StuckWork, type StuckWorkParts } from '../health/stuck-work.ts';
 import type { Assembly } from '../parts.ts';
 import { defineService } from '../service.ts';
@@ -56,7 +57,19 @@ export function watchStuckWork<Custom>(
   const agents = () => (store.home === rootName ? unwakeable(entries) : { count: 0, some: [] });
   const sweep = store.deadlocks && new Sweep(store.deadlocks, store);
   const firstGap = () => firstGapIn(store);
-  const watch = new StuckWork({ self, clock, logger, onError, status, runs, firstGap, sweep, unwakeable: agents });
+  const chains = new GrowingChains(store);
+  const watch = new StuckWork({
+    self,
+    clock,
+    logger,
+    onError,
+    status,
+    runs,
+    firstGap,
+    chains,
+    sweep,
+    unwakeable: agents,
+  });
   lifecycle.add('stuck work', () => watch.stop());
   return watch;
 }

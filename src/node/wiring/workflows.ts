@@ -1,6 +1,15 @@
 /** The services of runs: their journal, their workers, and their stand-ins in the root. */
 
-import { byAgent, byRun, ofAdoption, ofName, ofRun, open, unlessValidator } from '../../agents/shared/guard/checks.ts';
+import {
+  byAgent,
+  byRun,
+  ofAdoption,
+  ofName,
+  ofPrefix,
+  ofRun,
+  open,
+  unlessValidator,
+} from '../../agents/shared/guard/checks.ts';
 import { guardsOf, unguarded } from '../../agents/shared/guard/guard.ts';
 import { homeSchemes, listings } from '../../agents/shared/homes/rows.ts';
 import { refused } from '../../agents/shared/policy/host-commands.ts';
@@ -41,6 +50,9 @@ const guards = guardsOf<JournalCommand>({
   'journal.queue': open,
   'journal.append': byRun,
   'journal.hold': byRun,
+  'journal.countInChain': byRun,
+  // A chain may pass through any kind, also one that names its hosts.
+  'journal.stopChain': (_, sender) => unlessValidator(sender, ofPrefix('', sender)),
   'journal.tell': byRun,
   'journal.delete': byRun,
   'journal.withdraw': byRun,

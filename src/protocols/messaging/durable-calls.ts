@@ -4,6 +4,7 @@
  */
 import { isGeneratedKey, startSuffix } from '../../base/access/owned-ids.ts';
 import { whenSettled } from '../../base/catching.ts';
+import type { Chain } from '../../base/chain.ts';
 import type { Dependent } from '../../base/dependent.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
@@ -36,6 +37,7 @@ export interface DurableCall {
   readonly hasBegun?: boolean | undefined;
   readonly cause?: string | undefined;
   readonly dependent?: Dependent | undefined;
+  readonly chain?: Chain | undefined;
   /** When this node got the call, on the monotonic clock. */
   readonly beganAt: number;
   /** Its caller waits for the result, and not only for it to be stored. */
@@ -93,7 +95,7 @@ export async function answerDurably(
   method: string,
   sender: string | undefined,
 ): Promise<void> {
-  const { agent, trace, subject, hasBegun, cause, dependent, beganAt } = invocation;
+  const { agent, trace, subject, hasBegun, cause, dependent, chain, beganAt } = invocation;
   const key = sender ?? keyOf(invocation);
   const isAwaited = awaitsResult(invocation, method);
   invocation.phase = 'running';
@@ -107,6 +109,7 @@ export async function answerDurably(
       hasBegun: hasBegun && subject !== undefined,
       cause,
       dependent,
+      chain,
       beganAt,
       isAwaited,
       message: invocation.message,

@@ -4,6 +4,7 @@
  * exceeds its budget is paused.
  */
 
+import type { Chain } from '../../base/chain.ts';
 import { addCount } from '../../base/collections/maps.ts';
 import type { Dependent } from '../../base/dependent.ts';
 import { MalformedFrame, PayloadReader } from '../../base/encoding/payload-reader.ts';
@@ -148,7 +149,9 @@ function readMessage<Type>(
   const hasOrigin = first === '';
   const cause = hasOrigin ? reader.text(maxSubjectBytes) || undefined : undefined;
   const dependent = hasOrigin ? readDependent() : undefined;
-  const agent = hasOrigin ? reader.text(maxAgentIdBytes) : first;
+  const second = hasOrigin ? reader.text(maxAgentIdBytes) : first;
+  const chain = second === '' ? readChain() : undefined;
+  const agent = chain === undefined ? second : reader.text(maxAgentIdBytes);
   if (agent === '') throw new MalformedFrame('An empty agent id.');
   return {
     type,
@@ -165,6 +168,7 @@ function readMessage<Type>(
     hasBegun: flags & flag.begun ? true : undefined,
     cause,
     dependent,
+    chain,
     message: isHere(agent) ? reader.value() : undefined,
     memoryBytes: reader.memoryBytes,
   };
@@ -177,6 +181,19 @@ function readDependent(): Dependent | undefined {
   const token = reader.u64();
   const call = reader.u32();
   return { home, run, token, call: call === noBound ? undefined : call };
+}
+
+function readChain(): Chain {
+  const origin = reader.text(maxSubjectBytes);
+  if (origin === '') throw new MalformedFrame('A chain without an origin.');
+  return {
+    origin,
+    askedBy: reader.text(maxSubjectBytes) || origin,
+    since: reader.u64(),
+    depth: reader.u64(),
+    maxDepth: reader.u64() || undefined,
+    maxCalls: reader.u64() || undefined,
+  };
 }
 
 /** Reads the remaining time of a call. It must be finite, or the resources of the call might never be freed. */

@@ -33,6 +33,7 @@
  * for that position to replicate before it settles the call.
  */
 
+import type { Chain } from '../../base/chain.ts';
 import { lower, raise } from '../../base/encoding/payload-copy.ts';
 import { type Form, PayloadWriter } from '../../base/encoding/payload-writer.ts';
 import type { QuorateError } from '../../base/errors.ts';
@@ -130,7 +131,7 @@ function write(maxBytes: number, fill: (out: PayloadWriter) => void, form: Form 
   }
 }
 
-function putHeader(out: PayloadWriter, agent: AgentId, header: SentHeader, hasBegun = false): void {
+function putHeader(out: PayloadWriter, agent: AgentId, header: SentHeader, hasBegun = false, chain?: Chain): void {
   const { method, idempotencyKey, callerAgent, trace, isForwarded, claim, subject } = header;
   out.u8(
     (method === '' ? 0 : flag.method) |
@@ -142,7 +143,8 @@ function putHeader(out: PayloadWriter, agent: AgentId, header: SentHeader, hasBe
       (subject === undefined ? 0 : flag.subject) |
       (hasBegun ? flag.begun : 0),
   );
-  if ((hasBegun && header.cause !== undefined) || header.dependent !== undefined) putOrigin(out, header);
+  if ((hasBegun && header.cause !== undefined) || (header.dependent ?? chain) !== undefined) putOrigin(out, header);
+  if (chain !== undefined) putChain(out, chain);
   out.text(agent);
   if (method !== '') out.text(method);
   if (idempotencyKey !== undefined) out.text(idempotencyKey);
@@ -166,6 +168,15 @@ function putOrigin(out: PayloadWriter, { cause, dependent }: SentHeader): void {
   out.u32(dependent.call ?? noBound);
 }
 
+/** A second empty text in the place of the agent announces the chain. A limit of 0 is none. */
+function putChain(
+  out: PayloadWriter,
+  { origin, askedBy = origin, since, depth, maxDepth = 0, maxCalls = 0 }: Chain,
+): void {
+  for (const text of ['', origin, askedBy === origin ? '' : askedBy]) out.text(text);
+  for (const number of [since, depth, maxDepth, maxCalls]) out.u64(number);
+}
+
 /** Writes the remaining time in whole milliseconds, at least 1, so that rounding cannot make a deadline expire. */
 function putRemaining(out: PayloadWriter, remainingMs: number): void {
   out.u32(remainingMs === Number.POSITIVE_INFINITY ? noBound : Math.max(1, Math.ceil(remainingMs)));
@@ -180,12 +191,13 @@ export function encodeRequest(
   remainingMs: number,
   message: unknown,
   maxBytes: number,
+  chain?: Chain,
 ): Uint8Array {
   return write(maxBytes, (out) => {
     out.u8(type);
     out.u32(id);
     putRemaining(out, remainingMs);
-    putHeader(out, agent, header, header.hasBegun);
+    putHeader(out, agent, header, header.hasBegun, chain);
     out.value(message);
   });
 }

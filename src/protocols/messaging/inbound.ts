@@ -204,6 +204,7 @@ abstract class InboundInvocation extends Invocation {
       hasBegun: frame.hasBegun,
       cause: frame.cause,
       dependent: frame.dependent,
+      chain: frame.chain,
       claim: frame.claim,
       beganAt: host.clock.now(),
     };

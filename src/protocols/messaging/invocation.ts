@@ -10,6 +10,7 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type { Chain } from '../../base/chain.ts';
 import type { Dependent } from '../../base/dependent.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -32,6 +33,7 @@ export interface MessageHeader {
   /** That run, unless it has sent the message from an undo. */
   readonly cause?: string | undefined;
   readonly dependent?: Dependent | undefined;
+  readonly chain?: Chain | undefined;
   readonly idempotencyKey: string | undefined;
   readonly trace: TraceContext | undefined;
   /** The `claimedAt` of the only registration that may take the message (see `send-queues.ts`). */
@@ -92,6 +94,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
   readonly hasBegun: boolean | undefined;
   readonly cause: string | undefined;
   readonly dependent: Dependent | undefined;
+  readonly chain: Chain | undefined;
   readonly idempotencyKey: string | undefined;
   trace: TraceContext | undefined;
   readonly claim: number | undefined;
@@ -148,6 +151,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
     this.hasBegun = header.hasBegun;
     this.cause = header.cause;
     this.dependent = header.dependent;
+    this.chain = header.chain;
   }
 
   /** Whether the handler may reply with a stream. */

@@ -1,13 +1,14 @@
 /** An outgoing message with its options, and the validation of those options. */
 
 import { isGeneratedKey } from '../../base/access/owned-ids.ts';
+import type { Chain } from '../../base/chain.ts';
 import { invalid, type OptionNames, type Problems, refuseUnknown } from '../../base/checks/arguments.ts';
 import type { Dependent } from '../../base/dependent.ts';
 import { defensiveCopy } from '../../base/encoding/payload-copy.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { forClient, sentBy } from '../../base/forwarding.ts';
 import type { TraceContext } from '../../base/reporting/telemetry.ts';
-import { causeFor, currentDependent, isInRunOf, isInWork } from '../../base/run-scope.ts';
+import { causeFor, currentChain, currentDependent, isInRunOf, isInWork } from '../../base/run-scope.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { CallAllOptions, CallOptions, CastAllOptions, CastOptions, StreamOptions } from './call-options.ts';
 import type { Invocation, TimedHeader } from './invocation.ts';
@@ -36,6 +37,7 @@ export class Outgoing implements TimedHeader {
   readonly cause: string | undefined;
   readonly idempotencyKey: string | undefined;
   readonly dependent: Dependent | undefined;
+  readonly chain: Chain | undefined = currentChain();
   readonly isForClient: boolean;
   readonly trace: TraceContext | undefined;
   /** `beganAt` and `deadlineAt` are on the monotonic clock. */

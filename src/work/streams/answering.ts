@@ -118,20 +118,20 @@ const cursorAt = (rows: RowReader, head: Head, position: number): Cursor => [
   position,
 ];
 
-type Item = Pick<MessageOf<'item'>, 'cursor' | 'input' | 'subject'>;
+type Item = Pick<MessageOf<'item'>, 'cursor' | 'input' | 'subject' | 'chain'>;
 
 function portionAfter({ rows }: RowContext, head: Head, from: number): { items: Item[]; end: number } {
   const items: Item[] = [];
   let end = from;
   let bytes = 0;
-  for (const [key, [, entries]] of rows.range(batches, [head.key], { after: [head.key, from] })) {
+  for (const [key, [, entries, , , chain]] of rows.range(batches, [head.key], { after: [head.key, from] })) {
     const [, last] = key;
     const time = timeAt(rows, head, last);
     const subject = rows.subjectOf(batches, key);
     for (const input of entries.slice(end - last)) {
       end += 1;
       if (input instanceof Uint8Array) {
-        items.push({ cursor: [time, head.key, end], input, subject });
+        items.push({ cursor: [time, head.key, end], input, subject, ...(chain && { chain }) });
         bytes += valueBytes(input);
       }
       if (end - from === portionItems || bytes >= portionBytes) return { items, end };

@@ -1,8 +1,9 @@
 /** Commands, queries, answers and events of the streams reducer. */
 import * as v from 'valibot';
+import type { Chain } from '../../base/chain.ts';
 import { bytes, since, storedValue, whole } from '../../protocols/store/declare.ts';
 import { defineRefusals } from '../../protocols/store/store.ts';
-import { homeName, maxStreamName, topicRequest } from '../workflows/journal/rows/message.ts';
+import { homeName, inChain, maxStreamName, topicRequest } from '../workflows/journal/rows/message.ts';
 
 export { maxStreamName };
 export const maxReaderName = 100;
@@ -69,6 +70,7 @@ const parts = {
     ...config,
     subject: since(8, v.optional(text(1, 256))),
     hasBegun: since(8, v.optional(v.literal(true))),
+    chain: inChain,
   }),
   /** Stores a position. `token` is that of the reader's leadership. */
   advance: v.strictObject({ name, id, reader, token: whole(), position: whole(), stamp }),
@@ -149,6 +151,8 @@ export type Batch = [
   entries: (Uint8Array | Mark)[],
   isStamped?: true | undefined,
   date?: number | undefined,
+  /** The place of the calls that the items cause. Readers do not get it. */
+  chain?: Chain,
 ];
 export const stampOf = ([at, , isStamped]: Batch): number | undefined => isStamped && at;
 

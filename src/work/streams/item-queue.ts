@@ -1,6 +1,7 @@
 /** The items of one writer or topic that are not stored yet. One batch is on its way at a time, which keeps the order. */
 
 import { ignorePromise } from '../../base/catching.ts';
+import type { Chain } from '../../base/chain.ts';
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import { maxValueBytes } from '../../protocols/store/declare.ts';
 import { maxBatchItems, type Outcome, type Part } from './commands.ts';
@@ -26,6 +27,7 @@ interface Pending extends PromiseWithResolvers<Outcome> {
   readonly items: Uint8Array[];
   /** The subject of the running work that has appended them. */
   readonly workOf: string | undefined;
+  readonly chain: Chain | undefined;
   /** Encoded. */
   bytes: number;
   isClosed: boolean;
@@ -63,7 +65,7 @@ export class ItemQueue<Of extends 'write' | 'append'> {
   }
 
   /** Returns the batch that the item has joined. Throws if it is not taken. */
-  push(value: unknown, workOf?: string): Pick<Pending, 'promise' | 'items'> {
+  push(value: unknown, workOf?: string, chain?: Chain): Pick<Pending, 'promise' | 'items'> {
     const { backlog: all, part } = this.#parts;
     if (this.#bytes > maxQueueBytes) throw backlog(part.name, this.#bytes);
     if (all.bytes > maxQueuesBytes) throw backlog(part.name, all.bytes);
@@ -71,8 +73,9 @@ export class ItemQueue<Of extends 'write' | 'append'> {
     const bytes = item.length + headerBytes;
     let batch = this.#batches.at(-1);
     const isFirst = batch === undefined;
-    if (batch === undefined || batch.isClosed || batch.workOf !== workOf || batch.bytes + bytes > maxValueBytes) {
-      batch = { ...Promise.withResolvers<Outcome>(), items: [], workOf, bytes: 0, isClosed: false };
+    const isOfOtherWork = batch?.workOf !== workOf || batch?.chain?.askedBy !== chain?.askedBy;
+    if (batch === undefined || batch.isClosed || isOfOtherWork || batch.bytes + bytes > maxValueBytes) {
+      batch = { ...Promise.withResolvers<Outcome>(), items: [], workOf, chain, bytes: 0, isClosed: false };
       ignorePromise(batch.promise);
       this.#batches.push(batch);
     }
@@ -93,13 +96,21 @@ export class ItemQueue<Of extends 'write' | 'append'> {
     const subject = batch.workOf ?? (part as Partial<Part<'append'>>).subject;
     const around = bytesAround(part.name) + (subject === undefined ? 0 : 24 + Buffer.byteLength(subject));
     const ofWork = batch.workOf !== undefined && { subject, hasBegun: true };
+    const { chain } = batch;
+    const chainBytes = chain === undefined ? 0 : 96 + Buffer.byteLength(chain.origin + chain.askedBy);
     const waiting = {
       get bytes(): number {
-        return around + batch.bytes;
+        return around + chainBytes + batch.bytes;
       },
       take: (): Part<Of> => {
         batch.isClosed = true;
-        return { ...part, ...this.follows, ...ofWork, items: batch.items } as unknown as Part<Of>;
+        return {
+          ...part,
+          ...this.follows,
+          ...ofWork,
+          ...(chain && { chain }),
+          items: batch.items,
+        } as unknown as Part<Of>;
       },
       resolve: (outcome: Outcome): void =>
         typeof outcome === 'string' ? this.#fail(refusal(part.name, outcome)) : this.#onStored(batch, outcome),

@@ -112,7 +112,8 @@ function read(rows: RowReader, wants: readonly ReadRequest[]): (Page | undefined
     if (after < removed || after >= last) continue;
     for (const [[, end], [at, all, ...rest]] of rows.range(batches, [key], { after: [key, after] })) {
       const entries = all.slice(Math.max(0, all.length - (end - after)));
-      found.push([at, entries, ...rest]);
+      const [isStamped, date, chain] = rest;
+      found.push(chain === undefined ? [at, entries, ...rest] : [at, entries, isStamped, date]);
       bytes += entries.reduce((sum, entry) => sum + entryBytes + sizeOf(entry), batchBytes);
       count += 1;
       if (isFull()) break;

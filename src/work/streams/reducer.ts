@@ -197,7 +197,7 @@ function append({ changes, node }: Sender, part: Part<'append'>): Outcome {
   if (isStale(changes.context.rows, part, known)) return 'stale';
   const head = known ?? changes.create(name, node, 'topic');
   adopt(head, part);
-  changes.add(name, head, part.items, node, part.subject);
+  changes.add(name, head, part.items, node, part.subject, part.chain);
   save(changes.context, name, head);
   return endOf(head);
 }

@@ -1,4 +1,6 @@
 /** The rows of streams: a head for each stream, and a row for each batch of its entries. */
+
+import type { Chain } from '../../base/chain.ts';
 import { valueBytes } from '../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import {
@@ -20,7 +22,7 @@ import {
   type Update,
   type Work,
 } from './commands.ts';
-import { scheduleAnswers } from './subscribers.ts';
+import { scheduleAnswers, subscribers } from './subscribers.ts';
 
 export interface Head {
   /** A token. The batches are stored under it, so those of a deleted stream can be removed later. */
@@ -132,7 +134,7 @@ export class Changes {
     return head;
   }
 
-  add(name: string, head: Head, entries: Batch[1], node: NodeId, subject = head.subject): void {
+  add(name: string, head: Head, entries: Batch[1], node: NodeId, subject = head.subject, chain?: Chain): void {
     const { rows, time, date, features } = this.context;
     const isStamped = features.stamps;
     const batch: Batch = isStamped ? [time, entries, true] : [time, entries];
@@ -143,7 +145,9 @@ export class Changes {
     head.items += itemsIn(batch);
     head.bytes += bytesIn(batch);
     head.changedAt = time;
-    rows.put(batches, [head.key, head.last], batch, payerOf(node, name, shareOf(subject, 'stream', name)));
+    const causesCalls = chain !== undefined && rows.first(subscribers, [name]) !== undefined;
+    const stored: Batch = causesCalls ? [time, entries, batch[2], batch[3], chain] : batch;
+    rows.put(batches, [head.key, head.last], stored, payerOf(node, name, shareOf(subject, 'stream', name)));
     scheduleAnswers(this.context, name, [head.key, head.last]);
   }
 

@@ -1,5 +1,6 @@
 /** The writers and topics of one node, and the lease that they share. */
 import { stopped } from '../../base/errors.ts';
+import { currentChain } from '../../base/run-scope.ts';
 import { type KeptLease, type Lease, leaseFromNow, longLease, type Store } from '../../protocols/store/store.ts';
 import type { Part, Stored } from './commands.ts';
 import { ItemQueue } from './item-queue.ts';
@@ -49,7 +50,9 @@ export class Writing {
     const queue =
       this.#topics.get(key) ??
       new ItemQueue({ sender: this.#sender, backlog: this.#backlog, verb: 'append', part, onEmpty });
-    const { promise, items } = queue.push(value, workOf);
+    const chain = currentChain();
+    const isFollowed = chain !== undefined && this.#store.client.isKnownToSupport('chains');
+    const { promise, items } = queue.push(value, workOf, isFollowed ? chain : undefined);
     this.#topics.set(key, queue);
     const count = items.length;
     const [id, last, stamp] = (await promise) as Stored;

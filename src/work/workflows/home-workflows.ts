@@ -15,6 +15,8 @@ import { type Home, type Homes, PerHome } from '../homes/homes.ts';
 import { askEach, homesUnder, merged } from '../homes/listing.ts';
 import { selectRuns } from '../selection/select-runs.ts';
 import type { Where } from '../selection/selection.ts';
+import { readTree, stopEverywhere } from './chains/across-homes.ts';
+import type { ChainOptions, RunTree, RunTreeOptions } from './chains/chains.ts';
 import { isUnstorable } from './failures.ts';
 import type { Verb } from './flow/verb.ts';
 import { standInWorkflow } from './journal/stand-in-commands.ts';
@@ -172,6 +174,14 @@ export class HomeWorkflows implements Workflows {
     if (agent !== undefined) return homesUnder(this.#homes, `${agent}/`, { signal, timeoutMs });
     // A client's own runs have ids of the root, so its list does not depend on every home.
     return subject === undefined || owed ? this.#homes.all() : [this.#homes.root];
+  }
+
+  tree(id: string, options?: RunTreeOptions): Promise<RunTree> {
+    return readTree(this.#homes, (run) => this.get(run), id, options);
+  }
+
+  stopChain(origin: string, options?: ChainOptions): Promise<void> {
+    return stopEverywhere(this.#homes, origin, options);
   }
 
   async defined(options?: OrderingOptions): Promise<readonly string[]> {

@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { checkCall, wholeFrom } from '../../base/checks/arguments.ts';
 import type { CleanupOptions, CleanupReport } from '../../base/cleanup.ts';
 import { during, type Work } from '../../base/reporting/telemetry.ts';
-import { currentDependent } from '../../base/run-scope.ts';
+import { currentChain, currentDependent } from '../../base/run-scope.ts';
 import type { Value } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import {
@@ -18,6 +18,7 @@ import {
   subjectField,
 } from '../../protocols/store/store.ts';
 import { acrossHomes } from '../homes/listing.ts';
+import type { Chains } from './chains/chains.ts';
 import type { Verbs } from './flow/verb.ts';
 import { coreVerbs } from './flow/verbs/core-verbs.ts';
 import { cleanUp } from './handles/cleanup.ts';
@@ -68,7 +69,7 @@ export const listArguments = v.object({
 /** A home's store, with what its node adds for runs. Without `verbs`, flows have only those of the core. */
 export type WorkflowStore = RunStore & ReaderStore & { readonly verbs?: Verbs };
 
-export class MeshWorkflows implements Omit<Workflows, 'select'> {
+export class MeshWorkflows implements Omit<Workflows, 'select' | keyof Chains> {
   readonly #store: RunStore;
   readonly worker: WorkflowWorker;
   readonly waitKinds: readonly WaitKind[];
@@ -129,9 +130,11 @@ export class MeshWorkflows implements Omit<Workflows, 'select'> {
     const { id = this.#nextId(workflow), subject, ...waiting } = options;
     const isGenerated = options.id === undefined;
     const bytes = encodeInput('The input of a workflow', input);
+    // A stand-in only holds something for its run, so no limit or stop may end it.
+    const chain = workflow === standInWorkflow ? undefined : currentChain();
     const storing = untilStored();
     if (storing !== undefined) await storing;
-    await this.#start({ id, workflow, input: bytes, isGenerated, isUndoable: false, subject }, waiting);
+    await this.#start({ id, workflow, input: bytes, isGenerated, isUndoable: false, subject, chain }, waiting);
     return this.get<Result>(id);
   }
 
@@ -144,11 +147,15 @@ export class MeshWorkflows implements Omit<Workflows, 'select'> {
   }
 
   async #start(started: Child, waiting: RetryOptions, parent?: readonly [id: string, token: number]): Promise<void> {
-    const { id, workflow, input, isGenerated, isUndoable, subject } = started;
+    const { id, workflow, input, isGenerated, isUndoable, subject, chain } = started;
     const { client, telemetry } = this.#store;
     // A parent keeps its children, and a stand-in that is gone is replaced (`stand-in-reconciler.ts`).
     const isKeyed = !isGenerated && parent === undefined && workflow !== standInWorkflow;
     const dependent = isKeyed ? currentDependent() : undefined;
+    const hasChain =
+      chain !== undefined &&
+      (client.isKnownToSupport('chains') ||
+        (await client.retry((within) => client.supports('chains', within), waiting)));
     const onAnswer = this.worker.claim(started);
     const command = {
       kind: 'journal.start',
@@ -159,6 +166,7 @@ export class MeshWorkflows implements Omit<Workflows, 'select'> {
       ...(parent === undefined ? startFields(subject) : subjectField(subject)),
       ...(isGenerated && { generated: true }),
       ...(dependent !== undefined && dependentField(this.#store, dependent)),
+      ...(hasChain && { chain }),
       ...(isUndoable && { undoable: true }),
       ...(onAnswer !== undefined && { claim: true }),
     };

@@ -6,6 +6,7 @@
  * The code between steps must therefore be deterministic: no clock, no randomness and no I/O outside of steps.
  */
 
+import type { ChainLimits } from '../../base/chain.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Thrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
@@ -13,6 +14,7 @@ import type { ForSubject } from '../../protocols/store/options.ts';
 import type { AcrossHomes } from '../homes/listing-options.ts';
 import type { RunFields, RunPageOptions, Selection, Where } from '../selection/selection.ts';
 import type { Approval } from './calls.ts';
+import type { Chains } from './chains/chains.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import type { StepsOptions, WorkflowStep } from './step.ts';
 
@@ -36,7 +38,7 @@ import type { StepsOptions, WorkflowStep } from './step.ts';
  *
  * Every member can read journals, send any signal or command to a run, and take over runs by defining their workflow.
  */
-export interface Workflows {
+export interface Workflows extends Chains {
   /**
    * Registers a workflow in this process. The process then executes its share of the runs, including those that another
    * process left unfinished. Call it at startup on every node that should run the workflow. Throws `INVALID_ARGUMENT`,
@@ -148,6 +150,11 @@ export interface WorkflowOptions {
    * steps before that patch are undone.
    */
   readonly patches?: readonly string[];
+  /**
+   * Limits the chains of calls that pass through this workflow, so that a loop ends by itself. A run beyond a limit fails
+   * with a `NonRetryableError` whose `code` is `CHAIN_LIMIT`, before its code runs. Default: no limit.
+   */
+  readonly chain?: ChainLimits;
   /**
    * Replaces this process's definition of the same version, if it has one, as a hot reload needs. Running steps finish,
    * and their runs then go on with the new code, or on another node. The new code must make the same calls as far as
@@ -377,6 +384,15 @@ export interface WorkflowStatus {
   readonly failure?: Thrown | undefined;
   /** The id of the run that has called or sent this one, in any home. A client with a grant does not get it. */
   readonly caller?: string;
+  /**
+   * The id of the run that began this run's chain of calls. That run itself has no `origin`, `depth` or `askedBy`. A
+   * client with a grant gets none of them.
+   */
+  readonly origin?: string;
+  /** 1 if the origin has asked for this run, 2 if such a run has, and so on. A rerun has the depth of its original. */
+  readonly depth?: number;
+  /** The id of the run that has asked for this one, in whichever way. */
+  readonly askedBy?: string;
   /** The topic whose item has caused this run. A client with a grant does not get it. */
   readonly topic?: string;
   /**

@@ -18,6 +18,11 @@ class MessageRetries(TypedDict):
     backoff: NotRequired[Duration]
 
 
+class ChainLimits(TypedDict, total=False):
+    max_depth: int
+    max_calls: int
+
+
 class AgentOptions(TypedDict, total=False):
     capabilities: Sequence[str]
     description: str | None
@@ -33,6 +38,7 @@ class AgentOptions(TypedDict, total=False):
     publish: Sequence[str]
     metadata: Sequence[str]
     patches: Sequence[str] | None
+    chain: ChainLimits | None
     state_version: int | None
     migrate: Callable[[Any, int], Any] | None
 
@@ -45,6 +51,7 @@ class WorkflowOptions(TypedDict, total=False):
     waiting_in_memory: int | None
     optimistic: bool
     named_keys: bool
+    chain: ChainLimits | None
     patches: Sequence[str] | None
 
 
@@ -98,6 +105,7 @@ def agent(
         publish: The fields of the state that watchers may see.
         metadata: The fields of the state by which searches find the agent, also while it sleeps. Criteria name them
             below `custom`.
+        chain: As in `workflow`.
         patches: As in `workflow`, for all actions together.
         state_version: Raise it when the state changes its shape. Older code then refuses it. Default 1. A new field
             needs only a default, and older code keeps the fields that it does not know.
@@ -124,6 +132,8 @@ def workflow(name: str, **options: Unpack[WorkflowOptions]) -> Callable[[Corouti
         optimistic: Go on before a step's result is stored. A crash may then repeat up to 32 more steps.
         named_keys: Make `current().key` from a step's name instead of its position, so that it survives a deploy that
             adds steps. Default: True, but False under `mesh.workflow`.
+        chain: Limits the chains of calls that pass through it, as in `{"max_depth": 20, "max_calls": 500}`. A run
+            beyond a limit fails before its code runs, and is not retried. Default: no limit.
         patches: The names of all changes that this code has or had behind `flow.patched`. A run that has taken another
             is `stuck` until some code lists it. Write `[]` from the first release on, so that a rollback to it is
             safe. Default: no list, and any run goes on whose steps match.
@@ -178,6 +188,7 @@ def define_workflow(
         keepMs=milliseconds(options.get("keep")),
         waitingInMemory=options.get("waiting_in_memory"),
         optimistic=options.get("optimistic") or None,
+        chain=_chain_limits(options.get("chain")),
         namedKeys=options.get("named_keys") or None,
         patches=_patch_list(options.get("patches")),
     )
@@ -258,6 +269,7 @@ def _kind_fields(definition: Definition, options: AgentOptions) -> dict[str, Any
         concurrency=definition.offer.get("concurrency", None if definition.is_durable else 1),
         initialState=None if initial is None else ordered(initial, [*publish, *metadata]),
         patches=_patch_list(options.get("patches")),
+        chain=_chain_limits(options.get("chain")),
         stateVersion=options.get("state_version"),
         publish=_fields_of(first, publish),
         metadata=_fields_of(first, metadata),
@@ -273,6 +285,13 @@ def _message_retries(options: MessageRetries | None) -> dict[str, Any] | None:
     if not isinstance(options, Mapping) or set(options) - {"backoff"} != {"retries"}:
         raise TypeError(f'retry_messages must be like {{"retries": 5, "backoff": 2}}, not {options!r}.')
     return given(retries=options["retries"], backoffMs=milliseconds(options.get("backoff")))
+
+
+def _chain_limits(limits: ChainLimits | None) -> dict[str, Any] | None:
+    if limits is None:
+        return None
+    refuse_unknown("chain", limits, ChainLimits)
+    return given(maxDepth=limits.get("max_depth"), maxCalls=limits.get("max_calls"))
 
 
 def _patch_list(names: Sequence[str] | None) -> list[str] | None:

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from .._definition import Definition
-from .._requests import Requests, step_name
+from .._requests import Requests, asking_run, step_name
 from ._failures import described_for_flow
 from ._flow import Flow
 from ._instances import Instances
@@ -144,8 +144,14 @@ class Session:
             is_known = requests is self._requests and run.start.get("inStep") and message["id"] in self._tasks
             return f"{run.start['run']} {work.key}" if is_known and not work.cancelled else None
 
+        def run_for(requests: Requests) -> str | None:
+            # An undo begins a chain of its own, so that no limit or stop prevents it.
+            continues = not is_undo and requests is self._requests and run.start.get("takesAskedBy")
+            return run.start["run"] if continues else None
+
         async def perform(_: Message) -> object:
             step_name.set(name_for)
+            asking_run.set(run_for)
             result = await (code(message.get("input")) if is_undo else code())
             return None if is_undo else result
 

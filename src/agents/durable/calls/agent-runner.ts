@@ -13,6 +13,7 @@ import { rejected, unknownOutcome } from '../../../protocols/messaging/outcome.t
 import { type Answer, maxValueBytes } from '../../../protocols/store/declare.ts';
 import { encodeInput, parseReply, type Sent } from '../../../protocols/store/store.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
+import { needsCount } from '../../../work/workflows/chains/limits.ts';
 import { notOwner, type RunEnd } from '../../../work/workflows/failures.ts';
 import type { Entry, Written } from '../../../work/workflows/journal/commands.ts';
 import { accepted } from '../../../work/workflows/journal/refusals.ts';
@@ -304,24 +305,24 @@ export class AgentRunner {
   }
 
   /** The run's token and mark come with its start. Until then it has the record's token, which is older. */
-  #prepareTentative({ id, workflow, call: { subject } }: Arrival, after: Commit | undefined): Begun {
+  #prepareTentative({ id, workflow, call: { subject, chain } }: Arrival, after: Commit | undefined): Begun {
     const { config, record: agent } = this.#parts;
     const version = config.stateVersion;
     return this.#prepare(
-      { id, workflow, version, token: agent.token, mark: 0, hasNamedKeys: true, subject, agent },
+      { id, workflow, version, token: agent.token, mark: 0, hasNamedKeys: true, subject, agent, standing: chain },
       after,
     );
   }
 
   #prepareFollower(call: WaitingCall, after: Commit | undefined): Begun | undefined {
-    const { record: agent, policy } = this.#parts;
-    const { id, workflow, version, number: mark, hasNamedKeys, subject } = call;
+    const { record: agent, policy, config } = this.#parts;
+    const { id, workflow, version, number: mark, hasNamedKeys, subject, standing } = call;
     const isMessage = call.isMessage || undefined;
-    if (!this.#isBrief(workflow)) return undefined;
+    if (!this.#isBrief(workflow) || (standing && needsCount(standing, config.chain))) return undefined;
     if (isMessage && isRegulated({ agent: agent.id, method: this.#methodOf(workflow), policy: policy() }))
       return undefined;
     return this.#prepare(
-      { id, workflow, version, token: agent.token, mark, hasNamedKeys, subject, isMessage, agent },
+      { id, workflow, version, token: agent.token, mark, hasNamedKeys, subject, isMessage, agent, standing },
       after,
     );
   }
@@ -353,6 +354,7 @@ export class AgentRunner {
       retryOf: retries && ((error) => retryOf(execution, this.#parts.waitKinds, retries, error)),
       slots: this.#slots,
       patches: config.patches,
+      limits: config.chain,
       optimistic: traits?.optimistic === true,
       mayLookAhead: traits?.mayLookAhead,
       context: context.run(() => drafts.run(draft, () => new OwnContext()), undefined),

@@ -12,6 +12,7 @@ import { isQuorateError } from '../../../base/errors.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import { parseReply, type Sent } from '../../../protocols/store/store.ts';
+import { needsCount } from '../../../work/workflows/chains/limits.ts';
 import { notOwner } from '../../../work/workflows/failures.ts';
 import { type BriefEnd, type Entry, maxRecorded } from '../../../work/workflows/journal/commands.ts';
 import { callersSchema } from '../../../work/workflows/journal/replies.ts';
@@ -132,6 +133,7 @@ export class BriefCalls {
   }
 
   #mayRunFirst({ call, workflow, input, isNew }: Arrival): boolean {
+    if (call.chain !== undefined && needsCount(call.chain, this.#parts.config.chain)) return false;
     return call.isAwaited === true && isNew !== false && input.length <= batchBytes && this.#parts.isBrief(workflow);
   }
 

@@ -35,7 +35,8 @@ export function startOf(
   { id, workflow, input, call, attends, evenIfDeleted }: Omit<Arrival, 'isNew' | 'stored'>,
   at?: number,
 ): Sent {
-  const { trace, subject, hasBegun, isKeyless, cause, dependent, beganAt } = call;
+  const { trace, subject, hasBegun, isKeyless, cause, dependent, chain, beganAt } = call;
+  const hasChain = (chain ?? config.chain) !== undefined && store.client.isKnownToSupport('chains');
   const command = {
     kind: 'journal.start',
     id,
@@ -56,6 +57,7 @@ export function startOf(
     }),
     ...(subject !== undefined && config.order === 'turns' && { takesTurns: true }),
     ...(dependent !== undefined && dependentField(store, dependent)),
+    ...(hasChain && { chain, limits: config.chain }),
     ...(attends !== undefined && { attends }),
     ...(evenIfDeleted && { evenIfDeleted }),
     ...(at !== undefined && { at }),

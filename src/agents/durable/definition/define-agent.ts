@@ -33,7 +33,7 @@ const schema = v.strictObject({
     v.union([v.boolean(), v.array(v.string())], 'must be true, false or a list of queries'),
     false,
   ),
-  ...ofKind('order', 'patches', 'methods', 'description', 'publish', 'metadata', 'stateVersion', 'migrate'),
+  ...ofKind('order', 'patches', 'chain', 'methods', 'description', 'publish', 'metadata', 'stateVersion', 'migrate'),
   ...hostOptions,
 });
 

@@ -34,14 +34,14 @@ const trustedMs = 1_000;
 
 /** Returns undefined unless the call is one of these actions, and its key alone identifies its run. */
 export function copyOf(call: Outgoing, actions: readonly string[] | undefined, clock: Clock): CallCopy | undefined {
-  const { idempotencyKey: key, message, subject, hasBegun, cause, dependent, trace } = call;
+  const { idempotencyKey: key, message, subject, hasBegun, cause, dependent, chain, trace } = call;
   const method = calledMethod(call);
   // The host asks an alarm whether its call is still wanted, and gives the message of an outbox another key.
   const isDirect = call.callerAgent === undefined && !call.isForwarded && readTicket(key) === undefined;
   if (key === undefined || !isDirect || !actions?.includes(method) || inputOf(message) === undefined) return undefined;
   const sentAt = Math.floor(clock.wallNow());
   const copy = { method, key, message, subject, hasBegun, cause, trace: trace?.traceparent, sentAt };
-  return dependent === undefined ? copy : { ...copy, dependent };
+  return { ...copy, ...(dependent && { dependent }), ...(chain && { chain }) };
 }
 
 function inputOf(message: unknown): Uint8Array | undefined {
@@ -105,6 +105,7 @@ export class FirstCall {
     return (
       this.#phase === 'kept' &&
       firstCalls.includes(this.#copy.method) &&
+      (this.#copy.chain === undefined || store.client.isKnownToSupport('chains')) &&
       hasQuorum(this.#parts.homes.at(store.home).coordination.status()) &&
       // This admits the call too, which is not refused once its copy is stored.
       store.load?.retryAfterMs(0) === undefined &&

@@ -5,7 +5,7 @@ import { numberFrom, text } from '../../../base/checks/arguments.ts';
 import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
 import { agentIdProblem } from '../../../crdt/registry/record.ts';
 import { maxKeyBytes, maxTimeoutMs, maxTraceBytes } from '../../../protocols/messaging/limits.ts';
-import { dependent } from '../../../work/workflows/journal/rows/message.ts';
+import { chain, dependent } from '../../../work/workflows/journal/rows/message.ts';
 
 export const hostId = 'quorate\thost';
 
@@ -31,6 +31,7 @@ const callCopy = v.object({
   hasBegun: v.boolean(),
   cause: v.optional(text(256)),
   dependent: v.optional(dependent),
+  chain: v.optional(chain),
   trace: v.optional(text(maxTraceBytes)),
   sentAt: claim,
 });

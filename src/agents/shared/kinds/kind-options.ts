@@ -17,6 +17,7 @@ import { fieldNames } from '../../../crdt/registry/record-fields.ts';
 import type { AgentHandler } from '../../../protocols/messaging/messaging.ts';
 import { metadataProblems } from '../../../protocols/registry/metadata.ts';
 import { schemeOfOption } from '../../../work/homes/names.ts';
+import { chainOption } from '../../../work/workflows/chains/limits.ts';
 import { maxMessageRetries } from '../../../work/workflows/journal/commands.ts';
 import { patchList } from '../../../work/workflows/patches.ts';
 import type { AgentKindOptions } from '../../api/options.ts';
@@ -49,6 +50,7 @@ const own = {
   initialState: v.optional(v.custom<object>(isPlainObject, 'must be a plain object, such as { count: 0 }')),
   stateVersion: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), 1),
   patches: patchList,
+  chain: chainOption,
   keepMs: v.optional(v.custom<number>(isRetention, 'must be a whole number of at least 60000, or Infinity')),
   rebalance: flag,
   staysDeleted: flag,
@@ -149,7 +151,7 @@ function problemsOf(given: Readonly<Record<string, unknown>>) {
     problems['stateVersion'] = 'needs migrate, which is (state) => state if older states still fit';
   if (given['migrate'] !== undefined && given['stateVersion'] === undefined)
     problems['migrate'] = 'needs stateVersion: 2 for the first change of the state';
-  for (const option of ['publish', 'metadata', 'patches', 'keepMs', 'hosts', 'home']) {
+  for (const option of ['publish', 'metadata', 'patches', 'chain', 'keepMs', 'hosts', 'home']) {
     if (given[option] !== undefined && given['idleMs'] === undefined)
       problems[option] = 'needs idleMs, so that the validators keep the state';
   }

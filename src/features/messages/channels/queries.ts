@@ -3,6 +3,7 @@ import { encodeValue } from '../../../base/encoding/codec.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import type { Value } from '../../../base/value.ts';
 import { type RowReader, referencesIn } from '../../../protocols/store/declare.ts';
+import { withoutChain } from '../migrate/without-chain.ts';
 import { delayedOf } from './by-agent.ts';
 import {
   batchBytes,
@@ -99,7 +100,7 @@ function pageOfDelayed(rows: RowReader, { date, after = 0 }: ChannelQuery & { ki
   for (const [[id], { message, delay }] of rows.range(parcels, [], { after: [after] }).take(maxScanned)) {
     next = id;
     if (delay === undefined || delay[1] <= date) continue;
-    messages.push(message);
+    messages.push(withoutChain(message));
     room -= encodeValue(message).length;
     if (room <= 0) break;
   }

@@ -11,6 +11,7 @@ import { rootName, zoneIn } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-lists.ts';
 import type { Carrier, Receiver, SendingGroup } from '../channels/carrier.ts';
 import { accepted, type Lane, mark } from '../channels/commands.ts';
+import { withoutChain } from '../migrate/without-chain.ts';
 
 /** The timeout of a batch, in milliseconds. On a slow connection, it must also cover the batches in flight before it. */
 const deliverMs = 20_000;
@@ -71,6 +72,8 @@ export class MeshCarrier implements Carrier {
     if (known === undefined || known !== (expected ?? known)) await client.query({ kind: 'channels.held' }, { signal });
     const origin = identityOf(home);
     if (origin === undefined || origin !== (expected ?? origin)) throw otherGroup(name);
+    // `deliver` must know the answer without waiting, because its batches keep their order.
+    await client.supports('chains', { signal });
     return this.#receiver(home, origin, signal);
   }
 
@@ -88,7 +91,10 @@ export class MeshCarrier implements Carrier {
         return parseReply(optionalMark, valueIn(answer));
       },
       async deliver(lane, batch) {
-        const command = { kind: 'channels.deliver', source: sourceOf(lane), to: home.name, ...batch };
+        const envelopes = client.isKnownToSupport('chains')
+          ? batch.envelopes
+          : batch.envelopes.map((one) => ({ ...one, message: withoutChain(one.message) }));
+        const command = { kind: 'channels.deliver', source: sourceOf(lane), to: home.name, ...batch, envelopes };
         const need = lane === 'calls' ? 'new' : 'open';
         // Batches are cut to fit a command. Only a single message can be longer, and need its values uploaded apart.
         const hasManyValues = batch.envelopes.length === 1;

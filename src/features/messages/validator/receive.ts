@@ -7,6 +7,7 @@ import type { RowReader } from '../../../protocols/store/declare.ts';
 import { isOfEndedWork, isOfErasedWork } from '../../../work/ended-work.ts';
 import { isDeleted } from '../../../work/gone.ts';
 import { hostsOfKind, kindAbove } from '../../../work/host-lists.ts';
+import { cancel } from '../../../work/workflows/journal/deferred-work.ts';
 import { end, enqueue, enqueueQuestion } from '../../../work/workflows/journal/owners.ts';
 import { forget } from '../../../work/workflows/journal/retention.ts';
 import { answersPrefix } from '../../../work/workflows/journal/rows/asked.ts';
@@ -16,7 +17,7 @@ import { firstInInbox, joinQueue } from '../../../work/workflows/journal/rows/in
 import { isFromHome, type MessageOf, replyTo } from '../../../work/workflows/journal/rows/message.ts';
 import { isOneWay, type Run } from '../../../work/workflows/journal/rows/run.ts';
 import { spent } from '../../../work/workflows/journal/rows/tables.ts';
-import { createCall, revive } from '../../../work/workflows/journal/starts.ts';
+import { createCall, isOfStoppedChain, revive } from '../../../work/workflows/journal/starts.ts';
 import { signerOf } from './hooks.ts';
 import { postResult } from './post.ts';
 import { watchUnknown } from './unknown-agents.ts';
@@ -46,6 +47,7 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
     agent: [agent, 0, 0],
     namedKeys: true,
     generated: true,
+    chain: message.chain && { askedBy: sender.run, ...message.chain },
   });
   const pledge = sender.round?.terms && signerOf(change).pledgeFor(change, message);
   run.sender = pledge === undefined ? sender : { ...sender, pledge };
@@ -57,6 +59,7 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
   else if (subject !== undefined && !mayNameSubject(rows, message))
     fail(change, run, node, { notAHostOf: kindAbove(agent) });
   else if (sender.round?.terms !== undefined && pledge === undefined) fail(change, run, node, { wrongTerms: true });
+  else if (isOfStoppedChain(change, message)) cancel(change, run, node);
   else if (isQuestion) enqueueQuestion(change, run, agent);
   else if (firstInInbox(rows, run) === undefined) {
     joinQueue(change, run);

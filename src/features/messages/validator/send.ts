@@ -7,6 +7,7 @@
 
 import { stampOf } from '../../../base/access/owned-ids.ts';
 import { encodeValue } from '../../../base/encoding/codec.ts';
+import { chainOfMessage } from '../../../work/workflows/journal/chains.ts';
 import type { WholeEntry } from '../../../work/workflows/journal/commands.ts';
 import { isDropped } from '../../../work/workflows/journal/owners.ts';
 import { type Change, letterOf } from '../../../work/workflows/journal/rows/change.ts';
@@ -66,6 +67,7 @@ export function callOf(change: Change, run: Run, outgoing: Outgoing, place: stri
     trace,
     sender,
     ...(unlessGone && { unlessGone }),
+    ...(change.context.features.chains && { chain: chainOfMessage(run, route.delayMs) }),
   };
 }
 

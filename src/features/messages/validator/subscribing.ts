@@ -120,13 +120,13 @@ function callOf(
   method: string,
   input: MessageOf<'call'>['input'],
 ): MessageOf<'call'> {
-  const { topic, agent, token, cursor, home } = item;
+  const { topic, agent, token, cursor, home, chain } = item;
   const hosts = hostsOf(rows, agent);
   const writers = hostsOf(rows, topic);
   const isBelieved = hosts === undefined || writers?.every((node) => hosts.includes(node));
   const id = messageIdOf(agent, method, [token, ...cursor], home);
   const sender = { home, run: `topic ${agentInIds(topic)}`, topic, node: writers?.[0] };
-  return { kind: 'call', id, agent, method, input, subject: isBelieved ? item.subject : undefined, sender };
+  return { kind: 'call', id, agent, method, input, subject: isBelieved ? item.subject : undefined, sender, chain };
 }
 
 /** Takes back a message that its channel has given up. Returns false if something is lost with it. */

@@ -120,6 +120,8 @@ export const featureFormats = {
   failureIndex: 10,
   /** The move to a format calls each reducer's `upgraded`. */
   upgradeHooks: 10,
+  /** Runs know their chain, which can be limited and stopped. */
+  chains: 10,
 } as const;
 
 export type Feature = keyof typeof featureFormats;

@@ -202,6 +202,8 @@ function statusOf(kinds: readonly WaitKind[], head: Head, delay: Delay | undefin
     rerunAs,
     ...(head.keptFor === 'debt' && { isOwed: true }),
     ...(head.caller && { caller: head.caller }),
+    ...(head.origin && { origin: head.origin, depth: head.depth ?? 0 }),
+    ...(head.askedBy && { askedBy: head.askedBy }),
     ...(head.topic && { topic: head.topic }),
     ...(head.sent && { sent: head.sent }),
   };

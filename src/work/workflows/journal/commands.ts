@@ -16,7 +16,17 @@ import {
   whole,
 } from '../../../protocols/store/declare.ts';
 import { pauseQueries } from './pauses/requests.ts';
-import { bytesOfMessages, type Committed, dependent, homeName, outgoing, sends, terms } from './rows/message.ts';
+import {
+  bytesOfMessages,
+  type Committed,
+  chainLimits,
+  dependent,
+  homeName,
+  inChain,
+  outgoing,
+  sends,
+  terms,
+} from './rows/message.ts';
 import { selectionQueries } from './selection/queries.ts';
 
 /**
@@ -62,6 +72,9 @@ export const flag = v.optional(v.literal(true));
 const sent = since(9, v.optional(sends));
 /** The run is a message that has not begun, and lets the calls of other senders pass (`rows/inboxes.ts`). */
 const stepsAside = since(9, flag);
+
+/** The limits that the run's definition sets for its chain. */
+const limits = since(10, v.optional(chainLimits));
 
 export interface Kinded {
   readonly kind: string;
@@ -251,6 +264,7 @@ const appendCommand = (entry: v.GenericSchema<unknown, Written>) =>
     /** If this ends a durable call, the answer brings the agent's next one in the place of an event. */
     claim: since(9, flag),
     terms: since(9, v.optional(terms)),
+    limits,
     /** With `claim`: the answer also shows up to this many calls behind the next one (`preview.ts`). */
     preview: since(10, v.optional(whole(1, maxFollowers))),
     /** The waiting calls that end after this one, all or none (`followers.ts`). */
@@ -268,6 +282,8 @@ export const startCommand = v.strictObject({
   parent: v.optional(v.strictTuple([name, whole(1)])),
   trace: v.optional(trace),
   subject: since(7, v.optional(name)),
+  chain: inChain,
+  limits,
   /** A run of the subject sends this, so its limits do not refuse it. */
   hasBegun: since(8, flag),
   /** That run, unless it sends this from an undo. */
@@ -406,6 +422,9 @@ const otherCommands = v.variant('kind', [
   /** Cancels a run only if it has never had an owner, and is not a message. Answers whether it did. */
   v.strictObject({ kind: since(8, v.literal('journal.withdraw')), id: name }),
   v.strictObject({ kind: v.literal('journal.delete'), id: name }),
+  /** Counts a run against the `maxCalls` of its chain, unless it was counted before. Answers with its number. */
+  v.strictObject({ kind: since(10, v.literal('journal.countInChain')), id: name, token: whole(1) }),
+  v.strictObject({ kind: since(10, v.literal('journal.stopChain')), origin: name }),
   /** The record of this agent has changed hands. `how` is what has become of its former holder. */
   v.strictObject({ kind: since(7, v.literal('journal.follow')), agent: name, how: v.picklist(['lost', 'left']) }),
   /** Deletes all runs of an agent. */
@@ -442,7 +461,7 @@ const reading = {
 
 /** Asks for `caller`, `topic` and `sent` in each head. */
 const links = since(9, flag);
-/** Asks for `keptFor` in each head. */
+/** Asks for `keptFor` and the chain in each head. */
 const uses = since(10, flag);
 
 export const journalQueries = v.variant('kind', [
@@ -510,6 +529,15 @@ export const journalQueries = v.variant('kind', [
     after: v.optional(v.union([name, whole()])),
   }),
   ...pauseQueries.options,
+  /** A page of the runs of a chain, oldest first. The first page also has the run `including`, if that is here. */
+  v.strictObject({
+    kind: since(10, v.literal('journal.chain')),
+    origin: name,
+    including: name,
+    after: v.optional(whole()),
+  }),
+  /** A sample of the newest runs that lie deep in a chain, and whose numbers are above `after`. */
+  v.strictObject({ kind: since(10, v.literal('journal.deepRuns')), after: whole() }),
   v.strictObject({ kind: v.literal('journal.defined') }),
   /** With `cancelled`, it is about the other messages that are owed. */
   v.strictObject({ kind: since(9, v.literal('journal.failedMessages')), cancelled: since(10, flag) }),

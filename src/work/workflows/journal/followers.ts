@@ -7,18 +7,24 @@
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { kindAbove } from '../../host-lists.ts';
-import { type Follower, runTopic } from './commands.ts';
+import { limitChain } from './chains.ts';
+import { type Follower, type JournalCommand, runTopic } from './commands.ts';
 import { end, giveToHolder, isDropped, pauseOf, saveQueues } from './owners.ts';
 import { isUntouched } from './preview.ts';
 import type { Change } from './rows/change.ts';
 import { noteTerms } from './rows/inboxes.ts';
-import type { Terms } from './rows/message.ts';
 import { hasInbox, inboxOf, type Run } from './rows/run.ts';
 import { inboxes, kindsWithTurns, turns } from './rows/tables.ts';
 import { addBriefEnd } from './starts.ts';
 
 /** Returns false if the call cannot follow `leader`, for example because it was cancelled or paused meanwhile. */
-export function endFollower(change: Change, node: NodeId, leader: Run, follower: Follower, terms?: Terms): boolean {
+export function endFollower(
+  change: Change,
+  node: NodeId,
+  leader: Run,
+  follower: Follower,
+  { terms, limits }: JournalCommand & { kind: 'journal.append' },
+): boolean {
   const { rows, runs, context, date } = change;
   const { agent } = leader;
   if (agent === undefined || leader.isBeside || leader.ended === undefined) return false;
@@ -34,6 +40,7 @@ export function endFollower(change: Change, node: NodeId, leader: Run, follower:
   if (run?.agent !== agent || !isUntouched(run) || !isNextOfSender(change, run) || isDropped(rows, run)) return false;
   giveToHolder(change, run, agent, true);
   if (terms !== undefined && run.sender !== undefined) noteTerms(rows, run, terms);
+  if (limits !== undefined) limitChain(run, limits);
   addBriefEnd(change, node, run, follower, date);
   end(change, run);
   context.emit(runTopic(run.id), true);

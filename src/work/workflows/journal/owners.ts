@@ -16,6 +16,7 @@ import type { Value } from '../../../base/value.ts';
 import { type RowDeadline, type RowReader, timeOfDate } from '../../../protocols/store/declare.ts';
 import { holderToken, setDue, validHoldOf } from '../../holds.ts';
 import { kindAbove } from '../../host-lists.ts';
+import { standingOf } from './chains.ts';
 import {
   entryRow,
   forEver,
@@ -304,7 +305,8 @@ export function ownedRowOf(run: Run, first: Value): Value {
   const mark = run.isMarked ? run.number : undefined;
   const held = run.agent === undefined ? undefined : [run.agent, run.hold];
   const flags = [run.hasNamedKeys || undefined, hasSentInput(run) || undefined];
-  const row = [id, workflow, version, token, length, first, mark, held, subject, ...flags, run.sender?.round];
+  const standing = run.chainSince === undefined ? undefined : standingOf(run);
+  const row = [id, workflow, version, token, length, first, mark, held, subject, ...flags, run.sender?.round, standing];
   return row.slice(0, row.findLastIndex((field) => field !== undefined) + 1);
 }
 

@@ -7,6 +7,7 @@
 
 import type { Value } from '../../../base/value.ts';
 import type { RowReader } from '../../../protocols/store/declare.ts';
+import { standingOf } from './chains.ts';
 import { isLargeValue, maxToldBytes } from './commands.ts';
 import { waitingRow } from './replies.ts';
 import { entryAt } from './rows/entries.ts';
@@ -35,10 +36,12 @@ export function previewOf(rows: RowReader, agent: string, count: number): Value[
     const { at, name: trace, value: input } = entryAt(rows, run, 0);
     if (!isUntouched(run) || input === undefined || input.length > maxToldBytes || isLargeValue(input)) break;
     const isMessage = hasSentInput(run);
+    const standing = run.chainSince === undefined ? undefined : standingOf(run);
     preview.push(
-      waitingRow.pack({ number, id, workflow, version, subject, hasNamedKeys, isMessage, at, trace, input }),
+      waitingRow.pack({ number, id, workflow, version, subject, hasNamedKeys, isMessage, standing, at, trace, input }),
     );
     bytes += input.length + id.length + workflow.length + (subject?.length ?? 0) + (trace?.length ?? 0);
+    bytes += run.origin?.length ?? 0;
     if (bytes > maxPreviewBytes) break;
   }
   return preview;

@@ -6,6 +6,7 @@ import { principalsOf, shortNameOf } from '../../../base/links/users.ts';
 import type { Value } from '../../../base/value.ts';
 import { type Answer, done, type RowReader } from '../../../protocols/store/declare.ts';
 import { activitiesOf } from './activity.ts';
+import { deepRuns, pageOfChain } from './chain-queries.ts';
 import { asHost, isLargeValue, isNote, type JournalQuery, maxWaitsShown, type WholeEntry } from './commands.ts';
 import { maxPageRows, pageOfOpenRuns } from './open-runs.ts';
 import { aheadOf, firstEntriesOf, isDropped, ownedRowOf } from './owners.ts';
@@ -52,6 +53,8 @@ export function answerTo(query: JournalQuery, rows: RowReader, kinds: JournalWai
     return done(query.ids.map((id) => findRun(rows, id)).map((one) => one && [one.workflow, one.agent, one.subject]));
   if (query.kind === 'journal.failedMessages')
     return done(owedMessages(rows, query.cancelled ? 'cancelled' : 'failed'));
+  if (query.kind === 'journal.chain') return done(pageOfChain(rows, query));
+  if (query.kind === 'journal.deepRuns') return done(deepRuns(rows, query.after));
   if (query.kind === 'journal.resting') return done(restingWorkers(rows));
   if (query.kind === 'journal.restingSince') return done(restingSince(rows, query.node));
   if (query.kind === 'journal.pauses' || query.kind === 'journal.pauseOf') return done(answerAboutPauses(rows, query));
@@ -123,6 +126,7 @@ function headOf(
     }),
     ...(links && run.sender && (run.sender.topic ? { topic: run.sender.topic } : { caller: run.sender.run })),
     ...(links && run.sent && { sent: run.sent }),
+    ...(uses && run.origin !== undefined && { origin: run.origin, depth: run.depth, askedBy: run.askedBy }),
     ...(uses && ended !== undefined && { keptFor: keptFor(run) }),
   };
 }
@@ -237,6 +241,7 @@ function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.own
     const first = token > known ? firstEntriesOf(rows, run) : undefined;
     room -= Buffer.byteLength(run.id) + Buffer.byteLength(run.workflow + (run.agent ?? '') + (run.subject ?? ''));
     if (run.sender?.round !== undefined) room -= encodeValue(run.sender.round).length;
+    room -= Buffer.byteLength(run.origin ?? '');
     if (first !== undefined) room -= encodeValue(first).length;
     runs.push(ownedRowOf(run, first));
     if (room <= 0 || runs.length === maxPageRuns) return { runs, next: token };

@@ -33,6 +33,7 @@ import {
 import { droppedPrefix, dropRuns, dropSomeRuns, followRecord, spentPrefix } from './agent-changes.ts';
 import { approve } from './approvals.ts';
 import { advanceLines, attend, dismiss, onTimer } from './attendance.ts';
+import { chainPrefix, countInChain, expireChainRow, limitChain, noteRest, stopChain } from './chains.ts';
 import {
   alwaysFits,
   commandsWith,
@@ -244,6 +245,7 @@ function onNamedTimer(change: Change, key: string): void {
   if (added !== undefined) added(change, subject);
   else if (key.startsWith(droppedPrefix)) dropSomeRuns(change, subject);
   else if (key.startsWith(spentPrefix)) change.rows.delete(spent, [subject]);
+  else if (key.startsWith(chainPrefix)) expireChainRow(change, subject);
   else if (key.startsWith(linePrefix)) change.lines.add(subject);
   else if (key.startsWith(parkedPrefix)) unpark(change, change.runs.get(Number(subject)));
   else if (key.startsWith(timeoutPrefix)) {
@@ -305,6 +307,9 @@ function perform(change: Change, node: NodeId, command: JournalCommand): Answer 
     case 'journal.follow':
       followRecord(change, command.agent, command.how);
       return done();
+    case 'journal.stopChain':
+      stopChain(change, node, command.origin);
+      return done();
     case 'journal.drop':
       dropRuns(change, command.agent);
       return done();
@@ -316,7 +321,7 @@ function perform(change: Change, node: NodeId, command: JournalCommand): Answer 
 function performOnRun(
   change: Change,
   node: NodeId,
-  command: Command<'append' | 'hold' | 'cut' | 'delete' | 'rerun' | 'tell' | 'withdraw'>,
+  command: Command<'append' | 'hold' | 'countInChain' | 'cut' | 'delete' | 'rerun' | 'tell' | 'withdraw'>,
 ): Answer {
   const { id } = command;
   const endsCall = command.kind === 'journal.append' && command.claim && change.context.features.packedIndex;
@@ -325,6 +330,8 @@ function performOnRun(
   if (command.kind === 'journal.append') return append(change, node, run, command);
   if (command.kind === 'journal.hold')
     return notOwnedBy(change, node, run, command) ?? hold(change, node, run, command);
+  if (command.kind === 'journal.countInChain')
+    return notOwnedBy(change, node, run, command) ?? done(countInChain(change, run));
   if (command.kind === 'journal.cut') return cut(change, node, run, command);
   if (command.kind === 'journal.delete') return remove(change, run);
   if (command.kind === 'journal.withdraw') return withdraw(change, node, run);
@@ -359,6 +366,8 @@ function append(change: Change, node: NodeId, run: Run, command: Command<'append
   const from = run.length;
   for (const entry of entries) {
     if (run.token !== token || run.owner !== node) break;
+    // The entry before may have ended a rest, which clears the limits.
+    if (command.limits !== undefined) limitChain(run, command.limits);
     const added = change.declared.parts.find((one) => one.entry?.kind === entry.kind)?.entry;
     if (added === undefined) appendOne(change, node, run, entry);
     else if (!hasStopped(run)) added.apply(change, run, entry);
@@ -369,7 +378,7 @@ function append(change: Change, node: NodeId, run: Run, command: Command<'append
   followUp(change); // Those who watch this run should find its children cancelled.
   if (entries.some(({ kind }) => news.has(kind))) context.emit(runTopic(id), true);
   for (const follower of followers ?? []) {
-    if (!endFollower(change, node, run, follower, command.terms)) return refused('CONFLICT', { id });
+    if (!endFollower(change, node, run, follower, command)) return refused('CONFLICT', { id });
     followUp(change);
   }
   if (!claim || run.agent === undefined || run.ended === undefined) return done([from, run.length, date]);
@@ -406,6 +415,7 @@ function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void
   else if (entry.kind === 'left') leave(change, run, entry);
   else if (entry.kind === 'continued') continueAsNew(change, run, entry);
   else add(change.rows, run, entryOf(entry, change.date, node));
+  if (entry.kind === 'done' && entry.tries === undefined) noteRest(change, run, entryOf(entry, change.date, node));
   // An owner's own time must not keep others from moving a silent run.
   if ('at' in entry) run.lastAt = change.date;
   if (entry.kind === 'waits') answerFromBuffer(change, run, entry.name);

@@ -4,6 +4,7 @@ import * as v from 'valibot';
 import { bytes, integer, node, row } from '../../../protocols/store/declare.ts';
 import { entryRow, flag, states } from './commands.ts';
 import { askingRound } from './rows/attestation.ts';
+import { chain } from './rows/message.ts';
 
 export const runsAgentSchema = v.object({ agent: v.optional(v.string()), holdsUp: v.boolean() });
 
@@ -37,6 +38,10 @@ export const headSchema = v.strictObject({
   keptFor: v.optional(v.picklist(['debt', 'dependent', 'key'])),
   /** With `errors`: what a failed run has thrown. */
   error: v.optional(bytes()),
+  // These come with `uses` too.
+  origin: v.optional(v.string()),
+  depth: v.optional(integer),
+  askedBy: v.optional(v.string()),
 });
 export type Head = v.InferOutput<typeof headSchema>;
 
@@ -82,13 +87,16 @@ export type FailedMessages = v.InferOutput<typeof failedMessagesSchema>;
 export const questionSchema = v.optional(bytes());
 /** The names of the workflows that live nodes define. */
 export const definedSchema = v.array(v.string());
+/** A run's place in its chain, and its number in the chain's count. No limit fails a run that `isExempt`. */
+const standing = v.object({ ...chain.entries, ordinal: v.optional(integer), isExempt: flag });
+export type Standing = v.InferOutput<typeof standing>;
 const heldAgent = v.pipe(
   v.tuple([v.string(), integer]),
   v.transform(([id, token]) => ({ id, token })),
 );
 /**
  * [id, workflow, version, token, number of entries, entries, mark, the agent and the token of its record, subject,
- * whether keys are named, whether its input is a message, the round that it answers].
+ * whether keys are named, whether its input is a message, the round that it answers, its standing].
  */
 const ownedRow = v.tuple([
   v.string(),
@@ -103,6 +111,7 @@ const ownedRow = v.tuple([
   flag,
   flag,
   v.optional(askingRound),
+  v.optional(standing),
 ]);
 export type OwnedRow = v.InferOutput<typeof ownedRow>;
 /** An event of `nodeTopic`: the id of a run that has changed, the run of a message, or the result of a call. */
@@ -114,11 +123,11 @@ export const newsSchema = v.union([
 export const ownedSchema = v.strictObject({ runs: v.array(ownedRow), next: v.optional(integer) });
 export type OwnedPage = v.InferOutput<typeof ownedSchema>;
 /**
- * [version, token, the node's token before it, agreed time, mark, whether keys are named], if the sender of a `claim` has
- * got the run.
+ * [version, token, the node's token before it, agreed time, mark, whether keys are named, standing], if the sender of a
+ * `claim` has got the run.
  */
 export const claimedSchema = v.optional(
-  v.strictTuple([integer, integer, integer, v.number(), v.optional(integer), flag]),
+  v.strictTuple([integer, integer, integer, v.number(), v.optional(integer), flag, v.optional(standing)]),
 );
 /** The call that an agent's holder has claimed, or `none` if the agent has no open call. */
 export type NextCall = OwnedRow | 'none';
@@ -132,6 +141,7 @@ export const waitingRow = row({
   subject: v.optional(v.string()),
   hasNamedKeys: v.boolean(),
   isMessage: v.boolean(),
+  standing: v.optional(standing),
   at: v.number(),
   trace: v.optional(v.string()),
   input: bytes(),

@@ -8,8 +8,9 @@ import { type Answer, done, mayOpenWork } from '../../../protocols/store/declare
 import { isDeleted, newcomers, noteUse, tombstones } from '../../gone.ts';
 import { holderToken, recordLeaseMs } from '../../holds.ts';
 import { dropRun } from './agent-changes.ts';
+import { continueChain, isStopped, joinChain, limitChain, repeatInChain, standingOf } from './chains.ts';
 import { type BriefEnd, type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
-import { cancelChildren } from './deferred-work.ts';
+import { cancel, cancelChildren } from './deferred-work.ts';
 import { type Attends, noteInvitation } from './invitations.ts';
 import { assign, end, enqueue, isDropped, pauseOf, release, tellOwner } from './owners.ts';
 import { refused } from './refusals.ts';
@@ -83,6 +84,7 @@ export function start(change: Change, node: NodeId, command: Start): Answer {
   }
   const run = create(change, { id, workflow, starter: node, parent: parent?.number, isGenerated: generated === true });
   run.subject = command.subject;
+  noteChain(change, run, command);
   run.isFollowUp = isFollowUp(change, command);
   if (command.keptFor) keepFor(change, run, command.keptFor);
   if (parent !== undefined) {
@@ -91,18 +93,33 @@ export function start(change: Change, node: NodeId, command: Start): Answer {
     rows.put(children, [parent.number, part.child, run.number], true, payerOf(run));
   }
   add(rows, run, { kind: 'started', at: date, node, name: trace, value: input });
+  if (endsWithChain(change, run, command)) return done();
   const previous = claimant && change.workers.get(claimant)?.latest;
   assign(change, run, { claimant });
   if (claimant === undefined || run.owner !== claimant) return done();
   return claimed(run, previous, date);
 }
 
-function claimed(
-  { version, token, isMarked, number, hasNamedKeys }: Run,
-  previous: number | undefined,
-  at: number,
-): Answer {
-  return done([version, token, previous, at, isMarked ? number : undefined, ...(hasNamedKeys ? [true] : [])]);
+function noteChain(change: Change, run: Run, { chain, limits }: Pick<Start, 'chain' | 'limits'>): void {
+  if (limits !== undefined) limitChain(run, limits);
+  if (chain !== undefined) joinChain(change, run, chain);
+}
+
+export const isOfStoppedChain = ({ rows }: Change, { chain }: Pick<Start, 'chain'>): boolean =>
+  chain !== undefined && isStopped(rows, chain);
+
+/** Cancels a new run if its chain was stopped, and returns whether it did. Unlike a refusal, that answers every caller. */
+function endsWithChain(change: Change, run: Run, asked: Pick<Start, 'chain'>): boolean {
+  if (!isOfStoppedChain(change, asked)) return false;
+  cancel(change, run, run.starter);
+  return true;
+}
+
+function claimed(run: Run, previous: number | undefined, at: number): Answer {
+  const { version, token, isMarked, number, hasNamedKeys } = run;
+  const claim = [version, token, previous, at, isMarked ? number : undefined];
+  if (run.chainSince !== undefined) return done([...claim, hasNamedKeys || undefined, standingOf(run)]);
+  return done(hasNamedKeys ? [...claim, true] : claim);
 }
 
 /** Queues the call of a durable method. Only the holder of the agent's record can, so none outlives a deletion. */
@@ -130,6 +147,7 @@ export function startCall(
   if (!run.isBeside) revive(change, agent);
   takeTurn(rows, run, takesTurns && subject);
   add(rows, run, { kind: 'started', at: run.startedAt, node, name: command.trace, value: input });
+  if (endsWithChain(change, run, command)) return done();
   enqueue(change, run, agent);
   const attended =
     attends && change.context.forward(Object.assign({}, attends, { agent }), node, { call: [run.number, -1], run: id });
@@ -185,6 +203,7 @@ export function createCall(change: Change, node: NodeId, command: Omit<Start, 'k
     isKeyless: change.context.features.keysLast && command.generated === true,
   });
   run.isFollowUp = isFollowUp(change, command);
+  noteChain(change, run, command);
   if (command.keptFor) keepFor(change, run, command.keptFor);
   return run;
 }
@@ -207,7 +226,7 @@ export function recordCalls(
     const isNew = findKept(change, id) === undefined && !rows.has(spent, [id]);
     const isInTurn = holderToken(rows, agent) === hold && mayHaveBegun(change, agent, start);
     const isAllowed = subject === undefined || hasBegun || mayOpenWork(rows, subject);
-    if (!isNew || !isInTurn || !isAllowed) return refused('CONFLICT', { id });
+    if (!isNew || !isInTurn || !isAllowed || isOfStoppedChain(change, start)) return refused('CONFLICT', { id });
     const run = createCall(change, node, start, start.at);
     revive(change, agent);
     run.token = context.nextToken();
@@ -300,6 +319,7 @@ export function continueAsNew(change: Change, former: Run, entry: Written & { ki
   run.home = former.home;
   run.dependent = former.dependent;
   giveTo(run, former);
+  continueChain(change, former, run);
   takeTurn(rows, run);
   runs.add(run);
   putBack(rows, former, entry.unread);
@@ -359,6 +379,7 @@ export function rerun(
   const run = create(change, { id: as, workflow, starter: node, parent: undefined, isGenerated: generated === true });
   Object.assign(run, { version, source: source.number, rerunOf: id, reused, copying: 1 });
   giveTo(run, source);
+  repeatInChain(change, source, run);
   // The caller of a message has had its one result, and a rerun is new work of its subject.
   run.sender = source.sender && { ...source.sender, call: undefined, since: undefined };
   run.dueDate = source.dueDate;

@@ -1,5 +1,6 @@
 /** A run's calls of other workflows. Only the end of the child ends such a call: no trouble of the mesh does. */
 
+import type { Chain } from '../../../base/chain.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import { pause } from '../../../base/runtime/clock.ts';
 import type { Value } from '../../../base/value.ts';
@@ -30,6 +31,7 @@ export interface Child {
   /** The parent may undo the child after it is done. */
   readonly isUndoable: boolean;
   readonly subject?: string | undefined;
+  readonly chain?: Chain | undefined;
 }
 
 export interface ParentRun extends OwnedRun {

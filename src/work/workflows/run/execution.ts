@@ -5,12 +5,14 @@
  */
 
 import { ignorePromise, whenSettled } from '../../../base/catching.ts';
+import { below, type Chain, endsSleep, newChain, restMs } from '../../../base/chain.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
 import { QuorateError, stopped } from '../../../base/errors.ts';
 import { HostLost } from '../../../base/forwarding.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { pause } from '../../../base/runtime/clock.ts';
+import { checkChain } from '../chains/limits.ts';
 import {
   decoded,
   encodeFailure,
@@ -74,6 +76,8 @@ export class Execution implements Tenure {
   #reaction: Promise<void> | undefined;
   /** The steps that the code has begun since it last received an outcome. */
   #freshSteps: string[] | undefined;
+  /** The chain that the run has begun after its last long sleep. */
+  #chainAfterRest: Chain | undefined;
   #stall: Alarm | undefined;
   #attempts: Attempts | undefined;
   #jobs: Jobs | undefined;
@@ -113,6 +117,7 @@ export class Execution implements Tenure {
 
   onEntry(entry: Entry): void {
     this.run.onEntry?.(entry);
+    if ((entry.tookMs ?? 0) >= restMs && endsSleep(entry)) this.#chainAfterRest = newChain(this.id, entry.at);
     this.tell({ type: 'entry', entry });
     this.#isolation?.onEntry(entry);
   }
@@ -163,7 +168,11 @@ export class Execution implements Tenure {
   }
 
   async #runCode(input: Uint8Array | undefined): Promise<void> {
-    const running = inRun.run({ tenure: this }, async () => this.run.code(this, decoded(input)));
+    const running = inRun.run({ tenure: this }, async () => {
+      const counting = this.run.standing && checkChain(this, this.run.standing);
+      if (counting !== undefined) await counting;
+      return this.run.code(this, decoded(input));
+    });
     await whenSettled(running);
     await this.close(async () => {
       const value = encodeLarge('The result of a workflow', await running);
@@ -440,6 +449,12 @@ export class Execution implements Tenure {
   get client(): ClientCode {
     this.#client ??= new ClientCode(this, this.journal, this.attempts, this.jobs);
     return this.#client;
+  }
+
+  chainBelow(): Chain {
+    const { id, standing, limits } = this.run;
+    const own = this.#chainAfterRest ?? standing ?? newChain(id, (this.state.entries[0] as Entry).at);
+    return { ...below(own, limits), askedBy: id };
   }
 
   /** Identifies the attempt in which the calling code runs, if that is one of this run. */

@@ -299,6 +299,7 @@ export class OwnJournal {
       ...(claim && { claim }),
       ...(claim && preview !== undefined && { preview }),
       ...(terms && { terms }),
+      ...(run.limits && store.client.isKnownToSupport('chains') && { limits: run.limits }),
     };
     const sentAt = store.clock.now();
     let answer = sendEnd && entries.some(endsWell) ? await sendEnd(command) : undefined;

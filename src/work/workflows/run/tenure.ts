@@ -1,6 +1,7 @@
 /** The time in which one node executes one run, as the run's code, its steps and the parts of its driver see it. */
 
 import type { AsyncLocalStorage } from 'node:async_hooks';
+import type { Chain, ChainLimits } from '../../../base/chain.ts';
 import { invalid } from '../../../base/checks/arguments.ts';
 import type { QuorateError } from '../../../base/errors.ts';
 import { type RunScope, runScope } from '../../../base/run-scope.ts';
@@ -16,7 +17,7 @@ import type { StepContext, StepOptions } from '../calls.ts';
 import { notOwner } from '../failures.ts';
 import type { FlowServices, WaitingRun } from '../flow-services.ts';
 import type { Entry, Retry, Written } from '../journal/commands.ts';
-import type { Head, NextCall, WaitingCall } from '../journal/replies.ts';
+import type { Head, NextCall, Standing, WaitingCall } from '../journal/replies.ts';
 import type { AskingRound } from '../journal/rows/asked.ts';
 import type { Terms } from '../journal/rows/message.ts';
 import type { CallTerms } from './core/calls.ts';
@@ -81,6 +82,10 @@ export interface OwnedRun extends RunTerms, Pick<Head, 'workflow'> {
   readonly retryOf?: ((error: Uint8Array | undefined) => Retry | undefined) | undefined;
   /** Set if the run answers this round. */
   readonly round?: AskingRound | undefined;
+  /** Unset if the run's chain begins with its first entry. */
+  readonly standing?: Standing | undefined;
+  /** The option `chain` of its definition. */
+  readonly limits?: ChainLimits | undefined;
   /** If set, it loads the input. */
   readonly questions?: SharedQuestions | undefined;
   /** Limits the concurrent steps of all runs of this definition on this node. */
@@ -148,6 +153,8 @@ export interface Tenure extends Pick<WaitingRun, 'rest'> {
   beforeEffect(): Promise<void> | undefined;
   /** Returns a promise while the run is tentative, because a read could miss the run and the calls before it. */
   beforeRead(): Promise<unknown> | undefined;
+  /** Returns the place in its chain of a run that this one asks for now. */
+  chainBelow(): Chain;
   onEntry(entry: Entry): void;
   warn(error: unknown): void;
 }

@@ -1,5 +1,6 @@
 /** The workflows that this process defines. */
 import * as v from 'valibot';
+import type { ChainLimits } from '../../../base/chain.ts';
 import { checkCall, checked, functionOf, wholeFrom } from '../../../base/checks/arguments.ts';
 import { copies, type WatchCopies } from '../../../base/copies.ts';
 import { QuorateError } from '../../../base/errors.ts';
@@ -7,6 +8,7 @@ import { forwarded } from '../../../base/forwarding.ts';
 import type { Semaphore } from '../../../base/runtime/semaphore.ts';
 import { heapLimitBytes } from '../../../base/runtimes.ts';
 import { givenName } from '../../../protocols/store/store.ts';
+import { chainOption } from '../chains/limits.ts';
 import { maxServed } from '../journal/commands.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
 import { type PatchList, patchList } from '../patches.ts';
@@ -20,6 +22,7 @@ export interface Definition {
   readonly optimistic: boolean;
   readonly namedKeys: boolean;
   readonly patches: PatchList;
+  readonly limits: ChainLimits | undefined;
   readonly slots: Semaphore;
   readonly waitingInMemory: number;
   readonly code: (flow: MeshFlow, input: never) => unknown;
@@ -50,6 +53,7 @@ const definitionArguments = v.object({
   optimistic: v.optional(v.boolean('must be true or false'), false),
   namedKeys: v.optional(v.boolean('must be true or false'), false),
   patches: patchList,
+  chain: chainOption,
   replace: v.optional(v.boolean('must be true or false'), false),
 });
 
@@ -96,6 +100,7 @@ export class Definitions {
       optimistic,
       namedKeys,
       patches,
+      limits: given.chain,
       code,
       waitingInMemory: given.waitingInMemory,
       slots: same?.slots ?? this.#newSlots(concurrency),

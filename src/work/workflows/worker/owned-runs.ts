@@ -11,7 +11,14 @@ import { type Following, parseReply, type Store } from '../../../protocols/store
 import { notOwner } from '../failures.ts';
 import { asHost, type Entry, nodeTopic } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
-import { claimedSchema, newsSchema, type OwnedPage, type OwnedRow, ownedSchema } from '../journal/replies.ts';
+import {
+  claimedSchema,
+  newsSchema,
+  type OwnedPage,
+  type OwnedRow,
+  ownedSchema,
+  type Standing,
+} from '../journal/replies.ts';
 import type { AskingRound } from '../journal/rows/asked.ts';
 import { unmarked } from '../journal/rows/message.ts';
 import type { KeyScheme } from '../run/core/calls.ts';
@@ -26,6 +33,7 @@ export interface Assignment extends KeyScheme {
   readonly isMessage?: true | undefined;
   /** Set if the run answers this round. */
   readonly round?: AskingRound | undefined;
+  readonly standing?: Standing | undefined;
   /** The agent of a durable call, and the token with which this node must hold its record. */
   readonly agent?: { readonly id: string; readonly token: number } | undefined;
 }
@@ -94,7 +102,7 @@ export class OwnedRuns {
   adopt({ id, workflow, agent, input, trace, subject }: Claimed, answer: Value): void {
     const claimed = parseReply(claimedSchema, answer);
     if (claimed === undefined) return;
-    const [version, token, previous, at, mark, named] = claimed;
+    const [version, token, previous, at, mark, named, standing] = claimed;
     const { self: node } = this.#store;
     const entries: Entry[] = [
       { kind: 'started', at, node, name: trace, value: input },
@@ -113,6 +121,7 @@ export class OwnedRuns {
       named,
       undefined,
       undefined,
+      standing,
     ]);
     if (previous <= this.#highest) this.#highest = Math.max(this.#highest, token);
   }
@@ -228,10 +237,11 @@ export class OwnedRuns {
     return pages;
   }
 
-  #beginRow([id, name, version, token, , entries, mark, agent, subject, named, isMessage, round]: OwnedRow): void {
+  #beginRow(row: OwnedRow): void {
+    const [id, name, version, token, , entries, mark, agent, subject, named, isMessage, round, standing] = row;
     const workflow = isMessage ? unmarked(name) : name;
     this.#begin(
-      { id, workflow, version, token, mark, hasNamedKeys: named === true, agent, subject, isMessage, round },
+      { id, workflow, version, token, mark, hasNamedKeys: named === true, agent, subject, isMessage, round, standing },
       entries,
     );
   }

@@ -45,7 +45,7 @@ export interface WorkerParts {
 }
 
 /** What differs between the runs of workflows and those of durable methods. */
-type Hosting = Pick<Definition, 'code' | 'slots' | 'optimistic' | 'patches'> &
+type Hosting = Pick<Definition, 'code' | 'slots' | 'optimistic' | 'patches' | 'limits'> &
   Pick<
     HostedRun,
     | 'context'
@@ -329,6 +329,7 @@ export class WorkflowWorker {
       slots: definition.slots,
       optimistic: definition.optimistic,
       patches: definition.patches,
+      limits: definition.limits,
       context: this.#context,
       agreedNow: () => this.#registration.agreedNow(),
     });
@@ -339,7 +340,7 @@ export class WorkflowWorker {
   }
 
   executionOf(
-    { id, workflow, version, token, mark, hasNamedKeys, subject, agent, isMessage, round }: Assignment,
+    { id, workflow, version, token, mark, hasNamedKeys, subject, agent, isMessage, round, standing }: Assignment,
     owned: OwnedRuns,
     hosting: Hosting,
   ): Execution {
@@ -361,6 +362,8 @@ export class WorkflowWorker {
       lead: hosting.mayLookAhead !== undefined ? 'one' : optimistic ? 'many' : 'none',
       isDry: false,
       patches: hosting.patches,
+      standing,
+      limits: hosting.limits,
       mayLookAhead: hosting.mayLookAhead,
       leaseMs: workerLeaseMs,
       context,
@@ -383,7 +386,8 @@ export class WorkflowWorker {
       childrenOf: (run) => this.#find(run)?.children,
       endOf: (run, signal) => this.endOf(run, signal),
       onEnded: () => owned.forget(execution),
-      startChild: (child, signal) => startChild({ ...child, subject }, [id, execution.token], signal),
+      startChild: (child, signal) =>
+        startChild({ ...child, subject, chain: execution.chainBelow() }, [id, execution.token], signal),
       agreedNow,
       onEntry,
       beforeEnd,

@@ -56,6 +56,18 @@ export const messages: Clauses = {
     assert.equal(drawn?.state, 'undone');
   },
 
+  async 'A run knows the origin of its chain, its depth and who has asked for it'({ ada, cy, interlude }) {
+    const run = await ada.start(['child', 'chore', [['wait'], ['flow.send', cy.id, [['add', 1]]]]]);
+    const child = await run.child();
+    await child.waitsFor('event');
+    await interlude(ada);
+    await child.go();
+    const last = await cy.action();
+    await Promise.all([run.ends('done'), last.ends('done')]);
+    const { origin, depth, askedBy } = await last.ask((handle) => handle.status());
+    assert.deepEqual({ origin, depth, askedBy }, { origin: run.id, depth: 2, askedBy: child.id });
+  },
+
   async 'A call that times out is cancelled'({ ada, bo, interlude }) {
     const run = await ada.start(
       ['try', [['flow.call', bo.id, [['add', 1], ['wait']], { timeoutMs: 2_000 }]]],

@@ -25,7 +25,7 @@ export const sleepVerb = defineVerb({
     checkCall('flow.sleep', sleepArguments, typeof options === 'number' ? undefined : options, { ms }),
   async perform(run, { ms, signal }) {
     const begin = (call: OpenCall): void =>
-      call.sleep(ms, () => call.write([{ kind: 'done', call: call.number, name: call.name }]));
+      call.sleep(ms, () => call.write([{ kind: 'done', call: call.number, name: call.name, tookMs: Math.floor(ms) }]));
     await run.record('sleep', begin, signal);
   },
   served: [

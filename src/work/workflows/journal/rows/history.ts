@@ -1,5 +1,5 @@
 /**
- * The kept runs of an agent or a subject, newest first. Each number comes with its run, or without one if it was only a
+ * The kept runs of an agent, a subject or a chain, newest first. Each number comes with its run, or without one if it was only a
  * candidate (`packed-index.ts`). So a caller can bound its work, and go on after the last number that it has seen.
  */
 
@@ -21,8 +21,8 @@ export function* historyOf(
     const run = readRun(rows, number);
     yield [number, run !== undefined && !run.isForgotten && indexedBy[by](run) === owner ? run : undefined];
   }
-  // The other runs of a subject have shares of their own, which the store lists.
-  if (by === 'subject') return;
+  // The other runs of a subject have shares of their own, which the store lists. Only packed runs have an origin.
+  if (by === 'subject' || by === 'origin') return;
   // A run in a plain index is older than all in the packed one.
   for (const [[, number]] of rows.range(plainIndexes[by], [owner], { after: [owner, before], reverse: true }))
     yield [number, readRun(rows, number)];

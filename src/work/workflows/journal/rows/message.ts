@@ -25,6 +25,18 @@ const method = v.pipe(name, v.maxLength(maxMethodLength));
 export const topic = v.pipe(v.string(), v.nonEmpty(), v.maxLength(maxStreamName));
 const runCall = v.pipe(v.strictTuple([whole(1), whole()]), v.readonly());
 
+export const chainLimits = v.strictObject({ maxDepth: v.optional(whole(1)), maxCalls: v.optional(whole(1)) });
+/** See `Chain`. */
+export const chain = v.strictObject({
+  origin: name,
+  since: whole(),
+  depth: whole(),
+  askedBy: v.optional(name),
+  ...chainLimits.entries,
+});
+/** The place of the run that is asked for. With the depth 0 it begins a new chain, unless this one was stopped. */
+export const inChain = since(10, v.optional(chain));
+
 /** Set for a call from a link: its id on the other side, and the origin of the group that has sent it. */
 const far = v.optional(v.strictObject({ id: name, origin: name }));
 
@@ -91,6 +103,7 @@ export const message = v.variant('kind', [
     trace: v.optional(trace),
     sender,
     unlessGone,
+    chain: inChain,
     /** Its subject's work was ended while it had this much of its delay left. It arrives as a cancelled run. */
     ended: since(10, v.optional(v.strictObject({ delayMs: whole(0, 2 ** 48) }))),
   }),
@@ -121,6 +134,7 @@ export const message = v.variant('kind', [
     cursor,
     input: v.optional(storedValue),
     subject: v.optional(name),
+    chain: inChain,
   }),
 ]);
 export type Message = v.InferOutput<typeof message>;

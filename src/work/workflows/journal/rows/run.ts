@@ -441,6 +441,7 @@ export const indexedBy = {
   agent: agentOf,
   subject: (run: Run): string | undefined => run.subject,
   requester: subjectOf,
+  origin: (run: Run): string | undefined => run.origin,
 };
 export type IndexedBy = keyof typeof indexedBy;
 
@@ -452,7 +453,7 @@ const periodOf = (id: string): string | undefined =>
   (/:(?:auto\.)?[\da-f]{4}([\da-f]{4})/.exec(id) ?? /-[\da-f]{5}([\da-f]{4})[\da-f]{3}(?:\/|$)/.exec(id))?.[1];
 
 export const hashInIndex = (by: IndexedBy, value: string): number =>
-  hashOf(`${by} ${value}`, by === 'id' ? periodOf(value) : undefined);
+  hashOf(`${by} ${value}`, by === 'id' || by === 'origin' ? periodOf(value) : undefined);
 
 export function hashesInIndex(run: Run): number[] {
   const hashes: number[] = [];

@@ -1,0 +1,96 @@
+/** Reads and stops a chain. No home knows which others a chain has reached, so all are asked. */
+
+import * as v from 'valibot';
+import { ignoring } from '../../../base/catching.ts';
+import { checkCall, functionOf, wholeFrom } from '../../../base/checks/arguments.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import { storedRunId } from '../../../base/reporting/run-names.ts';
+import { givenName, type OrderingOptions, orderingOptions } from '../../../protocols/store/store.ts';
+import type { Home, Homes } from '../../homes/homes.ts';
+import { acrossHomes, askEach } from '../../homes/listing.ts';
+import { noSuchRun } from '../handles/run-reader.ts';
+import { type ChainMember, chainPage } from '../journal/chain-queries.ts';
+import { accepted } from '../journal/refusals.ts';
+import type { WorkflowRun } from '../workflows.ts';
+import type { ChainOptions, RunTree, RunTreeOptions } from './chains.ts';
+import { arrange, type Wanted } from './tree.ts';
+
+/**
+ * Runs in the tree of a chain. The default is 200.
+ * @limit Workflows
+ */
+const maxRunsInTree = 5_000;
+
+const stopArguments = v.object({ id: givenName, ...acrossHomes, ...orderingOptions });
+const treeArguments = v.object({
+  ...stopArguments.entries,
+  limit: v.optional(wholeFrom(1, maxRunsInTree), 200),
+  isVisible: v.optional(functionOf<(id: string) => boolean>()),
+});
+
+/** No chain enters a home that is not upgraded yet. Only the home of the named run is asked anyway, and says so. */
+const mustBeAsked = async (homes: Homes, home: Home, id: string, waiting: OrderingOptions): Promise<boolean> =>
+  home === (homes.known(id) ?? homes.root) || home.store.client.supports('chains', waiting);
+
+export async function stopEverywhere(homes: Homes, id: string, options: ChainOptions | undefined): Promise<void> {
+  const { onAbsent, signal, timeoutMs } = checkCall('stopChain', stopArguments, options, { id });
+  const command = { kind: 'journal.stopChain', origin: storedRunId(id) };
+  const waiting = { signal, timeoutMs };
+  const stop = async (home: Home): Promise<void> => {
+    if (await mustBeAsked(homes, home, id, waiting)) accepted(await home.store.client.repeat(command, waiting));
+  };
+  await askEach(homes.all(), stop, onAbsent);
+}
+
+export async function readTree(
+  homes: Homes,
+  runOf: (id: string) => WorkflowRun,
+  id: string,
+  options: RunTreeOptions | undefined,
+): Promise<RunTree> {
+  const {
+    onAbsent,
+    limit,
+    isVisible = () => true,
+    signal,
+    timeoutMs,
+  } = checkCall('tree', treeArguments, options, { id });
+  const waiting = { signal, timeoutMs };
+  const run = runOf(id);
+  const status = await run.status({ largeValues: false, ...waiting }).catch(ignoring('NOT_FOUND'));
+  const origin = status?.origin ?? run.id;
+  const wanted = { including: run.id, limit, isVisible };
+  // After a long sleep, a run in one chain is also the origin of another.
+  const origins = [...new Set([origin, run.id])];
+  const read = async (home: Home) =>
+    (await mustBeAsked(homes, home, id, waiting))
+      ? Promise.all(origins.map((one) => readPart(home, one, wanted, waiting)))
+      : [];
+  const parts = (await askEach(homes.all(), read, onAbsent)).flat();
+  const members = parts.flatMap((part) => part.members);
+  if (members.length === 0) throw new QuorateError('NOT_FOUND', noSuchRun(id), { id });
+  const isStopped = parts.some((part) => part.isStopped);
+  return { origin: isVisible(origin) ? origin : undefined, ...arrange(members, wanted), isStopped };
+}
+
+/** Reads the oldest visible runs of a chain in one home: all, or enough to show that the tree has more. */
+async function readPart(
+  { store }: Home,
+  origin: string,
+  { including, limit, isVisible }: Wanted,
+  waiting: OrderingOptions,
+): Promise<{ readonly members: ChainMember[]; readonly isStopped: boolean }> {
+  const members = new Map<string, ChainMember>();
+  let isStopped = false;
+  const query = { kind: 'journal.chain', origin, including };
+  for await (const page of store.client.pages(query, chainPage, ({ next }) => next, waiting)) {
+    isStopped ||= page.isStopped;
+    for (const run of page.runs) {
+      // The named run comes twice, and its later position is the one in the order of arrival.
+      members.delete(run.id);
+      if (isVisible(run.id)) members.set(run.id, run);
+    }
+    if (members.size > limit + 1) break;
+  }
+  return { members: [...members.values()], isStopped };
+}

@@ -1,0 +1,97 @@
+/** What the journal tells operators and health about chains. */
+
+import * as v from 'valibot';
+import { encodeValue } from '../../../base/encoding/codec.ts';
+import type { Value } from '../../../base/value.ts';
+import { bytes, integer, type RowReader } from '../../../protocols/store/declare.ts';
+import { chainOf, isStopped } from './chains.ts';
+import { isLargeValue, type JournalQuery, states } from './commands.ts';
+import { isDropped } from './owners.ts';
+import { entryAt } from './rows/entries.ts';
+import { candidatesUnder } from './rows/packed-index.ts';
+import { findRun, hashInIndex, type Run, readRun, stateOf, unpackRun } from './rows/run.ts';
+import { runRows } from './rows/tables.ts';
+
+const maybeText = v.optional(v.string());
+
+export const chainPage = v.object({
+  runs: v.array(
+    v.object({
+      id: v.string(),
+      workflow: v.string(),
+      state: v.picklist(states),
+      startedAt: v.number(),
+      endedAt: v.optional(v.number()),
+      askedBy: maybeText,
+      rerunOf: maybeText,
+      failure: v.optional(bytes()),
+    }),
+  ),
+  isStopped: v.boolean(),
+  next: v.optional(integer),
+});
+type ChainPage = v.InferOutput<typeof chainPage>;
+export type ChainMember = ChainPage['runs'][number];
+
+export const deepRunsPage = v.object({
+  runs: v.array(v.object({ origin: v.string(), depth: integer, workflow: v.string() })),
+  newest: integer,
+});
+type DeepRunsPage = v.InferOutput<typeof deepRunsPage>;
+export type DeepRun = DeepRunsPage['runs'][number];
+
+const maxPageBytes = 48 * 1024;
+const maxPageHeads = 200;
+/**
+ * The newest runs of a chain in one home, of which its tree shows the oldest.
+ * @limit Workflows
+ */
+const maxRunsSearched = 50_000; // The index yields the newest first, and has so many in about 600 rows.
+/** Most chains end above this depth, so health need not hear of them. */
+const leastDepth = 3;
+
+export function pageOfChain(rows: RowReader, query: JournalQuery & { kind: 'journal.chain' }): ChainPage {
+  const { origin, including, after = 0 } = query;
+  const isKept = (run: Run | undefined): run is Run => run !== undefined && !run.isForgotten && !isDropped(rows, run);
+  const found = after === 0 ? [origin, including].map((id) => findRun(rows, id)).filter(isKept) : [];
+  const runs = found.map((run) => memberOf(rows, run));
+  const newest = candidatesUnder(rows, hashInIndex('origin', origin), Number.MAX_SAFE_INTEGER).take(maxRunsSearched);
+  const left = newest.filter((number) => number > after).toArray();
+  let room = maxPageBytes - encodeValue(runs).length;
+  let next: number | undefined;
+  for (const number of left.slice(-maxPageHeads).reverse()) {
+    next = number === left[0] ? undefined : number;
+    const run = readRun(rows, number);
+    if (!isKept(run) || run.origin !== origin) continue;
+    found.push(run);
+    runs.push(memberOf(rows, run));
+    room -= encodeValue(runs.at(-1)).length;
+    if (room <= 0) break;
+  }
+  return { runs, isStopped: found[0] !== undefined && isStopped(rows, chainOf(found[0])), next };
+}
+
+function memberOf(rows: RowReader, run: Run): ChainMember {
+  const { id, workflow, startedAt, askedBy, rerunOf, ended } = run;
+  const value = ended === 'failed' ? entryAt(rows, run, run.length - 1).value : undefined;
+  const failure = isLargeValue(value) ? undefined : value;
+  return { id, workflow, state: stateOf(run), startedAt, endedAt: ended && run.lastAt, askedBy, rerunOf, failure };
+}
+
+export function deepRuns(rows: RowReader, after: number): DeepRunsPage {
+  const page: DeepRunsPage = { runs: [], newest: after };
+  let room = maxPageBytes;
+  let before = Number.MAX_SAFE_INTEGER;
+  for (let heads = 0; heads < maxPageHeads && room > 0; heads++) {
+    // The last row of each run is its head.
+    const [key, head] = rows.first(runRows, [], { after: [before], reverse: true }) ?? [];
+    if (key === undefined || key[0] <= after) break;
+    [before] = key;
+    page.newest = Math.max(page.newest, before);
+    const { origin, depth, workflow } = unpackRun(before, head as readonly Value[]);
+    if (origin === undefined || depth < leastDepth) continue;
+    page.runs.push({ origin, depth, workflow });
+    room -= Buffer.byteLength(origin + workflow);
+  }
+  return page;
+}
