@@ -109,6 +109,7 @@ it('starts, signals, approves and reads runs', async () => {
   });
   expect(await api.ok('workflows/input', { id })).toEqual({ input: 'News' });
   expect(await api.ok('workflows/steps', { id })).toHaveLength(3);
+  expect(await api.ok('workflows/tree', { id })).toMatchObject({ origin: id, runs: [{ id, level: 0 }] });
   expect((await api.ok('workflows/show', { id })).history.at(-1).what).toBe('ended');
   const again = await api.ok('workflows/rerun', { id, from: 2 });
   await api.ok('workflows/cancel', { id: again.id });
