@@ -212,6 +212,7 @@ const runInTree = named(
   'RunInTree',
   v.object({
     ...v.pick(v.object(runFields), ['id', 'workflow', 'state', 'startedAt', 'endedAt', 'askedBy', 'rerunOf']).entries,
+    agent: maybeText,
     level: whole,
     error: maybeText,
   }),

@@ -48,6 +48,33 @@ async function gateway(version: Version, mesh: today.Mesh): Promise<string> {
 
 const each = it.each<Version>(['present', 'released']);
 
+it.each([undefined, 'old'])('a chain passes through a released host in the home %s', async (home) => {
+  const present = await start('present', { validators: 1 });
+  await present.workflows.list();
+  const released = await start('released', { validators: 1, home, bootstrap: [addressOf(present)] });
+  await meet(present, released);
+  const definitionIn = (version: Version) =>
+    versions[version].defineAgent({
+      name: 'far',
+      home: home && 'byKey',
+      actions: { work: ({ flow }) => flow.child('chore') },
+    });
+  released.workflows.define('chore', () => 1);
+  released.agents.host(definitionIn('released'));
+  const far = definitionIn('present');
+  const code = async (flow: today.MeshFlow) => [
+    await flow.call(far, 'old/a').work(),
+    await flow.step('call', () => present.agents.get(far, 'old/a').work()),
+    await flow.child('chore'),
+  ];
+  const run = await present.workflows.define('boss', code, { chain: { maxCalls: 9 } }).start();
+  expect(await run.result()).toEqual([1, 1, 1]);
+  await present.workflows.stopChain(run.id);
+  const { runs } = await present.workflows.tree(run.id);
+  expect(runs.map(({ workflow }) => workflow)).toEqual(home ? ['boss', 'chore'] : ['boss', 'far.work', 'chore']);
+  expect(await released.workflows.get(runs[1].id).status()).toMatchObject({ state: 'done' });
+});
+
 each('large messages, extended values and streams in lanes reach the %s node, and return', async (version) => {
   const { host, caller } = await mixed(version);
   const allOpen = Promise.withResolvers<void>();

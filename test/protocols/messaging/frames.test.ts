@@ -56,6 +56,25 @@ describe('frames', () => {
     );
   });
 
+  test('a request carries its chain, and no part of one passes for a frame', () => {
+    const most = fc.option(fc.integer({ min: 1 }), { nil: undefined });
+    const chains = fc.record({
+      origin: name,
+      askedBy: name,
+      since: fc.maxSafeNat(),
+      depth: fc.nat(),
+      maxDepth: most,
+      maxCalls: most,
+    });
+    fc.assert(
+      fc.property(name, header, chains, fc.nat(), (agent, h, chain, cut) => {
+        const bytes = encodeRequest(1, 1, agent, h, 1, 'm', limit, chain);
+        expect(decodeFrame(bytes)).toMatchObject({ agent, ...h, chain, message: 'm' });
+        expect(decodeFrame(bytes.subarray(0, cut % bytes.length))).toBeUndefined();
+      }),
+    );
+  });
+
   test('replies and errors carry the head', () => {
     fc.assert(
       fc.property(id, head, message, (i, h, value) => {

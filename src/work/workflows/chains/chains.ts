@@ -45,6 +45,8 @@ export interface RunTree {
 export interface RunInTree {
   readonly id: string;
   readonly workflow: string;
+  /** The agent, if the run is a durable call. */
+  readonly agent: string | undefined;
   readonly state: 'waiting' | 'running' | 'paused' | 'stuck' | 'undoing' | 'done' | 'failed' | 'cancelled';
   /** Milliseconds since 1970. */
   readonly startedAt: number;

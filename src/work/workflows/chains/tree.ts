@@ -33,12 +33,12 @@ export function arrange(members: readonly ChainMember[], wanted: Wanted): Pick<R
 }
 
 function inTree(
-  { failure, endedAt, askedBy, rerunOf, ...run }: ChainMember,
+  { failure, agent, endedAt, askedBy, rerunOf, ...run }: ChainMember,
   level: number,
   { isVisible }: Wanted,
 ): RunInTree {
   const ifVisible = (id: string | undefined): string | undefined =>
     id !== undefined && isVisible(id) ? id : undefined;
   const error = failure && failureIn(failure).message.slice(0, maxErrorLength).toWellFormed();
-  return { ...run, endedAt, level, askedBy: ifVisible(askedBy), rerunOf: ifVisible(rerunOf), error };
+  return { ...run, agent, endedAt, level, askedBy: ifVisible(askedBy), rerunOf: ifVisible(rerunOf), error };
 }

@@ -19,6 +19,7 @@ export const chainPage = v.object({
     v.object({
       id: v.string(),
       workflow: v.string(),
+      agent: maybeText,
       state: v.picklist(states),
       startedAt: v.number(),
       endedAt: v.optional(v.number()),
@@ -72,10 +73,20 @@ export function pageOfChain(rows: RowReader, query: JournalQuery & { kind: 'jour
 }
 
 function memberOf(rows: RowReader, run: Run): ChainMember {
-  const { id, workflow, startedAt, askedBy, rerunOf, ended } = run;
+  const { id, workflow, agent, startedAt, askedBy, rerunOf, ended } = run;
   const value = ended === 'failed' ? entryAt(rows, run, run.length - 1).value : undefined;
   const failure = isLargeValue(value) ? undefined : value;
-  return { id, workflow, state: stateOf(run), startedAt, endedAt: ended && run.lastAt, askedBy, rerunOf, failure };
+  return {
+    id,
+    workflow,
+    agent,
+    state: stateOf(run),
+    startedAt,
+    endedAt: ended && run.lastAt,
+    askedBy,
+    rerunOf,
+    failure,
+  };
 }
 
 export function deepRuns(rows: RowReader, after: number): DeepRunsPage {

@@ -6,6 +6,7 @@
 import { runIdOf } from '../../../base/access/owned-ids.ts';
 import { backoffDelay } from '../../../base/runtime/backoff.ts';
 import { isOfEndedWork } from '../../ended-work.ts';
+import { chainOf, isStopped } from './chains.ts';
 import { longestBackoffMs, type Retry } from './commands.ts';
 import type { Change } from './rows/change.ts';
 import { isOwed, type Run } from './rows/run.ts';
@@ -15,7 +16,7 @@ import { rerun } from './starts.ts';
 export function retryMessage(change: Change, failed: Run, { retries, backoffMs, reused }: Retry): void {
   const { id, number, agent = '', workflow, subject, sender, retried, starter } = failed;
   if (failed.ended !== 'failed' || !isOwed(failed) || retried >= retries) return;
-  if (isOfEndedWork(change.context, subject, sender?.since)) return;
+  if (isOfEndedWork(change.context, subject, sender?.since) || isStopped(change.rows, chainOf(failed))) return;
   const as = `${runIdOf(agent, workflow.slice(agent.indexOf('/') + 1), `retry-${number}`)}~m`;
   const dueDate = change.date + backoffDelay(retried, backoffMs, Math.max(backoffMs, longestBackoffMs));
   const command = { kind: 'journal.rerun', id, as, reused, generated: true } as const;
