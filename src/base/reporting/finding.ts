@@ -31,6 +31,8 @@ export interface Finding {
    * `failures` names runs that have failed on this node in the last five minutes, apart from routine refusals. `retries`
    * names a step that has been failing for a minute. Validators have `backlog` while a queue of runs keeps growing.
    *
+   * `pauses`, on validators, names a kind or agent that is paused. The node stays ready.
+   *
    * `load` says that hundreds of new durable calls have been waiting for seconds. The node stays ready.
    *
    * The validators of a home that sends messages to others have `channels` (a message has waited for 30 s) and `losses`

@@ -40,6 +40,7 @@ async function mail(code: (step: Step, flow: MeshFlow, item: number) => unknown)
     },
   });
   host.agents.host(box);
+  await mesh.agents.get(box, 'a').items();
   const outcome = async (afterMs = 20_000) => {
     await sim.advance(afterMs);
     const owed = (await mesh.workflows.list({ owed: true })).length;
