@@ -6,3 +6,4 @@ export type { Dashboard, DashboardHandlerOptions, DashboardOptions } from './int
 export { dashboardHandler, serveDashboard } from './integrations/dashboard/serve.ts';
 export { httpHandler } from './integrations/http/handler.ts';
 export type { HttpOptions } from './integrations/http/options.ts';
+export { type MetricsHandler, metricsHandler } from './integrations/web/metrics.ts';

@@ -294,3 +294,21 @@ async def test_a_request_outside_of_a_step_is_refused_before_it_is_sent(mesh, na
         with pytest.raises(quorate.WorkflowFailedError, match="outside of a step"):
             await (await mesh.workflows.start(name)).result()
     assert await mesh.map(name).get("key") is None
+
+
+async def test_runs_have_the_release_of_their_worker_and_one_error_takes_few_lines(mesh, name, caplog, monkeypatch):
+    @mesh.workflow(name)
+    async def bill(flow, order):
+        raise ValueError(f"503 for order {order}")
+
+    with pytest.raises(quorate.InvalidArgumentError, match="release"):
+        await mesh.serve(release="two words")
+    monkeypatch.setenv("QUORATE_RELEASE", "py-7")
+    async with mesh.serving():
+        for order in range(6):
+            with pytest.raises(quorate.WorkflowFailedError):
+                await result(mesh, await start(mesh, name, order))
+    counted = await mesh.request("workflows/count", where=f"workflow={name}", by=["release", "error"])
+    [group] = counted["groups"]
+    assert (group["values"], group["count"]) == ({"release": "py-7", "error": "ValueError: 503 for order #"}, 6)
+    assert caplog.text.count("has failed") == 3

@@ -46,6 +46,8 @@ export interface RunControl {
   abandon(): Promise<void>;
   /** Makes a message stuck, because the code does not take its input. Returns false if the run is not a message. */
   refuseInput(why: string): boolean;
+  /** Names the release of the client's code, which replaces that of the node. */
+  setRelease(release: string): void;
   /** The first recorded call that the code has not made. Before it may be steps that had not been noted yet. */
   readonly nextRecorded: { readonly name: string; readonly isAfterGap: boolean } | undefined;
   /** Returns the recorded calls that the code has not made, up to the first one named `last`. They then count as made. */

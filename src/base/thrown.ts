@@ -14,7 +14,8 @@ import { copyFields, cutText, type Fields, fieldOf, gap, isPlain } from './throw
  * - **Class.** Built-in classes, `QuorateError` and `NonRetryableError` are kept. To recognise your own classes,
  *   compare `name` or `code`.
  * - **Stack.** The stack stays in the log of the node that ran the code. A `TypeError`, `ReferenceError`, `RangeError`
- *   or `SyntaxError` is logged as a warning. To see other errors, set `logLevel: 'debug'`.
+ *   or `SyntaxError` is logged as a warning, and so is the error of a run that nobody awaits or that keeps failing. To
+ *   see other errors, set `logLevel: 'debug'`.
  * - **Fields.** Plain data is kept. Functions and class instances, such as sockets and `Headers`, are left out.
  * - **Credentials.** A field whose name ends in `authorization`, `cookie`, `password`, `secret`, `token`, `apiKey` or
  *   similar becomes `…`, at any depth. So do such values in a field's URL, form or JSON text. **Error messages are not

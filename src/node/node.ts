@@ -7,7 +7,8 @@ import { QuorateError, stopped } from '../base/errors.ts';
 import { endOfId, type NodeId } from '../base/identity/node-id.ts';
 import type { RunForPeer } from '../base/links/operations.ts';
 import type { LoadControl } from '../base/load/load-control.ts';
-import type { NodeHealth } from '../base/reporting/finding.ts';
+import { type Survey, survey } from '../base/reporting/activity.ts';
+import type { Finding, NodeHealth } from '../base/reporting/finding.ts';
 import { Log } from '../base/reporting/log.ts';
 import type { Clock, Rng } from '../base/runtime/clock.ts';
 import { Emitter } from '../base/runtime/emitter.ts';
@@ -118,6 +119,7 @@ export class Node<Custom> {
     const assembly: Assembly<Custom> = {
       load: this.#load,
       operations: () => this.#loadOperations(),
+      checkHealth: () => this.#checkHealth(),
       suspects: new Suspects(this.#faultBoundary.clockOf('node')),
       options: { ...this.#options, logger: this.#log.of('node') },
       version,
@@ -145,7 +147,12 @@ export class Node<Custom> {
       if (telemetry !== undefined)
         this.#lifecycle.add(
           'telemetry',
-          telemetry.observe(() => ({ ...this.status(), health: this.health(), homes: this.homes.list() })),
+          telemetry.observe(() => ({
+            ...this.status(),
+            health: this.health(),
+            homes: this.homes.list(),
+            runs: this.#running.runReadings?.(),
+          })),
         );
       signal?.throwIfAborted();
     } catch (error) {
@@ -239,6 +246,10 @@ export class Node<Custom> {
     return this.#running.infrastructure;
   }
 
+  get [survey](): Survey {
+    return this.#running.survey;
+  }
+
   get libp2p(): MeshLibp2p {
     const { libp2p } = this.#running;
     if (libp2p !== undefined) return libp2p;
@@ -294,7 +305,7 @@ export class Node<Custom> {
 
   status(): MeshStatus {
     const parts = this.#running;
-    const { name, zone, home } = parts.membership.get(parts.id) as Member;
+    const { name, zone, home, release } = parts.membership.get(parts.id) as Member;
     const members: Record<MemberState, number> = { alive: 0, suspect: 0, unreachable: 0, removed: 0, left: 0 };
     for (const member of parts.membership.members()) members[member.state] += 1;
     const links = parts.links.status();
@@ -313,6 +324,7 @@ export class Node<Custom> {
       ...(parts.persistence && { persistence: parts.persistence() }),
       discoverable: parts.discoverable ?? false,
       version,
+      ...(release !== undefined && { release }),
       startedAt: this.#startedAt,
       addresses: parts.addresses(),
       peers: parts.peers(),
@@ -343,6 +355,13 @@ export class Node<Custom> {
   health(): NodeHealth {
     this.#health ??= this.#watchHealth();
     return this.#health.now();
+  }
+
+  /** A question from another node starts no periodic checks, which would keep an idle device busy. */
+  async #checkHealth(): Promise<readonly Finding[]> {
+    if (this.#parts === undefined)
+      throw new QuorateError('NOT_DELIVERED', 'This node is starting.', { reason: 'unreachable' });
+    return this.#health?.now().findings ?? this.#watchHealth().once();
   }
 
   #watchHealth(): HealthWatch {

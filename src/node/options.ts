@@ -124,6 +124,12 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    * @defaultValue `'all'`
    */
   readonly replicate?: 'all' | 'zone';
+  /**
+   * The version of your application, such as `v42` or the hash of a commit: 1 to 64 characters of
+   * `a-z A-Z 0-9 . _ - + @ : /`. It labels this node, and the runs that its code works on.
+   * @defaultValue the value of `QUORATE_RELEASE`
+   */
+  readonly release?: string | undefined;
   /** Labels that describe the purpose of this node, such as `gpu`. All members can see them. */
   readonly roles?: readonly string[];
   /** The free resources of this node, such as `{ cpu: 8, memoryMB: 4096 }`. All members can see them. */
@@ -473,6 +479,7 @@ export interface ResolvedOptions<Custom = Record<string, Value>> {
   readonly home: string | undefined;
   readonly mirrorAccess?: boolean | undefined;
   readonly replicate: 'all' | 'zone';
+  readonly release?: string | undefined;
   readonly roles: readonly string[];
   readonly capacity: Readonly<Record<string, number>>;
   readonly measureCapacity: boolean;

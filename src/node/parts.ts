@@ -8,6 +8,7 @@ import { QuorateError } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import type { RunForPeer } from '../base/links/operations.ts';
 import type { LoadControl } from '../base/load/load-control.ts';
+import type { Survey } from '../base/reporting/activity.ts';
 import type { ChannelStatus } from '../base/reporting/channel-status.ts';
 import type { Finding } from '../base/reporting/finding.ts';
 import type { Log } from '../base/reporting/log.ts';
@@ -37,7 +38,7 @@ import type { Workflows } from '../work/workflows/workflows.ts';
 import type { MeshHomes } from './health/mesh-homes.ts';
 import type { FeedStatus, MeshStatus, PeerStatus } from './health/status.ts';
 import type { ResolvedOptions } from './options.ts';
-import type { NodeTelemetry } from './telemetry/figures.ts';
+import type { NodeTelemetry, RunReadings } from './telemetry/figures.ts';
 
 /** The events of `mesh.on`. */
 export interface MeshEvents {
@@ -150,6 +151,9 @@ export interface MeshParts<Custom> extends PlatformReport {
   readonly agents: Agents & { drain(): Promise<void> };
   /** Returns the problems that the services report. */
   readonly findings: () => readonly Finding[];
+  readonly survey: Survey;
+  /** Returns undefined unless metrics are collected. */
+  readonly runReadings?: () => RunReadings | undefined;
   readonly workflows: Workflows;
   readonly rounds: FeatureMesh['rounds'];
   readonly schedules: Schedules;
@@ -180,6 +184,8 @@ export interface Assembly<Custom> {
   readonly linkTransport?: LinkTransport | undefined;
   /** Resolves with the operations that cross links. Throws `NOT_DELIVERED` until the node has started. */
   readonly operations: () => Promise<RunForPeer>;
+  /** Resolves with this node's findings, for another node. Rejects with `NOT_DELIVERED` until the node has started. */
+  readonly checkHealth: () => Promise<readonly Finding[]>;
   readonly events: Emitter<MeshEvents>;
   /** Called with the addresses once the network is listening, and awaited before any dial. */
   readonly onListening?: (addresses: readonly string[]) => Promise<void>;

@@ -8,6 +8,7 @@ import { current } from '../base/deprecated.ts';
 import { isNodeId, type NodeId } from '../base/identity/node-id.ts';
 import { hostName } from '../base/identity/node-name.ts';
 import { type Logger, logLevels, logParts } from '../base/reporting/log.ts';
+import { releaseSchema } from '../base/reporting/release.ts';
 import { optionReaders } from '../features/options.ts';
 import { leastQuotaBytes, mostQuotaBytes } from '../protocols/store/machine/quota.ts';
 import { defaultLogger, fullLogger, unfailing } from './default-logger.ts';
@@ -159,6 +160,7 @@ export const schema = v.object({
   ),
   zone: v.optional(label),
   home: v.optional(label),
+  release: v.optional(releaseSchema),
   mirrorAccess: v.optional(v.boolean('must be true or false')),
   replicate: v.optional(v.picklist(['all', 'zone'], "must be 'all' or 'zone'"), 'all'),
   roles: v.optional(v.pipe(v.array(label), v.maxLength(16, 'must have at most 16 entries')), []),
@@ -271,6 +273,9 @@ export function resolveOptions<Custom>(
   if (options?.measureCapacity && Object.keys({ ...options.capacity, cpu: 0, memoryMB: 0 }).length > maxCapacities) {
     fields['capacity'] ??= `must have at most ${maxCapacities} entries, including the measured cpu and memoryMB`;
   }
+  const release = options?.release ?? (env['QUORATE_RELEASE'] || undefined);
+  const [issue] = v.safeParse(schema.entries.release, release).issues ?? [];
+  if (issue !== undefined) fields['release'] ??= `comes from QUORATE_RELEASE, which ${issue.message}`;
   if (Object.keys(fields).length > 0) throw wrongOptions(fields);
   const {
     link: _,
@@ -299,6 +304,7 @@ export function resolveOptions<Custom>(
   return {
     ...rest,
     ...(link && { link }),
+    ...(release && { release }),
     name,
     zone,
     home: isHybrid ? zone : home,

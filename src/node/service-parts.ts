@@ -60,6 +60,7 @@ export interface Parts {
   readonly infrastructure: MeshInfrastructure;
   readonly operationsLog: OperationsLog;
   readonly streams: HomeStreams;
+  readonly reports: FlowServices['reports'];
   readonly deadlocks: Deadlocks;
   readonly runStoreOf: (home: Home) => RunStore & ReaderStore;
   readonly workflows: HomeWorkflows;

@@ -18,6 +18,7 @@ import { outboxDeliveryService, outboxService, receiptsService } from './wiring/
 import { policiesService } from './wiring/ownership.ts';
 import { pausesService } from './wiring/pauses.ts';
 import { entriesService, keptFeedsService, registryService } from './wiring/registry.ts';
+import { reportsService } from './wiring/reports.ts';
 import { schedulesService } from './wiring/schedules.ts';
 import { streamsService } from './wiring/streams.ts';
 import { stuckWorkService } from './wiring/stuck-work.ts';
@@ -44,6 +45,7 @@ const list = [
   announcementsService,
   operationsLogService,
   streamsService,
+  reportsService,
   workflowsService,
   standInsService,
   foldingService,

@@ -26,6 +26,7 @@ export type SimulatedNodeOptions = Pick<
   | 'home'
   | 'mirrorAccess'
   | 'replicate'
+  | 'release'
   | 'roles'
   | 'capacity'
   | 'metadata'
@@ -155,6 +156,7 @@ const nodeNames: OptionNames<SimulatedNodeOptions> = {
   home: true,
   mirrorAccess: true,
   replicate: true,
+  release: true,
   roles: true,
   capacity: true,
   metadata: true,

@@ -28,7 +28,7 @@ export interface ErrorGroup extends Pick<KindActivity, 'sort' | 'name'> {
   /** The latest run, and how long ago it failed. */
   readonly run: string;
   readonly agoMs: number;
-  /** False for routine refusals, of which health says nothing. */
+  /** False for routine refusals, of which health has said nothing during the series. */
   readonly isTrouble: boolean;
 }
 
@@ -56,6 +56,9 @@ export interface Survey {
   /** Resolves with the findings of all other nodes. */
   findings(signal?: AbortSignal): Promise<MeshFindings>;
 }
+
+/** Each node answers the methods of `Survey` for itself under this id. */
+export const surveyId = 'quorate\tsurvey';
 
 /** A mesh has its `Survey` under this key. */
 export const survey: unique symbol = Symbol.for('quorate.survey');

@@ -63,16 +63,17 @@ type Level = keyof Logger;
 /** Receives what the application's code threw, which travels on without its stack. `what` begins a sentence. */
 export type OnThrown = (thrown: unknown, what: string) => void;
 
-const mistakes = [TypeError, ReferenceError, RangeError, SyntaxError];
+export const isMistake = (thrown: unknown): boolean =>
+  isOneOf(thrown, TypeError, ReferenceError, RangeError, SyntaxError);
+
+export const loggedStack = (thrown: unknown): string | undefined => stackOf(thrown)?.slice(-maxLoggedBytes);
 
 /** Logs stacks. Most errors are thrown on purpose, so only those that point to a mistake in the code are warnings. */
 export const stacksTo =
   (logger: Logger): OnThrown =>
   (thrown, what) => {
-    const level = isOneOf(thrown, ...mistakes) ? 'warn' : 'debug';
-    logger[level](`${what} threw: ${messageOf(thrown).slice(0, maxLoggedBytes)}`, {
-      stack: stackOf(thrown)?.slice(-maxLoggedBytes),
-    });
+    const level = isMistake(thrown) ? 'warn' : 'debug';
+    logger[level](`${what} threw: ${messageOf(thrown).slice(0, maxLoggedBytes)}`, { stack: loggedStack(thrown) });
   };
 
 export class Log {

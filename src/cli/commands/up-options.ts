@@ -31,6 +31,7 @@ const levels: Kind<NonNullable<MeshOptions['logLevel']>> = {
 export const input = {
   mesh: option('--mesh <name>', 'the mesh to join; meshes with different names never merge (default: default)', text),
   name: option('--name <name>', 'the display name of this node (default: the host name and a number)', text),
+  release: option('--release <name>', 'the version of your application, e.g. v42 (or in QUORATE_RELEASE)', text),
   zone: option('--zone <zone>', 'where this node is, e.g. eu-west-1a', text),
   home: option('--home <name>', 'the region or shard whose agents this node runs and keeps', text),
   mirrorAccess: option('--mirror-access', "keep serving this home's clients while the root is down", flag),
@@ -181,7 +182,7 @@ function modeAndLinks(options: Options): Pick<MeshOptions, 'mode' | 'link' | 'ac
 /** Converts the flags to mesh options. Does not validate them, because `createMesh` does. */
 export function meshOptions(options: Options, logger: Logger, piped: string): MeshOptions {
   const { mesh, name, zone, replicate, dataDir, listen, announce: announced, relay, bootstrap, allow } = options;
-  const { home, validators, f, group, found, durable, trustChanges } = options;
+  const { home, release, validators, f, group, found, durable, trustChanges } = options;
   const coordination = {
     validators,
     f,
@@ -209,6 +210,6 @@ export function meshOptions(options: Options, logger: Logger, piped: string): Me
     ...(options.mirrorAccess && { mirrorAccess: true }),
     ...(Object.keys(archive).length > 0 && { archive }),
     ...keyIn(options.encryptionKeyFile),
-    ...given({ ...chosen, discover, networkKey, coordination: given(coordination) }),
+    ...given({ ...chosen, release, discover, networkKey, coordination: given(coordination) }),
   } as MeshOptions;
 }

@@ -11,7 +11,7 @@ import type { ControlServer } from '../../control/server.ts';
 import type { Shell } from '../../control/shell/terminal.ts';
 import type { CallContext, Logger, Mesh, MeshOptions } from '../../index.ts';
 import type { Own, ToolServer } from '../../integrations/mcp/serve.ts';
-import type { Measured } from '../../integrations/web/metrics.ts';
+import type { MetricsHandler } from '../../integrations/web/metrics.ts';
 import { type Mount, type MountServer, serveMounts } from '../../integrations/web/mounts.ts';
 import { type CommandContext, command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
@@ -80,7 +80,7 @@ async function run(options: Options, { terminal, json, ...context }: CommandCont
   const modules = await Promise.all((options.load ?? []).map(load));
   const piped = await pipedSecret(options, { terminal, interrupted });
   const settings = meshOptions(options, logger, piped);
-  const measured = options.metrics && (await import('../../integrations/web/metrics.ts')).measured();
+  const measured = options.metrics && (await import('../../integrations/web/metrics.ts')).metricsHandler();
   const machines = modules.flatMap((module) => module.machines ?? []);
   const coordination = { ...settings.coordination, machines };
   const { bootstrap = [] } = settings;
@@ -157,14 +157,14 @@ function whileLoading({ alive, findings }: NodeHealth): NodeHealth {
 async function mountsOf(
   options: Options,
   mesh: Mesh,
-  measured: Measured | undefined,
+  measured: MetricsHandler | undefined,
   logger: Logger,
   piped: string,
 ): Promise<Mount[]> {
   const { health, metrics, dashboard, dashboardChanges = false, bootstrap } = options;
   const mounts: Mount[] = [];
   if (health !== undefined) mounts.push({ at: health, routes: {} });
-  if (metrics !== undefined) mounts.push({ at: metrics, routes: { ...measured?.routes } });
+  if (metrics && measured) mounts.push({ at: metrics, routes: { '/metrics': { answer: measured } } });
   if (dashboard !== undefined) {
     const { dashboardMount } = await import('../../integrations/dashboard/mount.ts');
     mounts.push(dashboardMount(dashboard, mesh, { started: given({ bootstrap }), changes: dashboardChanges }));

@@ -1,11 +1,13 @@
-/** The checks that run inside a node. `quorate doctor` adds those that must run outside it. */
+/** The checks that run inside a node, and the findings of all others. `quorate doctor` adds those that must run outside it. */
 import { messageOf } from '../../base/errors.ts';
 import { deploys, deploysOf } from '../../base/forwarding.ts';
+import { surveyOf } from '../../base/reporting/activity.ts';
 import { type Finding, ok, warn } from '../../base/reporting/finding.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { lacksRoot } from '../default-home.ts';
 import { diagnose } from '../diagnosis/diagnosis.ts';
 import { checkHomes } from '../diagnosis/homes.ts';
+import { ofOtherNodes } from '../diagnosis/other-nodes.ts';
 import { readStorage } from '../diagnosis/storage.ts';
 import { operation } from '../operation.ts';
 import { Absence } from '../overview/absence.ts';
@@ -25,19 +27,26 @@ export const doctor = operation({
     if (mesh.status().state !== 'running') return [...mesh.health().findings];
     await mesh.infrastructure.limits(); // Refreshes the totals of the limits.
     const storage = await readStorage(mesh, { timeoutMs: 2_000, signal });
-    const findings = await diagnose(mesh, facts, signal);
+    const [findings, { nodes, silent }] = await Promise.all([
+      diagnose(mesh, facts, signal),
+      surveyOf(mesh).findings(signal),
+    ]);
     const others = storage.filter(({ check }) => !findings.some((known) => known.check === check));
     const work = await checkWork(mesh, signal);
     // The finding of health names one of the runs. It adds nothing if the work was read.
     const isCovered = ({ check, advice = '' }: Finding): boolean =>
       /^(zone |home )?runs$/.test(check) && work.some(({ found }) => found.includes(advice));
-    return [
-      ...findings.filter((finding) => !isCovered(finding) && !['homes', 'offline'].includes(finding.check)),
+    const isWanted = (finding: Finding): boolean =>
+      !isCovered(finding) && !['homes', 'offline'].includes(finding.check);
+    const own = [
+      ...findings.filter(isWanted),
       ...checkHomes(mesh),
       ...others,
       ...work,
       ...(await checkDeployedCode(mesh, signal)),
     ];
+    const theirs = nodes.map((one) => ({ ...one, findings: one.findings.filter(isWanted) }));
+    return [...own, ...ofOtherNodes({ nodes: theirs, silent }, own, (node) => mesh.membership.nameOf(node))];
   },
 });
 

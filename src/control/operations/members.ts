@@ -52,19 +52,24 @@ export const endMember = operation({
 
 function describeMembers(all: readonly Member[], { self, nameOf }: Reader): string {
   const now = Date.now();
+  const ifReleases = (cell: string): string[] => (all.some(({ release }) => release !== undefined) ? [cell] : []);
   const rows = all.map((member) => [
     nameOf(member.id),
     paintState(member.state),
     ago(member.since, now),
     member.zone,
     member.id === self ? 'this node' : milliseconds(member.rttMs),
+    ...ifReleases(member.release ?? '–'),
     member.version,
     member.commit ?? '–',
     member.formats === undefined ? '–' : describeFormats(member.formats),
     member.addresses.map((address) => place(address, nameOf)).join(' ') || '–',
   ]);
   const alive = all.filter(({ state }) => state === 'alive').length;
-  const drawn = table(['NODE', 'STATE', 'FOR', 'ZONE', 'RTT', 'VERSION', 'COMMIT', 'FORMATS', 'ADDRESSES'], rows);
+  const drawn = table(
+    ['NODE', 'STATE', 'FOR', 'ZONE', 'RTT', ...ifReleases('RELEASE'), 'VERSION', 'COMMIT', 'FORMATS', 'ADDRESSES'],
+    rows,
+  );
   return `${drawn}${paint.dim(`${all.length} known, ${alive} alive. Whole ids: --json. Accusations: --why <node>.`)}\n`;
 }
 

@@ -4,9 +4,10 @@ import { randomUUID } from 'node:crypto';
 import * as v from 'valibot';
 import type { Need } from '../../base/access/access.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { releaseSchema } from '../../base/reporting/release.ts';
 import { needToServe } from '../../base/served-calls.ts';
 import { fairnessOf } from '../access/fairness.ts';
-import { argument, json, type Kind, parseJson, text } from '../field.ts';
+import { argument, json, type Kind, option, parseJson, text } from '../field.ts';
 import { refuseInternal } from '../internal-names.ts';
 import { type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
@@ -33,16 +34,22 @@ const open = operation({
     help: '`serve` on the offered `agents` and `workflows`, and `work` on `tasks` for the offered queues',
     needs: ({ offers }) => needsOf(offers),
   },
-  input: { offers: argument('<offers>', 'what this client serves', manifestList) },
+  input: {
+    offers: argument('<offers>', 'what this client serves', manifestList),
+    release: option('--release <name>', "the version of this client's code, which labels its runs", {
+      ...text,
+      schema: releaseSchema,
+    }),
+  },
   reply: v.object({ session: v.optional(replies.text), messages: v.array(replies.value) }),
   isEndless: true,
   repeatable: (input) => input,
   check: ({ offers }) => refuseInternal({ offers: needsOf(offers).map(({ name }) => name) }),
-  async *run(mesh, { offers }, { client, signal }) {
+  async *run(mesh, { offers, release }, { client, signal }) {
     // It begins with a type, so that `send` has a verb to check.
     const id = `${offers[0]?.type}.${randomUUID()}`;
     const key = keyOf(mesh.id, client?.subject, id);
-    const session = new ServingSession(mesh, new Worker(client, declaredCallsOf(mesh)));
+    const session = new ServingSession(mesh, new Worker(client, declaredCallsOf(mesh), release));
     const unmark = client && fairnessOf(mesh).markAsWorker(client);
     // At once, also while the stream waits for its reader.
     const end = (): void => {

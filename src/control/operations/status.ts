@@ -66,6 +66,7 @@ function describe(found: Status, reader: Reader): string {
     row('mesh', `${mesh}${mode === 'local' ? ' (one process, no network)' : ''}, zone ${zone}`),
     ...(found.meshId === undefined ? [] : [row('mesh id', found.meshId)]),
     row('running', `for ${ago(startedAt, Date.now())}, quorate ${version}`),
+    ...(found.release === undefined ? [] : [row('release', found.release)]),
     ...describeHealth(found.health),
     ...addresses.map((address) => row('address', address)),
     row('members', states.map(([state, count]) => `${count} ${state}`).join(', ')),

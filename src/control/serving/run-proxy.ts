@@ -59,6 +59,7 @@ class RunProxy {
     this.#control = control;
     this.#worker = worker;
     this.#target = target;
+    if (worker.release !== undefined) control.setRelease(worker.release);
     const { id: run, subject, version, now, token } = flow;
     const { patches, callsAhead: ahead } = control.client;
     const start = {

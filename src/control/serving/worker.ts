@@ -46,6 +46,7 @@ export class Worker {
   client: Principal | undefined;
   /** The calls that the runs of this client can make. */
   readonly declared: readonly Declared[];
+  readonly release: string | undefined;
   isLost = false;
   /** Runs before a task or step is cancelled. */
   beforeCancel: (() => void) | undefined;
@@ -54,7 +55,8 @@ export class Worker {
   #lastId = 0;
   readonly #changed = new Condition();
 
-  constructor(client: Principal | undefined, declared: readonly Declared[]) {
+  constructor(client: Principal | undefined, declared: readonly Declared[], release?: string) {
+    this.release = release;
     this.declared = declared;
     this.client = client;
   }

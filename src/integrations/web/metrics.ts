@@ -2,18 +2,27 @@
 import * as api from '@opentelemetry/api';
 import type { OpenTelemetryApi } from '../../index.ts';
 import { PrometheusMeter } from './prometheus-meter.ts';
-import type { WebOptions } from './server.ts';
 
 /** The response is cached for this long, because the endpoint is public and has no rate limit. */
 const freshMs = 1_000;
 
-export interface Measured {
+/** A `fetch` handler that answers every request with the metrics. */
+export interface MetricsHandler {
+  (request?: Request): Promise<Response>;
   /** The value for the mesh's `telemetry` option. */
   readonly telemetry: OpenTelemetryApi;
-  readonly routes: WebOptions['routes'];
 }
 
-export function measured(): Measured {
+/**
+ * Serves the metrics of a node to Prometheus, without an OpenTelemetry SDK. It checks no token, so keep it off the
+ * public internet.
+ *
+ * @example
+ * const metrics = metricsHandler();
+ * const mesh = await createMesh({ telemetry: metrics.telemetry });
+ * const response = await metrics();
+ */
+export function metricsHandler(): MetricsHandler {
   const meter = new PrometheusMeter();
   observeProcess(meter);
   const metrics = { getMeter: () => meter };
@@ -26,7 +35,7 @@ export function measured(): Measured {
     const body = ReadableStream.from([await last.bytes]);
     return new Response(body, { headers: { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' } });
   };
-  return { telemetry: { ...api, metrics }, routes: { '/metrics': { answer } } };
+  return Object.assign(answer, { telemetry: { ...api, metrics } });
 }
 
 /** Adds process metrics under the standard Prometheus names, so that generic dashboards work. */

@@ -55,7 +55,7 @@ const beginsAfterMs = 3_000;
 const endsAfterMs = 5_000;
 /** The checks whose findings are reported at once. */
 const neverTransient =
-  /^(zone |home )?(stopping|storage|retention|idempotency|documents|damage|disks|writer|runs|messages|bans|identity|deadlocks|wakes|channels|losses|equivocation|load)$/;
+  /^(zone |home )?(stopping|storage|retention|idempotency|documents|damage|disks|writer|runs|messages|bans|identity|deadlocks|failures|retries|backlog|wakes|channels|losses|equivocation|load)$/;
 /** The number of recent timers whose median lateness is checked. */
 const looks = 5;
 /** A disk that misses this many checks has stalled. The feed journal allows a write the same time. */
@@ -280,6 +280,13 @@ export class HealthWatch {
       findings,
       ...(channels.length > 0 && { channels }),
     };
+  }
+
+  /** Resolves with the problems of this moment. It starts no periodic checks, and emits no event. */
+  async once(): Promise<Finding[]> {
+    const { clock, facts, lookAtDisk } = this.#parts;
+    const disk = await lookAtDisk?.();
+    return [...symptoms({ ...facts(), disk, now: clock.wallNow() }, 0, () => undefined)];
   }
 
   stop(): void {

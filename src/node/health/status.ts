@@ -58,6 +58,8 @@ export interface MeshStatus {
   readonly discoverable: boolean;
   /** Version of the quorate package. */
   readonly version: string;
+  /** The option `release`: the version of the application. */
+  readonly release?: string;
   /** The wall-clock time of the start, in milliseconds since 1970. */
   readonly startedAt: number;
   /** Multiaddrs that other nodes can use as `bootstrap`. */

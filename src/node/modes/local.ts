@@ -26,6 +26,7 @@ export function localPlatform<Custom>(assembly: Assembly<Custom>): Platform<Cust
     capacity: options.capacity,
     version: assembly.version,
     ...(assembly.commit !== undefined && { commit: assembly.commit }),
+    ...(options.release && { release: options.release }),
     formats,
     incarnation: 0,
     startedAt: clock.wallNow(),

@@ -26,14 +26,17 @@ export interface Figure {
 export interface Now extends MeshStatus {
   readonly health: NodeHealth;
   readonly homes: readonly HomeStatus[];
+  readonly runs?: RunReadings | undefined;
 }
+
+export type RunReadings = Readonly<Record<'ended' | 'open' | 'waiting' | 'queued' | 'retrying', readonly Reading[]>>;
 
 /** A node's telemetry sink. It uses no OpenTelemetry types, because users may not have them installed. */
 export interface NodeTelemetry extends Telemetry {
   /** A `Meter` for metrics that are not in the table. */
   readonly meter: object | undefined;
   /** Records a duration that has no span. */
-  record(metric: string, ms: number): void;
+  record(metric: string, ms: number, labels?: Facts): void;
   /** Calls `look` whenever metrics are collected. Returns a function that unsubscribes. */
   observe(look: () => Now): () => void;
 }
@@ -101,6 +104,9 @@ const ofChannels = (name: string, unit: Figure['unit'], description: string, of:
  * Counters and gauges have the label `quorate.node`, which names the node that measured them. Durations have the labels
  * of OpenTelemetry's conventions: `rpc.method`, `messaging.destination.name`, and `error.type` after a failure.
  *
+ * The metrics of runs have `quorate.kind` for an agent's runs, and `quorate.workflow` for others. Those of ended runs
+ * add `quorate.action`. Every validator of a `quorate.home` reports its open and waiting runs, so take their maximum.
+ *
  * A gauge can lose its value, for example when a peer disconnects or the node stops. `/metrics` then leaves the series
  * out. The OpenTelemetry SDK repeats the last value instead, unless its reader uses delta temporality for gauges.
  * `quorate.ready` and `quorate.findings` drop to 0 there, so they are safe to alert on. If edge sites are often
@@ -116,6 +122,26 @@ export const figures: readonly Figure[] = [
   ),
   histogram('messaging.process.duration', 'How long workers of this node took to process tasks, by queue'),
   histogram('quorate.step.duration', 'How long each attempt of a workflow step took on this node'),
+
+  // Runs
+  counter(
+    'quorate.runs.ended',
+    '{run}',
+    'Runs that this node has ended, by `quorate.outcome` (done, failed or cancelled), `error.type` and `quorate.release`',
+    ({ runs }) => runs?.ended,
+  ),
+  histogram('quorate.run.wait', 'How long those runs had waited for their turn'),
+  histogram('quorate.run.duration', 'How long they took from then on, including sleeps and retries'),
+  endingAtZero(gauge('quorate.runs.open', '{run}', 'Runs that have not ended', ({ runs }) => runs?.open)),
+  endingAtZero(
+    gauge('quorate.runs.waiting', '{run}', 'Runs that wait for a node or for their agent', ({ runs }) => runs?.waiting),
+  ),
+  endingAtZero(
+    gauge('quorate.runs.queued', '{run}', 'Runs of this node that wait for a slot', ({ runs }) => runs?.queued),
+  ),
+  endingAtZero(
+    gauge('quorate.runs.retrying', '{run}', 'Runs of this node that retry a step', ({ runs }) => runs?.retrying),
+  ),
 
   // Health and network
   endingAtZero(

@@ -68,8 +68,8 @@ class OpenTelemetry implements NodeTelemetry {
     return new TracedActivity(this.#api, work, parent, this.#spanFor(work, parent), this.#durations);
   }
 
-  record(metric: string, ms: number): void {
-    this.#durations.get(metric)?.record(ms / 1_000);
+  record(metric: string, ms: number, labels?: Facts): void {
+    this.#durations.get(metric)?.record(ms / 1_000, labels);
   }
 
   observe(look: () => Now): () => void {

@@ -39,6 +39,7 @@ export function makeMembership<Custom>(
         capacity: options.capacity,
         version,
         ...(commit && { commit }),
+        ...(options.release && { release: options.release }),
         formats,
       },
       logger: options.logger,

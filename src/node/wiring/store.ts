@@ -48,6 +48,7 @@ export function storeFor<Custom>(
     self: identity.id,
     epoch,
     zone: options.zone,
+    release: options.release,
     client,
     sessions: new Sessions({ client, clock, rng, onError }),
     clock,

@@ -78,11 +78,16 @@ export const workflowsService = defineService({
   logsAs: 'coordination',
   reducers: () => [createJournal()],
   guards,
-  start({ options }, parts: Needs<'homes' | 'links' | 'registry' | 'messaging' | 'entries' | 'observe'>, later) {
-    const { homes, links, registry, messaging, entries, observe } = parts;
+  start(
+    { options },
+    parts: Needs<'homes' | 'links' | 'registry' | 'messaging' | 'entries' | 'observe' | 'reports'>,
+    later,
+  ) {
+    const { homes, links, registry, messaging, entries, observe, reports } = parts;
     const deadlocks = new Deadlocks(homes, { registry, messaging }, waitKinds);
     const services: FlowServices = {
       holdUps: new HoldUps(homes.root.store.clock),
+      reports,
       homes,
       links,
       deadlocks,

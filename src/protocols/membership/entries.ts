@@ -10,6 +10,7 @@
 
 import * as v from 'valibot';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
+import { releaseSchema } from '../../base/reporting/release.ts';
 import type { Value } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import { isPlainObject } from '../../crdt/registry/record.ts';
@@ -53,6 +54,7 @@ const selfSchema = v.object({
   ),
   version: v.pipe(v.string(), v.maxLength(entryLimits.versionLength)),
   commit: v.exactOptional(label),
+  release: v.exactOptional(releaseSchema),
   formats: v.exactOptional(v.object({ wire: count, state: count })),
   unready: v.exactOptional(
     v.pipe(v.array(v.pipe(v.string(), v.regex(/^[\w -]{1,32}$/))), v.maxLength(entryLimits.unreadyChecks)),

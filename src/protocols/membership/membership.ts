@@ -32,6 +32,8 @@ export interface MemberInfo {
   readonly version: string;
   /** The commit of that package, with `-dirty` if its sources were changed. Absent if the node does not know it. */
   readonly commit?: string;
+  /** The version of the application, if the node has the option `release`. */
+  readonly release?: string;
   /** The newest versions that the node knows of the wire protocol and of the agreed state, if it announces them. */
   readonly formats?: { readonly wire: number; readonly state: number };
   /**

@@ -18,6 +18,7 @@ import type { Runtime } from '../../base/runtime/runtime.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
+import { kindOfId } from '../../crdt/registry/record.ts';
 import type { MailboxProgress } from './agent-queues.ts';
 import type { CallAllOptions, CallOptions, CastAllOptions, CastOptions, StreamOptions } from './call-options.ts';
 import type { CallPolicy } from './call-policy.ts';
@@ -253,8 +254,12 @@ export class LocalMessaging implements Messaging {
     return scoped;
   }
 
-  readonly #kindOf = (agent: AgentId): string | undefined =>
-    this.stopped ? undefined : this.registry.lookup(agent)?.kind;
+  /** A sleeping agent is not in the registry. Any other id may begin with a user's text, which suits no label. */
+  readonly #kindOf = (agent: AgentId): string | undefined => {
+    if (this.stopped) return undefined;
+    const maySleep = this.router.sendQueues.waker?.known.mayWake(agent);
+    return this.registry.lookup(agent)?.kind ?? (maySleep ? kindOfId(agent) : undefined);
+  };
 
   #callFrom<Reply>(
     scope: Invocation | undefined,

@@ -126,6 +126,8 @@ export interface Store extends Runtime {
   /** Higher at each start of this node. */
   readonly epoch: number;
   readonly zone: string;
+  /** The release of the application on this node. */
+  readonly release?: string | undefined;
   readonly client: CommandClient;
   readonly sessions: Sessions;
   readonly suspects: Suspects;

@@ -4,6 +4,7 @@ import type { FindOptions, FoundAgents } from '../../crdt/registry/search.ts';
 import type { ObservedVariable } from '../../protocols/variables/variables.ts';
 import type { Homes } from '../homes/homes.ts';
 import type { HoldUps } from './hold-ups.ts';
+import type { RunReporter } from './reporter.ts';
 import type { Workflows } from './workflows.ts';
 
 /** An execution, as the search for deadlocks sees it. */
@@ -35,6 +36,7 @@ export interface FlowServices {
   readonly links: KnownLinks;
   readonly deadlocks: DeadlockWatch;
   readonly holdUps: HoldUps;
+  readonly reports: RunReporter;
   workflows(): Workflows;
   find(criteria: Criteria, options: FindOptions): Promise<FoundAgents>;
   observe(variable: string): Promise<ObservedVariable>;

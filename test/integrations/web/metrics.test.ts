@@ -2,7 +2,7 @@
 import type { MeterProvider } from '@opentelemetry/api';
 import { afterEach, expect, it } from 'vitest';
 import { createMesh } from '../../../src/index.ts';
-import { measured } from '../../../src/integrations/web/metrics.ts';
+import { metricsHandler } from '../../../src/integrations/web/metrics.ts';
 import { serveMounts } from '../../../src/integrations/web/mounts.ts';
 import type { WebServer } from '../../../src/integrations/web/server.ts';
 
@@ -12,11 +12,12 @@ afterEach(async () => {
 });
 
 it('has the figures of the node, and those of libp2p beside them', async () => {
-  const { telemetry, routes } = measured();
+  const answer = metricsHandler();
+  const { telemetry } = answer;
   const coordination = { validators: ['self'], durable: false } as const;
   const options = { mode: 'cluster', mesh: `metrics-${process.pid}`, discover: false } as const;
   await using mesh = await createMesh({ ...options, name: 'ada-1', coordination, telemetry });
-  servers = await serveMounts(mesh, [{ at: { port: 0 }, routes }]);
+  servers = await serveMounts(mesh, [{ at: { port: 0 }, routes: { '/metrics': { answer } } }]);
   const read = async (): Promise<string> => (await fetch(`${servers[0]?.address}/metrics`)).text();
 
   const handler = { fine: () => 1, broken: () => Promise.reject(new Error('broken')) };
@@ -53,11 +54,12 @@ it('has the figures of the node, and those of libp2p beside them', async () => {
 });
 
 it('measures once for all who ask at the same time', async () => {
-  const { telemetry, routes } = measured();
+  const answer = metricsHandler();
+  const { telemetry } = answer;
   let times = 0;
   const gauge = (telemetry.metrics as MeterProvider).getMeter('test').createObservableGauge('times');
   gauge.addCallback((result) => result.observe(++times));
-  const asked = Array.from({ length: 10 }, () => routes['/metrics']?.answer(new Request('http://localhost/metrics')));
+  const asked = Array.from({ length: 10 }, () => answer(new Request('http://localhost/metrics')));
   for (const response of await Promise.all(asked)) expect(await response?.text()).toContain('\ntimes 1\n');
   expect(times).toBe(1);
 });

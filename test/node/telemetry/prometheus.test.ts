@@ -5,8 +5,8 @@ import * as api from '@opentelemetry/api';
 import { PrometheusExporter, PrometheusSerializer } from '@opentelemetry/exporter-prometheus';
 import { DataPointType, MeterProvider, type MetricData } from '@opentelemetry/sdk-metrics';
 import { expect, it, vi } from 'vitest';
-import { createMesh, type Mesh, type OpenTelemetryApi } from '../../../src/index.ts';
-import { measured } from '../../../src/integrations/web/metrics.ts';
+import { metricsHandler } from '../../../src/http.ts';
+import { createMesh, defineAgent, type Mesh, type OpenTelemetryApi } from '../../../src/index.ts';
 
 /** An SDK with its exporter for Prometheus. Like the exporters for OTLP, it asks for cumulative values. */
 function sdk() {
@@ -18,13 +18,14 @@ function sdk() {
 }
 
 function endpoint() {
-  const { telemetry, routes } = measured();
+  const metrics = metricsHandler();
+  const { telemetry } = metrics;
   let ahead = 0;
   const read = async () => {
     // Moves past the time for which an answer is reused.
     ahead += 3_600_000;
     const now = vi.spyOn(performance, 'now').mockReturnValueOnce(ahead);
-    const answer = routes['/metrics']?.answer(new Request('http://localhost/metrics'));
+    const answer = metrics(new Request('http://localhost/metrics'));
     now.mockRestore();
     return ((await answer) as Response).text();
   };
@@ -68,7 +69,7 @@ function pretend(mesh: Mesh) {
   };
 }
 
-it('has the same names on both routes, and the documented alerts use them', async () => {
+it('has the same names on both routes, and the docs use them', async () => {
   const [pushed, scraped] = [sdk(), endpoint()];
   await using one = await working(pushed.telemetry);
   await using other = await working(scraped.telemetry);
@@ -79,9 +80,9 @@ it('has the same names on both routes, and the documented alerts use them', asyn
   expect(names).toEqual(expect.arrayContaining(['quorate_monitor_value', 'quorate_monitor_level']));
 
   const namesIn = (page: string): string[] =>
-    readFileSync(join(import.meta.dirname, '../../../docs', page), 'utf8').match(/\b(quorate|rpc)_\w+/g) ?? [];
+    readFileSync(join(import.meta.dirname, '../../../docs', page), 'utf8').match(/\b(quorate|rpc)_\w+\b(?!=)/g) ?? [];
   expect(namesIn('reference/metrics.md')).toEqual(expect.arrayContaining(names));
-  const documented = namesIn('operations/monitoring.md').map((name) => name.replace(/_count$/, ''));
+  const documented = namesIn('operations/monitoring.md').map((name) => name.replace(/_duration$/, '_duration_seconds'));
   expect(documented).toContain('quorate_ready');
   expect(namesIn('reference/metrics.md')).toEqual(expect.arrayContaining(documented));
 });
@@ -109,4 +110,46 @@ it.each([
   await using again = await working(telemetry);
   pretend(again);
   expect(await values('ready')).toEqual(['1']);
+});
+
+/** Returns the values of the series that a PromQL selector matches. */
+function select(page: string, selector: string): number[] {
+  const pairsOf = (text: string) => [...text.replace(/^\w+/, '__name__="$&"').matchAll(/(\w+)(=~|!=|=)"([^"]*)"/g)];
+  const matches = (line: string): boolean =>
+    pairsOf(selector).every(([, label, operator, wanted]) => {
+      const value = pairsOf(line).find(([, name]) => name === label)?.[3] ?? '';
+      return operator === '=~' ? new RegExp(`^(${wanted})$`).test(value) : (value === wanted) === (operator === '=');
+    });
+  return page
+    .split('\n')
+    .filter(matches)
+    .map((line) => Number(line.split(' ').at(-1)));
+}
+
+it.each([
+  ['an SDK', sdk],
+  ['/metrics', endpoint],
+])('has the series of every documented alert after an outage: %s', async (_, route) => {
+  const { telemetry, read } = route();
+  await using mesh = await working(telemetry);
+  const fail = (): never => {
+    throw new Error('503 for grace');
+  };
+  const payments = mesh.agents.host(defineAgent({ name: 'payment', actions: { charge: fail } }));
+  for (let at = 0; at < 10; at++) await expect(payments.get('grace').charge()).rejects.toThrow('503');
+  await mesh.workflows.define('bill', (flow) => flow.step('pay', fail, { retries: 100 })).start();
+  await expect.poll(read, { timeout: 20_000 }).toContain('quorate_runs_retrying{');
+  const page = await read();
+
+  const manual = readFileSync(join(import.meta.dirname, '../../../docs/operations/monitoring.md'), 'utf8');
+  const alerts = manual.split('## Set up alerts')[1]?.match(/(?<=\| `).*(?=` \|)/g) ?? [];
+  expect(alerts).toHaveLength(6);
+  for (const alert of alerts) {
+    const selectors = alert.match(/\w*\{.*?\}|\w+_\w+/g) ?? [alert];
+    for (const selector of selectors) expect(Math.max(...select(page, selector)), selector).toBeGreaterThan(0);
+  }
+  const labels = 'quorate_kind="payment",quorate_action="charge",quorate_outcome="failed",error_type="503"';
+  expect(select(page, `quorate_runs_ended_total{${labels}}`)).toEqual([10]);
+  expect(select(page, '{__name__=~"rpc_client.*_count",rpc_method="payment/charge"}')).toEqual([10]);
+  expect(page).not.toContain('grace');
 });

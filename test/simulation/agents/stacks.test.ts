@@ -48,6 +48,8 @@ it.each(Object.keys(ways).flatMap((way) => [[way, 'warn', TypeError] as const, [
     });
     await sim.advance(2_000);
     const told = inspect(await ask(caller).catch((error) => error), { depth: 10 });
-    expect([levels, told.includes('no address'), told.includes('culprit')]).toEqual([[level], true, false]);
+    // The host does not know that another node awaits a workflow, so it warns of the failed run.
+    const expected = { step: [level, 'warn'], workflow: ['warn'] }[way] ?? [level];
+    expect([levels, told.includes('no address'), told.includes('culprit')]).toEqual([expected, true, false]);
   },
 );

@@ -16,6 +16,7 @@ from ..errors import (
     UnsupportedValueError,
     from_thrown,
 )
+from ._failure_log import FailureLog
 
 Message = dict[str, Any]
 
@@ -61,6 +62,7 @@ class Link:
     def __init__(self, requests: Requests) -> None:
         self.loop = asyncio.get_running_loop()
         self._requests = requests
+        self.failures = FailureLog(log)
         self._outbox: deque[str] = deque()
         self._has_messages = asyncio.Event()
         self._asks: dict[int, asyncio.Future[Any]] = {}

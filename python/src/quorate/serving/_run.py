@@ -13,7 +13,7 @@ from ..errors import InvalidArgumentError, from_code
 from ._eager import EAGER_CALL, EagerSteps
 from ._failures import described_for_flow
 from ._flow_loop import FlowFuture, FlowLoop, outside_of_step
-from ._link import Link, Message, NonRetryableError, frozen, log, settle
+from ._link import Link, Message, NonRetryableError, frozen, settle
 from ._marks import Marks
 from ._resources import misplaced_change
 from ._swaps import SwapDetector, rightful_owners
@@ -161,7 +161,7 @@ class Run:
             return
         self._has_ended = True
         what = "has an input that does not fit its code" if self.refuses_input else "has failed"
-        log.error("Run '%s' %s.", self.start["run"], what, exc_info=error)
+        self._link.failures.write(f"Run '{self.start['run']}' {what}.", error)
         if isinstance(error, RuntimeError) and re.search("to a different (event )?loop", str(error)):
             error = outside_of_step()
         end = {"type": "end", "id": self.start["id"], "error": described_for_flow(error), "misfit": self.refuses_input}

@@ -1,6 +1,7 @@
 """The part of `Mesh` that hosts definitions, and serves them."""
 
 import asyncio
+import os
 import signal
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -72,7 +73,7 @@ class Serving:
         self._define(definition)
         return code
 
-    async def serve(self, *, drain_timeout: Duration = 120) -> None:
+    async def serve(self, *, drain_timeout: Duration = 120, release: str | None = None) -> None:
         """Serve until Ctrl-C or SIGTERM, and then let running work finish. A second signal has its usual effect.
 
         Any number of processes may serve a name, on any nodes. An agent without keys is on one node at a time while the
@@ -85,17 +86,19 @@ class Serving:
         When the node restarts, running tasks and steps go on, and their results count. One is cancelled if another
         process has begun it first, or if no node answers within `offline_timeout`. Plain calls are cancelled at once.
 
+        `release` is the version of this code, which labels its runs. Default: `QUORATE_RELEASE`, else the node's.
+
         A handler may fork. Its `sys.exit` fails only its call, except in an asyncio task that it has made, where it
         ends the event loop. With a token function, serving goes on after a refusal once that gives a good token.
         """
-        async with self._server(drain_timeout) as server:
+        async with self._server(drain_timeout, release) as server:
             with _on_signal(server.drain):
                 await asyncio.wait([server.task])
 
     @asynccontextmanager
-    async def serving(self, *, drain_timeout: Duration = 120) -> AsyncIterator[None]:
+    async def serving(self, *, drain_timeout: Duration = 120, release: str | None = None) -> AsyncIterator[None]:
         """Serve during the block, which begins when all can be called. Its normal end lets running work finish."""
-        async with self._server(drain_timeout) as server:
+        async with self._server(drain_timeout, release) as server:
             await server.started.wait()
             if server.task.done():
                 server.task.result()
@@ -104,12 +107,14 @@ class Serving:
             await asyncio.wait([server.task])
 
     @asynccontextmanager
-    async def _server(self, drain_timeout: Duration) -> AsyncIterator["_Server"]:
+    async def _server(self, drain_timeout: Duration, release: str | None) -> AsyncIterator["_Server"]:
         if self._is_serving:
             raise InvalidArgumentError("This connection serves already. Call serve() once.")
         if not self._definitions:
             raise InvalidArgumentError("There is nothing to serve. Pass your definitions to mesh.host first.")
-        server = _Server(self._requests, self._definitions, seconds(drain_timeout))
+        if release is None:
+            release = os.environ.get("QUORATE_RELEASE") or None
+        server = _Server(self._requests, self._definitions, seconds(drain_timeout), release)
         self._is_serving = True
         try:
             with children_obey_signals():
@@ -138,7 +143,10 @@ class Serving:
 class _Server:
     """Opens one session after another."""
 
-    def __init__(self, requests: Requests, definitions: list[Definition], drain_seconds: float) -> None:
+    def __init__(
+        self, requests: Requests, definitions: list[Definition], drain_seconds: float, release: str | None
+    ) -> None:
+        self._release = release
         self._requests = requests
         self._definitions = definitions
         self._drain_seconds = drain_seconds
@@ -181,7 +189,7 @@ class _Server:
             try:
                 await connection.opened(partial(self._requests.connected, patient=True))
                 self._session = Session(self._requests, self._definitions, self._on_ready, self._jobs)
-                await self._session.run()
+                await self._session.run(self._release)
             except QuorateError as error:
                 if connection.is_closed and connection.error.reason == "closed":
                     return

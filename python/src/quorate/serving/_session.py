@@ -12,7 +12,7 @@ from ._failures import described_for_flow
 from ._flow import Flow
 from ._instances import Instances
 from ._jobs import Jobs, Owner
-from ._link import Link, Message, described, log
+from ._link import Link, Message, described
 from ._rounds import check_answer
 from ._run import Run
 from ._work import Contained, Work, context_of
@@ -37,13 +37,14 @@ class Session:
         """Whether the end of this session would lose anything. The connection's thread asks."""
         return self._instances.have_attributes or any(work._type == "call" for _, work in self._tasks.copy().values())
 
-    async def run(self) -> None:
+    async def run(self, release: str | None) -> None:
+        labels = {} if release is None else {"release": release}
         anchors = self._requests.connection.anchors
         anchors.add(self._has_more_than_jobs)
         try:
             async with (
                 asyncio.TaskGroup() as group,
-                aclosing(self._requests.loop("serving/open", {"offers": self._jobs.offers()})) as items,
+                aclosing(self._requests.loop("serving/open", {"offers": self._jobs.offers(), **labels})) as items,
             ):
                 sending = None
                 async for item in items:
@@ -126,7 +127,7 @@ class Session:
             return  # The process ends, but its work has not failed.
         except BaseException as error:
             if not work.cancelled:
-                log.exception("%s has failed.", task.get_name())
+                self._link.failures.write(f"{task.get_name()} has failed.", error)
             self._link.send(
                 {"type": "end", "id": id, "error": (described_for_flow if work._type == "step" else described)(error)}
             )

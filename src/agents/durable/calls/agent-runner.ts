@@ -136,6 +136,7 @@ export class AgentRunner {
     // The result would come when this node may be gone, and only a call with a key can then ask for it again.
     if (this.#closing !== undefined && call.isAwaited && call.key === undefined)
       return this.#sendBack(this.#closing.promise);
+    if (call.isAwaited) this.#parts.worker.store.services?.reports.onAwaited?.(id);
     const end = await this.#add({ id, input, call, isNew });
     return end ?? (call.isAwaited ? this.#expectEnd(id, isNew === true) : undefined);
   }
@@ -352,6 +353,7 @@ export class AgentRunner {
     const execution: Execution = worker.executionOf(versioned, owned, {
       terms: isMessage && termsOf(config),
       retryOf: retries && ((error) => retryOf(execution, this.#parts.waitKinds, retries, error)),
+      kind: config.name,
       slots: this.#slots,
       patches: config.patches,
       limits: config.chain,

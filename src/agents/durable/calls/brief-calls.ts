@@ -17,6 +17,7 @@ import { notOwner } from '../../../work/workflows/failures.ts';
 import { type BriefEnd, type Entry, maxRecorded } from '../../../work/workflows/journal/commands.ts';
 import { callersSchema } from '../../../work/workflows/journal/replies.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
+import { releaseField } from '../../../work/workflows/run/own-journal.ts';
 import type { Commit } from '../../shared/instance/memory.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import type { FencedStore } from '../../shared/states/fenced-store.ts';
@@ -242,7 +243,11 @@ export class BriefCalls {
   async #record(brief: readonly (Unstored & { readonly end: BriefEnd })[]): Promise<boolean> {
     const { config, record, commit } = this.#parts;
     const { clock } = record.store;
-    const calls = brief.map(({ arrival, at, end }) => ({ start: startOf(config, record, arrival, at), ...end }));
+    const calls = brief.map(({ arrival, at, end, execution }) => ({
+      start: startOf(config, record, arrival, at),
+      ...end,
+      ...releaseField(execution),
+    }));
     const command = { kind: 'journal.record', calls };
     const sentAt = clock.now();
     let answer: Answer | undefined;

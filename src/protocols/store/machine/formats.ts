@@ -110,6 +110,8 @@ export const featureFormats = {
   messageRetries: 10,
   /** One command can start several calls of an agent, or end several that are stored. */
   sharedCommits: 10,
+  /** Runs have the release of their code, and the open ones can be counted. */
+  runReports: 10,
   /** New runs are in the packed index and in one share for each subject, and the ids of their messages have stamps. */
   packedIndex: 10,
   /** The validators keep an operations log. */

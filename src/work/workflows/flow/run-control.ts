@@ -22,6 +22,10 @@ export class Control implements RunControl {
   readonly abandon: RunControl['abandon'] = () => this.#execution.abandon();
   readonly refuseInput: RunControl['refuseInput'] = (why) => this.#execution.refuseInput(why);
 
+  setRelease(release: string): void {
+    this.#execution.release = release;
+  }
+
   get client(): RunControl['client'] {
     return this.#execution.client;
   }

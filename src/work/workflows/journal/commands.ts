@@ -2,6 +2,7 @@
 
 import * as v from 'valibot';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
+import { releaseSchema } from '../../../base/reporting/release.ts';
 import type { Value } from '../../../base/value.ts';
 import {
   bytes,
@@ -69,6 +70,8 @@ const call = whole(0, maxCalls - 1);
 const none = v.optional(v.undefined());
 const tookMs = v.optional(whole());
 export const flag = v.optional(v.literal(true));
+/** The release of the application whose code has written this. */
+const release = since(10, v.optional(releaseSchema));
 const sent = since(9, v.optional(sends));
 /** The run is a message that has not begun, and lets the calls of other senders pass (`rows/inboxes.ts`). */
 const stepsAside = since(9, flag);
@@ -269,6 +272,7 @@ const appendCommand = (entry: v.GenericSchema<unknown, Written>) =>
     preview: since(10, v.optional(whole(1, maxFollowers))),
     /** The waiting calls that end after this one, all or none (`followers.ts`). */
     followers,
+    release,
   });
 
 const addsInvitee = since(9, v.literal('invitees.add'));
@@ -326,7 +330,7 @@ export const maxRecorded = 32;
 export const recordCommand = v.strictObject({
   kind: since(9, v.literal('journal.record')),
   calls: v.pipe(
-    v.array(v.strictObject({ start: startCommand, ...briefEnd.entries })),
+    v.array(v.strictObject({ start: startCommand, ...briefEnd.entries, release })),
     v.minLength(1),
     v.maxLength(maxRecorded),
   ),
@@ -538,6 +542,12 @@ export const journalQueries = v.variant('kind', [
   }),
   /** A sample of the newest runs that lie deep in a chain, and whose numbers are above `after`. */
   v.strictObject({ kind: since(10, v.literal('journal.deepRuns')), after: whole() }),
+  /** How many runs each workflow has in one page of an index (`counts.ts`). */
+  v.strictObject({
+    kind: since(10, v.literal('journal.counts')),
+    of: v.picklist(['open', 'waiting', 'inLine']),
+    after: v.optional(v.strictTuple([v.string(), whole(), whole(), whole()])),
+  }),
   v.strictObject({ kind: v.literal('journal.defined') }),
   /** With `cancelled`, it is about the other messages that are owed. */
   v.strictObject({ kind: since(9, v.literal('journal.failedMessages')), cancelled: since(10, flag) }),

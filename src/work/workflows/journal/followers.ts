@@ -39,6 +39,7 @@ export function endFollower(
   const run = runs.get(follower.number);
   if (run?.agent !== agent || !isUntouched(run) || !isNextOfSender(change, run) || isDropped(rows, run)) return false;
   giveToHolder(change, run, agent, true);
+  run.release = leader.release;
   if (terms !== undefined && run.sender !== undefined) noteTerms(rows, run, terms);
   if (limits !== undefined) limitChain(run, limits);
   addBriefEnd(change, node, run, follower, date);

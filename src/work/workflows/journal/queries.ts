@@ -8,6 +8,7 @@ import { type Answer, done, type RowReader } from '../../../protocols/store/decl
 import { activitiesOf } from './activity.ts';
 import { deepRuns, pageOfChain } from './chain-queries.ts';
 import { asHost, isLargeValue, isNote, type JournalQuery, maxWaitsShown, type WholeEntry } from './commands.ts';
+import { pageOfCounts } from './counts.ts';
 import { maxPageRows, pageOfOpenRuns } from './open-runs.ts';
 import { aheadOf, firstEntriesOf, isDropped, ownedRowOf } from './owners.ts';
 import { answerAboutPauses } from './pauses/queries.ts';
@@ -46,6 +47,7 @@ export function answerTo(query: JournalQuery, rows: RowReader, kinds: JournalWai
   if (query.kind === 'journal.names') return done(pageOfNames(rows, query.after));
   if (query.kind === 'journal.owned') return done(pageOfOwned(rows, query));
   if (query.kind === 'journal.open') return done(pageOfOpenRuns(rows, query));
+  if (query.kind === 'journal.counts') return done(pageOfCounts(rows, query));
   if (query.kind === 'journal.activity') return done(activitiesOf(rows, kinds, query.ids));
   if (query.kind === 'journal.waits') return done(waitsOf(rows, kinds, query));
   if (query.kind === 'journal.contended') return done(pageOfContended(rows, kinds, query));

@@ -363,6 +363,7 @@ function append(change: Change, node: NodeId, run: Run, command: Command<'append
   if (refusal !== undefined) return refusal;
   if (command.terms !== undefined && run.sender !== undefined) noteTerms(rows, run, command.terms);
   followPause(change, run); // The owner must read of a pause before the outcome that leads to its next step.
+  run.release = command.release;
   const from = run.length;
   for (const entry of entries) {
     if (run.token !== token || run.owner !== node) break;

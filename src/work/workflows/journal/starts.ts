@@ -230,6 +230,7 @@ export function recordCalls(
     const run = createCall(change, node, start, start.at);
     revive(change, agent);
     run.token = context.nextToken();
+    run.release = call.release;
     add(rows, run, { kind: 'started', at: run.startedAt, node, name: start.trace, value: start.input });
     add(rows, run, { kind: 'taken', at: run.startedAt, node });
     addBriefEnd(change, node, run, call, Math.max(date, run.startedAt));

@@ -238,7 +238,7 @@ export class Attempts {
   ): Promise<Tried & { readonly isFinal: boolean; readonly left?: Promise<void> | undefined }> {
     const { call, key, name, run } = job;
     const { timeoutMs, signal } = job.options;
-    const { store, id, token, leaseMs, turns } = this.#tenure.run;
+    const { store, reports, token, leaseMs, turns } = this.#tenure.run;
     const { clock, telemetry } = store;
     // An eager attempt is under way, so it is seen to its end even if the run has begun to pause or to leave.
     const isEager = this.isEager(call);
@@ -307,7 +307,7 @@ export class Attempts {
         return { kind: 'failed', value: encodeFailure(blocked), tries: attempt, isFinal: true };
       }
       unwanted.throwIfAborted();
-      if (error !== abandoned) store.onThrown?.(error, `Step '${name}' of run '${id}'`);
+      if (error !== abandoned) reports?.onThrown(this.#tenure, error, name);
       return { kind: 'failed', value: encodeFailure(error), tries: attempt, error, isFinal: hasReturned, left };
     } finally {
       late?.[Symbol.dispose]();
@@ -353,10 +353,12 @@ export class Attempts {
 
   async #queue(needless: WideAbort): Promise<void> {
     this.#queued += 1;
+    if (this.#queued === 1) this.#tenure.run.reports?.onQueued?.(this.#tenure, true);
     try {
       await this.#tenure.run.slots.acquire(needless.share(), this.#tenure.run.subject);
     } finally {
       this.#queued -= 1;
+      if (this.#queued === 0) this.#tenure.run.reports?.onQueued?.(this.#tenure, false);
     }
   }
 }

@@ -59,6 +59,7 @@ const maxMisfitLength = 1_000;
 export class Execution implements Tenure {
   readonly id: string;
   run: HostedRun;
+  release: string | undefined;
   readonly state: RunState<Call>;
   readonly over = new WideAbort();
   readonly halted = new WideAbort();
@@ -88,6 +89,7 @@ export class Execution implements Tenure {
   constructor(run: HostedRun) {
     this.id = run.id;
     this.run = run;
+    this.release = run.store.release;
     this.state = new RunState(run);
     this.clock = new RunClock(run.store, run.agreedNow, !run.isDry);
     this.journal = new OwnJournal(this);
@@ -118,6 +120,7 @@ export class Execution implements Tenure {
   onEntry(entry: Entry): void {
     this.run.onEntry?.(entry);
     if ((entry.tookMs ?? 0) >= restMs && endsSleep(entry)) this.#chainAfterRest = newChain(this.id, entry.at);
+    this.run.reports?.onEntry?.(this, entry);
     this.tell({ type: 'entry', entry });
     this.#isolation?.onEntry(entry);
   }
@@ -151,9 +154,11 @@ export class Execution implements Tenure {
       case 'verdict':
         return this.run.onVerdict?.(output.verdict);
       case 'ended':
+        this.#report();
         this.#release(hasEnded);
         return this.run.onEnded();
       case 'stopped':
+        this.#report();
         return this.#release(output.reason ?? notOwner());
     }
   }
@@ -270,6 +275,14 @@ export class Execution implements Tenure {
     if (this.locks !== undefined && this.endedAs !== 'done') void this.#abandonLocks();
   }
 
+  /** Reports the end of the run, if this execution has stored it. */
+  #report(): void {
+    const { store, reports } = this.run;
+    if (reports?.onEnded === undefined) return;
+    const tookMs = store.clock.now() - this.#beganAt;
+    this.journal.withOwnEnd((end) => reports.onEnded?.(this, end, tookMs));
+  }
+
   async #abandonLocks(): Promise<void> {
     await this.#attempts?.idle(); // A step that still runs may rely on its lock.
     const names = this.locks?.abandon() ?? [];
@@ -346,7 +359,9 @@ export class Execution implements Tenure {
 
   /** Gives up a run that only waits. The validators assign it again when it can go on. */
   park(): Promise<void> {
-    const dueAt = Math.min(this.clock.nextTimerAt, this.#attempts?.nextAttemptAt ?? Infinity);
+    const attemptAt = this.#attempts?.nextAttemptAt ?? Infinity;
+    const dueAt = Math.min(this.clock.nextTimerAt, attemptAt);
+    this.run.reports?.onParked?.(this, attemptAt - this.clock.date);
     return this.#leave(parkingEntry(this.state, this.#activity, this.clock.date, dueAt));
   }
 
@@ -380,6 +395,7 @@ export class Execution implements Tenure {
    * may be stored already, because the id could belong to another run by now.
    */
   whenEnded(signal: AbortSignal | undefined): Promise<RunEnd | undefined> | undefined {
+    if (!this.isOver) this.run.reports?.onAwaited?.(this.id);
     if (this.journal.hasSentEnd || this.isOver || signal?.aborted) return undefined;
     return this.over.wait(signal).then(() => {
       const { value } = this.state.entries.at(-1) ?? {};
@@ -514,7 +530,7 @@ export class Execution implements Tenure {
       // In a simulation, a loop that takes no time would keep the clock from ever moving.
       if (end.kind === 'continued' && store.clock.now() === this.#beganAt) await pause(store.clock, 1);
     } catch (error) {
-      if (!this.isOver) store.onThrown?.(error, `Run '${this.id}'`);
+      if (!this.isOver) this.run.reports?.onThrown(this, error);
       end = { kind: 'failing', value: encodeFailure(error) };
     }
     this.tell({ type: 'closed', end });

@@ -3,6 +3,7 @@
  * approvals and cancellations. The core gets every entry, but only some values: the others are read when needed.
  */
 
+import { reportUnless } from '../../../base/catching.ts';
 import { maxLargeValueBytes } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, messageOf } from '../../../base/errors.ts';
 import { outsideOfRuns } from '../../../base/run-scope.ts';
@@ -57,6 +58,10 @@ const retryForever = { withinMs: Number.POSITIVE_INFINITY, retryUnsent: true, ne
 const refusalsOf = (id: string): ErrorMessages => ({
   STALE_TOKEN: () => `Another node has taken over run '${id}'.`,
 });
+
+/** Returns the field with which a command tells the release of a run's code, if the validators can store that. */
+export const releaseField = ({ release, run }: Tenure): { readonly release: string } | undefined =>
+  release !== undefined && run.store.client.isKnownToSupport('runReports') ? { release } : undefined;
 
 export class OwnJournal {
   /** The run's last entry is on its way to the validators. */
@@ -155,6 +160,26 @@ export class OwnJournal {
         throw error;
       });
     });
+  }
+
+  /**
+   * Calls back with the run's last entry, if this execution has sent that and it is stored. An execution can stop
+   * before the answer arrives, and then asks once.
+   */
+  withOwnEnd(use: (end: Entry) => void): void {
+    if (!this.hasSentEnd) return;
+    const { store } = this.#tenure.run;
+    const check = (entries: readonly Entry[]): void => {
+      const end = entries.at(-1);
+      const hasMoved = entries.some(({ kind }) => kind === 'taken');
+      if (end?.kind === 'ended' && end.node === store.self && !hasMoved) use(end);
+    };
+    if (this.#tenure.endedAs !== undefined) check(this.#entries.slice(-1));
+    else {
+      outsideOfRuns(() => this.#readPage('journal.read', this.#entries.length, {}))
+        .then(({ entries }) => check(entries))
+        .catch(reportUnless(store.onError, 'reading the end of a run', isQuorateError));
+    }
   }
 
   async wasRevoked(): Promise<boolean> {
@@ -300,6 +325,7 @@ export class OwnJournal {
       ...(claim && preview !== undefined && { preview }),
       ...(terms && { terms }),
       ...(run.limits && store.client.isKnownToSupport('chains') && { limits: run.limits }),
+      ...releaseField(this.#tenure),
     };
     const sentAt = store.clock.now();
     let answer = sendEnd && entries.some(endsWell) ? await sendEnd(command) : undefined;

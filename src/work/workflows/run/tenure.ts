@@ -20,6 +20,7 @@ import type { Entry, Retry, Written } from '../journal/commands.ts';
 import type { Head, NextCall, Standing, WaitingCall } from '../journal/replies.ts';
 import type { AskingRound } from '../journal/rows/asked.ts';
 import type { Terms } from '../journal/rows/message.ts';
+import type { RunReporter } from '../reporter.ts';
 import type { CallTerms } from './core/calls.ts';
 import type { Input, Verdict } from './core/messages.ts';
 import type { Gate, RunState, RunTerms } from './core/state.ts';
@@ -76,6 +77,10 @@ export interface OwnedRun extends RunTerms, Pick<Head, 'workflow'> {
   readonly store: RunStore;
   readonly token: number;
   readonly subject?: string | undefined;
+  /** For a durable call: the kind of its agent. */
+  readonly kind?: string | undefined;
+  /** Undefined in a dry run. */
+  readonly reports?: RunReporter | undefined;
   /** Set if the run's input is a message. Each append brings them to the validators. */
   readonly terms?: Terms | undefined;
   /** Set for a message of a kind with `retryMessages`. It is called when the run has failed, and is undone. */
@@ -127,6 +132,8 @@ export interface Outcomes {
 export interface Tenure extends Pick<WaitingRun, 'rest'> {
   readonly id: string;
   readonly run: OwnedRun;
+  /** The release of the code: that of this node, or of the client that serves it. */
+  readonly release: string | undefined;
   readonly state: Readonly<RunState>;
   readonly clock: RunClock;
   /** Whether the run is a durable call. */

@@ -88,7 +88,6 @@ export const readingStore = (store: Store, reader: StateReader): ReadingStore =>
   clock: reader.clock ?? store.clock,
   client: new ReadingClient(reader, store),
   telemetry: undefined,
-  onThrown: undefined,
   warn: undefined,
   onError: () => undefined, // The warnings are those of the real execution, and a read that fails ends the dry run.
 });

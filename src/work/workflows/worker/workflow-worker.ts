@@ -7,7 +7,7 @@ import { Semaphore } from '../../../base/runtime/semaphore.ts';
 import { Turns } from '../../../base/runtime/turns.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import type { Value } from '../../../base/value.ts';
-import { isExpected, type Store } from '../../../protocols/store/store.ts';
+import { isExpected } from '../../../protocols/store/store.ts';
 import type { RunEnd } from '../failures.ts';
 import { flowOver } from '../flow/flow.ts';
 import type { Verbs } from '../flow/verb.ts';
@@ -56,6 +56,7 @@ type Hosting = Pick<Definition, 'code' | 'slots' | 'optimistic' | 'patches' | 'l
     | 'onFirstRest'
     | 'onNext'
     | 'preview'
+    | 'kind'
     | 'terms'
     | 'retryOf'
   > & {
@@ -70,7 +71,7 @@ const drainMs = 5_000;
 const leaveMs = 1_000;
 
 export class WorkflowWorker {
-  readonly store: Store;
+  readonly store: RunStore;
   readonly verbs: Verbs;
   readonly replayer: WorkflowReplayer;
   /** Set in tests that replay each finished run. The worker beside this one uses it too. */
@@ -358,6 +359,8 @@ export class WorkflowWorker {
       workflow,
       token,
       subject,
+      kind: hosting.kind,
+      reports: store.services?.reports,
       slots,
       lead: hosting.mayLookAhead !== undefined ? 'one' : optimistic ? 'many' : 'none',
       isDry: false,

@@ -1,0 +1,80 @@
+/** Asks every member for its findings or its recent runs. Nothing of this travels until somebody asks. */
+import * as v from 'valibot';
+import { isQuorateError } from '../../base/errors.ts';
+import type { MeshActivity, MeshFindings, SilentNode, Survey } from '../../base/reporting/activity.ts';
+import { surveyId } from '../../base/reporting/activity.ts';
+import type { Member, Members } from '../../protocols/membership/membership.ts';
+import type { LocalMessaging } from '../../protocols/messaging/local.ts';
+import { activitySchema, ownerSchema, sumOfActivities } from './node-activity.ts';
+
+interface SurveyParts {
+  readonly self: string;
+  readonly membership: Pick<Members, 'members'>;
+  readonly messaging: Pick<LocalMessaging, 'callAt'>;
+}
+
+const timeoutMs = 3_000;
+
+const findingsSchema = v.pipe(
+  v.array(
+    v.object({
+      check: v.string(),
+      level: v.picklist(['ok', 'warn', 'fail']),
+      found: v.string(),
+      advice: v.exactOptional(v.string()),
+      since: v.exactOptional(v.pipe(v.number(), v.finite())),
+      about: v.exactOptional(ownerSchema),
+    }),
+  ),
+  v.maxLength(100),
+);
+
+export class MeshSurvey implements Survey {
+  readonly #parts: SurveyParts;
+
+  constructor(parts: SurveyParts) {
+    this.#parts = parts;
+  }
+
+  async activity(signal?: AbortSignal): Promise<MeshActivity> {
+    const all = await Promise.all(this.#members.map((member) => this.#ask(member, 'activity', activitySchema, signal)));
+    const answers = all.flatMap((one) => ('answer' in one ? [one.answer] : []));
+    return { ...sumOfActivities(answers), silent: all.filter((one) => 'why' in one) };
+  }
+
+  async findings(signal?: AbortSignal): Promise<MeshFindings> {
+    const others = this.#members.filter(({ id }) => id !== this.#parts.self);
+    const all = await Promise.all(others.map((member) => this.#ask(member, 'findings', findingsSchema, signal)));
+    const nodes = all.flatMap((one) => ('answer' in one ? [{ node: one.node, findings: one.answer }] : []));
+    return { nodes, silent: all.filter((one) => 'why' in one) };
+  }
+
+  get #members(): Member[] {
+    return this.#parts.membership.members().filter(({ state }) => state !== 'left' && state !== 'removed');
+  }
+
+  async #ask<Answer>(
+    { id: node, state, version }: Member,
+    method: keyof Survey,
+    schema: v.GenericSchema<unknown, Answer>,
+    signal: AbortSignal | undefined,
+  ): Promise<SilentNode | { readonly node: string; readonly answer: Answer }> {
+    if (state === 'unreachable') return { node, why: 'it is unreachable' };
+    try {
+      const options = { method, timeoutMs, ...(signal && { signal }) };
+      const parsed = v.safeParse(schema, await this.#parts.messaging.callAt(node, surveyId, undefined, options));
+      return parsed.success ? { node, answer: parsed.output } : { node, why: 'its answer is malformed' };
+    } catch (error) {
+      signal?.throwIfAborted();
+      if (!isQuorateError(error)) throw error;
+      const { reason = error.code } = error.data;
+      return {
+        node,
+        why:
+          reason === 'agent-gone'
+            ? `it is starting, or quorate ${version} cannot tell`
+            : `the request failed: ${reason}`,
+      };
+    }
+  }
+}
