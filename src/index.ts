@@ -354,6 +354,18 @@ export type {
   Variables,
   VariableWrite,
 } from './protocols/variables/variables.ts';
+export type {
+  AgentChanges,
+  BulkCallOptions,
+  BulkDeleteAgentsOptions,
+  BulkDeleteRunsOptions,
+  BulkGroup,
+  BulkOptions,
+  BulkReport,
+  BulkRerunOptions,
+  BulkVerb,
+  RunChanges,
+} from './work/bulk/changes.ts';
 export type { AcrossHomes } from './work/homes/listing-options.ts';
 export type { Kept, Outbox, OutboxOptions, Undelivered } from './work/outbox/outbox.ts';
 export type {

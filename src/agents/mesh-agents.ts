@@ -18,6 +18,7 @@ import type { KindLimits } from '../protocols/messaging/limits.ts';
 import type { AgentManager } from '../protocols/messaging/managed-agents.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { NamedValue } from '../protocols/replication/feed-journal.ts';
+import { agentChanges } from '../work/bulk/methods.ts';
 import { acrossLink, needsRoot } from '../work/homes/across-link.ts';
 import type { OperationsLog } from '../work/operations-log/operations-log.ts';
 import type { Where } from '../work/selection/selection.ts';
@@ -306,7 +307,8 @@ export class MeshAgents implements Agents {
 
   select(where: Where): AgentSelection {
     const { search, kinds } = this.#durable;
-    return selectAgents({ homes: this.#parts.homes, search, kinds }, where);
+    const selection = selectAgents({ homes: this.#parts.homes, search, kinds }, where);
+    return { ...selection, ...agentChanges(this.#parts.workflows.loadBulkChanges, selection.where) };
   }
 
   async inspect(id: AgentId, options: InspectOptions = {}): Promise<AgentDetails | undefined> {

@@ -11,6 +11,7 @@ import { currentLine } from '../deprecated/command-line.ts';
 import { addCommand, type CliCommand } from './command.ts';
 import { addTasks } from './commands/add-tasks.ts';
 import { backup, recover } from './commands/backup.ts';
+import { callEach, pauseAgents, withWhere } from './commands/bulk.ts';
 import { call } from './commands/call.ts';
 import { check } from './commands/check.ts';
 import { claim, claims } from './commands/claim.ts';
@@ -41,6 +42,8 @@ function commandsOf(operation: Operation): readonly CliCommand[] {
   if (own !== undefined) return [own];
   if (operation.name === 'call') return [call(operation)];
   if (operation.name === 'agents delete') return [deleteAgent(operation)];
+  if (operation.name === 'agents call-each') return [callEach(operation)];
+  if (operation.name === 'agents pause' || operation.name === 'agents unpause') return [pauseAgents(operation)];
   if (operation.name === 'tasks add') return [addTasks(operation)];
   return operation.text === undefined ? [] : [asking(operation)];
 }
@@ -48,7 +51,9 @@ function commandsOf(operation: Operation): readonly CliCommand[] {
 /** All commands, under the headings of the help. */
 const sections: readonly (readonly [heading: string, commands: readonly CliCommand[]])[] = [
   ['Projects and nodes:', [init, up, check, keygen, backup, restore, recover, demo]],
-  ...Object.entries(operationsByHeading).map(([heading, all]) => [heading, all.flatMap(commandsOf)] as const),
+  ...Object.entries(operationsByHeading).map(
+    ([heading, all]) => [heading, all.flatMap(commandsOf).map(withWhere)] as const,
+  ),
   ['Tasks, workflows and shared state:', [verify]],
   ['The mesh and its agents:', [mcp, repo]],
 ];

@@ -17,6 +17,7 @@ import { auctions } from './operations/auctions.ts';
 import { barrier } from './operations/barrier.ts';
 import { barriers } from './operations/barriers.ts';
 import { breakers } from './operations/breakers.ts';
+import { bulkOnAgents, bulkOnRuns } from './operations/bulk.ts';
 import { call, calls } from './operations/call.ts';
 import { claims } from './operations/claims.ts';
 import { doctor } from './operations/doctor.ts';
@@ -70,6 +71,7 @@ const declared: Readonly<Record<string, readonly Operation[]>> = {
     ...selecting,
     ...keyedAgents,
     ...supervision,
+    ...bulkOnAgents,
     call,
     ...calls,
     ...serving,
@@ -89,6 +91,7 @@ const declared: Readonly<Record<string, readonly Operation[]>> = {
     ...leases,
     ...[...atoms, barrier, ...barriers, ...proposals, ...votes, ...auctions].map(scoped),
     ...workflows,
+    ...bulkOnRuns,
     ...ofFeatures('work'),
     ...schedules,
     ...streams,

@@ -6,6 +6,7 @@ import type { Needs } from './service-parts.ts';
 import { accessService } from './wiring/access.ts';
 import { agentsService } from './wiring/agents.ts';
 import { betweenHomesService } from './wiring/between-homes.ts';
+import { bulkService } from './wiring/bulk.ts';
 import { coordinationService } from './wiring/coordination.ts';
 import { documentsService } from './wiring/documents.ts';
 import { foldingService } from './wiring/folding.ts';
@@ -54,6 +55,7 @@ const list = [
   outboxService,
   // All that restores its state from `platform.former` must have done so by now.
   keptFeedsService,
+  bulkService,
   workersService,
   betweenHomesService,
   pausesService,

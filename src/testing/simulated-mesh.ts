@@ -28,6 +28,7 @@ import { type Mesh, startNode } from '../node/mesh.ts';
 import { ClusterPlatform } from '../node/modes/cluster.ts';
 import { createReducers } from '../node/reducers.ts';
 import { networkName } from '../node/rootless.ts';
+import { loadBulkChanges } from '../node/wiring/bulk.ts';
 import { verifyWith } from '../node/wiring/store.ts';
 import { SimulatedLinkTransport } from '../p2p/link/simulated-transport.ts';
 import type { SimulatedNetwork } from '../p2p/simulated/network.ts';
@@ -162,6 +163,7 @@ export async function startSimulation(options: ResolvedSimulation, extend?: Exte
     loadJsonValidator(),
     loadSolver(),
     loadLinks(),
+    loadBulkChanges(),
     loadAllOperations(),
   ]);
   const simulation = new Simulation(options, extend);

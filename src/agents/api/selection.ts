@@ -2,6 +2,7 @@
 
 import type { Value } from '../../base/value.ts';
 import type { FoundAgent } from '../../crdt/registry/search.ts';
+import type { AgentChanges } from '../../work/bulk/changes.ts';
 import type { Selection, SelectionPageOptions } from '../../work/selection/selection.ts';
 
 export interface SelectedAgent extends FoundAgent {
@@ -21,4 +22,4 @@ export interface AgentPageOptions extends SelectionPageOptions {
 }
 
 /** Its agents come in the order of their ids. */
-export interface AgentSelection extends Selection<SelectedAgent, AgentPageOptions> {}
+export interface AgentSelection extends Selection<SelectedAgent, AgentPageOptions>, AgentChanges {}

@@ -13,6 +13,10 @@ export interface OperatorChange extends Attribution {
   readonly verb: string;
   /** An id, a name or the terms of a selection. It is cut off after 500 characters. */
   readonly target: string;
+  /** The larger change of which this is one item. Such an entry is listed only by `target` or `about`, for 7 days. */
+  readonly partOf?: string | undefined;
+  /** A repeat with the same id adds no entry. @internal */
+  readonly id?: string | undefined;
 }
 
 export interface LoggedOperation extends OperatorChange {

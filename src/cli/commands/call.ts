@@ -86,6 +86,6 @@ function warn(skipped: Skipped, { terminal, json }: CommandContext): void {
     incomplete !== undefined && `Further sleeping agents may have been skipped. ${incomplete}`,
   ].filter(Boolean);
   if (lines.length === 0) return;
-  const advice = "List them with 'quorate agents search' and the same terms, and call each by its id.";
+  const advice = "To call an action of each, use 'quorate agents call-each' with the same terms.";
   terminal.err(`${json ? toJson({ skipped }) : paint.yellow([...lines, advice].join('\n'))}\n`);
 }

@@ -45,8 +45,8 @@ const timeOf = ({ at }: LoggedOperation): string => `${new Date(at).toISOString(
 
 export function describeEntries(entries: readonly LoggedOperation[] = [], nameOf: NameOf): string {
   const rows = entries.map((entry) => {
-    const { by, node, verb, target, reason = '' } = entry;
-    return [timeOf(entry), by ?? `code on ${nameOf(node)}`, verb, target, reason];
+    const { by, node, verb, target, partOf, reason = '' } = entry;
+    return [timeOf(entry), by ?? `code on ${nameOf(node)}`, verb, partOf ? `${target}, in ${partOf}` : target, reason];
   });
   return rows.length === 0 ? '' : table(['WHEN', 'WHO', 'WHAT', 'TARGET', 'WHY'], rows);
 }

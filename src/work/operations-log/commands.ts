@@ -5,7 +5,12 @@ import { name, node, whole } from '../../protocols/store/declare.ts';
 
 export const maxTargetLength = 500;
 
-const change = { ...attributionOptions, verb: name, target: v.pipe(v.string(), v.maxLength(maxTargetLength)) };
+const change = {
+  ...attributionOptions,
+  verb: name,
+  partOf: v.optional(name),
+  target: v.pipe(v.string(), v.maxLength(maxTargetLength)),
+};
 const after = v.optional(whole());
 
 export const commands = v.variant('kind', [

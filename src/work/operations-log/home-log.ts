@@ -18,7 +18,13 @@ import type { ListOperationsOptions, OperationsLog } from './operations-log.ts';
 const awaitedMs = 2_000;
 const triedMs = 60_000;
 
-const recordArguments = v.object({ ...attributionOptions, verb: givenName, target: v.string('must be text') });
+const recordArguments = v.object({
+  ...attributionOptions,
+  id: v.optional(givenName),
+  partOf: v.optional(givenName),
+  verb: givenName,
+  target: v.string('must be text'),
+});
 const listArguments = v.object({
   target: v.optional(attributionText),
   about: v.optional(attributionText),
@@ -36,9 +42,9 @@ export class HomeOperationsLog implements OperationsLog {
   }
 
   async record(given: OperatorChange): Promise<void> {
-    const { verb, target, by, reason } = checkCall('record', recordArguments, given);
+    const { target, by, reason, ...names } = checkCall('record', recordArguments, given);
     const change = {
-      verb,
+      ...names,
       target: target.slice(0, maxTargetLength).toWellFormed(),
       by: by?.toWellFormed(),
       reason: reason?.toWellFormed(),

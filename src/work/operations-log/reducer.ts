@@ -37,12 +37,19 @@ interface Entry extends LoggedOperation {
 }
 
 const entries = table<[number: number], Entry>('operations.entry');
+/** The items of larger changes are kept apart, so that a million of them do not bury the other entries. */
+const items = table<[number: number], Entry>('operations.item');
 /** Has the words of each entry, its id, and its whole `by`. */
 const index = table<[term: string, number: number]>('operations.term');
 
 /** A longer term would not fit into a key. */
 const keyOf = (term: string): string => term.slice(0, 200).toWellFormed();
-const termsOf = ({ id, target, by = id }: Entry): string[] => [id, by, ...wordsIn(`${target} ${by}`)].map(keyOf);
+/** An item is not under its whole `by`, so that it pushes out none of a client's entries. */
+const termsOf = ({ id, target, by = id, partOf }: Entry): string[] =>
+  [id, partOf ? id : by, ...wordsIn(`${target} ${by}`)].map(keyOf);
+const tableOf = ({ partOf }: Entry): typeof entries => (partOf === undefined ? entries : items);
+const find = (rows: RowReader, number: number): Entry | undefined =>
+  rows.get(entries, [number]) ?? rows.get(items, [number]);
 const payerOf = (node: NodeId): Payer => ({ node, name: 'log' });
 const deadlineOf = (number: number, { expiresAt }: Entry): RowDeadline => ({
   at: expiresAt,
@@ -59,7 +66,7 @@ export class OperationsLogReducer implements RowReducer<Command, Query> {
   /** What an operator does about a full quota is recorded in its reserve. */
   quotaClassOf(command: Command): QuotaClass {
     if (command.kind === 'operations.redact') return 'end';
-    return command.by === undefined || isClient(command.by) ? 'new' : 'open';
+    return command.by === undefined || command.partOf !== undefined || isClient(command.by) ? 'new' : 'open';
   }
 
   apply(command: Command, context: RowCommandContext): Answer {
@@ -73,10 +80,10 @@ export class OperationsLogReducer implements RowReducer<Command, Query> {
     let rowsLeft = maxPageRows;
     let room = maxPageLength;
     for (const number of candidates(rows, about, after)) {
-      const { at, node, verb, target, by, reason } = rows.get(entries, [number]) as Entry;
+      const { at, node, verb, target, by, reason, partOf } = find(rows, number) as Entry;
       if (about === undefined || hasName(target, about) || hasName(by ?? '', about)) {
-        found.push({ number, at, node, verb, target, by, reason });
-        room -= [node, verb, target, by, reason].join().length;
+        found.push({ number, at, node, verb, target, by, reason, ...(partOf && { partOf }) });
+        room -= [node, verb, target, by, reason, partOf].join().length;
       }
       if (--rowsLeft === 0 || room <= 0) return done({ entries: found, next: number });
     }
@@ -97,14 +104,14 @@ function candidates(rows: RowReader, about: string | undefined, after: number): 
 }
 
 function record(
-  { id, verb, target, by, reason }: Command & { kind: 'operations.record' },
+  { id, verb, target, by, reason, partOf }: Command & { kind: 'operations.record' },
   context: RowCommandContext,
 ): void {
   const { rows, time, date, client: node } = context;
   if (rows.first(index, [keyOf(id)]) !== undefined) return;
-  if (by !== undefined && isClient(by)) makeRoomFor(by, context);
-  const expiresAt = time + (by === undefined ? keptMs.byCode : keptMs.byPerson);
-  const entry = { id, at: date, node, verb, target, by, reason, expiresAt };
+  if (by !== undefined && isClient(by) && partOf === undefined) makeRoomFor(by, context);
+  const expiresAt = time + (by === undefined || partOf !== undefined ? keptMs.byCode : keptMs.byPerson);
+  const entry = { id, at: date, node, verb, target, by, reason, partOf, expiresAt };
   const number = context.nextToken();
   put(number, entry, context);
   context.schedule(deadlineOf(number, entry), payerOf(node));
@@ -120,22 +127,22 @@ function makeRoomFor(client: string, context: RowContext): void {
 
 /** The entry stays, so that an erasure cannot hide what an operator has done. */
 function redact(number: number, name: string, context: RowContext): void {
-  if (!context.rows.has(entries, [number])) return;
+  if (find(context.rows, number) === undefined) return;
   const entry = remove(number, context);
   const by = entry.by === personPrefix + name ? withoutName(entry.by, name) : entry.by;
   const target = withoutName(entry.target, name);
   const reason = by === entry.by && target === entry.target ? entry.reason : undefined;
-  put(number, { ...entry, by, target, reason }, context);
+  put(number, { ...entry, by, target, reason, partOf: entry.partOf && withoutName(entry.partOf, name) }, context);
 }
 
 function put(number: number, entry: Entry, { rows }: RowContext): void {
-  rows.put(entries, [number], entry, payerOf(entry.node));
+  rows.put(tableOf(entry), [number], entry, payerOf(entry.node));
   for (const term of new Set(termsOf(entry))) rows.put(index, [term, number], true, payerOf(entry.node));
 }
 
 function remove(number: number, { rows }: RowContext): Entry {
-  const entry = rows.get(entries, [number]) as Entry;
-  rows.delete(entries, [number]);
+  const entry = find(rows, number) as Entry;
+  rows.delete(tableOf(entry), [number]);
   for (const term of new Set(termsOf(entry))) rows.delete(index, [term, number]);
   return entry;
 }

@@ -10,8 +10,11 @@ import { servedCalls } from '../../base/served-calls.ts';
 import type { Value } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { Store } from '../../protocols/store/store.ts';
+import { orderingArguments } from '../../protocols/store/store.ts';
+import type { BulkReport } from '../bulk/changes.ts';
+import { type LoadBulkChanges, noBulkChanges, runChanges } from '../bulk/methods.ts';
 import { Homed } from '../homes/homed.ts';
-import { type Home, type Homes, PerHome } from '../homes/homes.ts';
+import { type Home, type Homes, PerHome, widestOf } from '../homes/homes.ts';
 import { askEach, homesUnder, merged } from '../homes/listing.ts';
 import { selectRuns } from '../selection/select-runs.ts';
 import type { Where } from '../selection/selection.ts';
@@ -19,6 +22,7 @@ import { readTree, stopEverywhere } from './chains/across-homes.ts';
 import type { ChainOptions, RunTree, RunTreeOptions } from './chains/chains.ts';
 import { isUnstorable } from './failures.ts';
 import type { Verb } from './flow/verb.ts';
+import { bulkId, bulkWorkflow } from './journal/commands.ts';
 import { standInWorkflow } from './journal/stand-in-commands.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import { listArguments, MeshWorkflows, startArguments } from './mesh-workflows.ts';
@@ -40,6 +44,8 @@ export class HomeWorkflows implements Workflows {
   readonly patientSteps: PatientSteps;
   /** Returns the methods of a run that cross a link. Set once this mesh has one. */
   linkedRun: ((peer: string, id: string) => Partial<WorkflowRun>) | undefined;
+  /** The service of bulk changes replaces this. */
+  loadBulkChanges: LoadBulkChanges = noBulkChanges;
   readonly #homes: Homes;
   readonly #all: PerHome<MeshWorkflows>;
 
@@ -114,6 +120,7 @@ export class HomeWorkflows implements Workflows {
   }
 
   #handleOf<Result>(id: string): WorkflowRun<Result> {
+    if (bulkId.test(id)) return this.at(widestOf(this.#homes)).get(id);
     const ofRoot = this.root.get<Result>(id);
     // Only an id below a kind can have another home.
     if (!id.includes('/')) return ofRoot;
@@ -158,7 +165,12 @@ export class HomeWorkflows implements Workflows {
   }
 
   select(where: Where): RunSelection {
-    return selectRuns({ homes: this.#homes, readerAt: (home) => this.at(home).reader }, where);
+    const selection = selectRuns({ homes: this.#homes, readerAt: (home) => this.at(home).reader }, where);
+    return { ...selection, ...runChanges(this.loadBulkChanges, selection.where) };
+  }
+
+  async progress(id: string, options?: OrderingOptions): Promise<BulkReport> {
+    return (await this.loadBulkChanges()).progress(id, checkCall('progress', orderingArguments, options));
   }
 
   readonly [cleanup] = async (options: CleanupOptions): Promise<CleanupReport> => {
@@ -185,7 +197,7 @@ export class HomeWorkflows implements Workflows {
   }
 
   async defined(options?: OrderingOptions): Promise<readonly string[]> {
-    return (await this.root.defined(options)).filter((name) => name !== standInWorkflow);
+    return (await this.root.defined(options)).filter((name) => name !== standInWorkflow && name !== bulkWorkflow);
   }
 
   /** Lets running steps finish, and hands the runs over to other nodes. */

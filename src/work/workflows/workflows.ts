@@ -11,6 +11,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Thrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import type { ForSubject } from '../../protocols/store/options.ts';
+import type { BulkReport, RunChanges } from '../bulk/changes.ts';
 import type { AcrossHomes } from '../homes/listing-options.ts';
 import type { RunFields, RunPageOptions, Selection, Where } from '../selection/selection.ts';
 import type { Approval } from './calls.ts';
@@ -80,6 +81,8 @@ export interface Workflows extends Chains {
    * const { groups } = await mesh.workflows.select('state=failed since=1h').count({ by: ['error', 'release'] });
    */
   select(where: Where): RunSelection;
+  /** Reports what the bulk change with this id has done so far. */
+  progress(id: string, options?: WaitLimits): Promise<BulkReport>;
   /** Returns the names of up to 200 workflows that live nodes define. */
   defined(options?: WaitLimits): Promise<readonly string[]>;
 }
@@ -192,7 +195,7 @@ export interface StartRunOptions extends WaitLimits {
   readonly id?: string | undefined;
 }
 
-export interface RunSelection extends Selection<SelectedRun, RunPageOptions> {}
+export interface RunSelection extends Selection<SelectedRun, RunPageOptions>, RunChanges {}
 
 export interface SelectedRun extends Omit<WorkflowStatus, keyof RunFields>, RunFields {
   /** What would be lost with an ended run, besides its history. @internal */

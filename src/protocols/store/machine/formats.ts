@@ -120,6 +120,8 @@ export const featureFormats = {
   imports: 10,
   /** Failed runs have an index, and lists can give their errors. */
   failureIndex: 10,
+  /** The workflow of bulk changes is reserved, and a run of it that nobody serves is announced. */
+  bulkChanges: 10,
   /** The move to a format calls each reducer's `upgraded`. */
   upgradeHooks: 10,
   /** Runs know their chain, which can be limited and stopped. */

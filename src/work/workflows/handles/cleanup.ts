@@ -10,6 +10,10 @@ import type { HandleParts } from './run-handle.ts';
  */
 const maxNamedRuns = 1_000;
 
+/** Returns whether a deletion that does not name a run must spare it. */
+export const isProtected = (use: Head['keptFor'], { keepKeys, includeOwed }: CleanupOptions): boolean =>
+  use === 'dependent' || (use === 'debt' && !includeOwed) || (use === 'key' && keepKeys === true);
+
 export async function cleanUp(
   { store, reader }: HandleParts,
   options: CleanupOptions,
@@ -20,8 +24,9 @@ export async function cleanUp(
   const knowsUses = await client.supports('debts', waiting);
   const cleanOne = async (head: Head): Promise<void> => {
     const use = knowsUses ? head.keptFor : possibleUseOf(head);
-    if (use === 'debt' && !includeOwed) add(report.spared, head);
-    else if (use === 'dependent' || (use === 'key' && keepKeys)) report.kept += 1;
+    const stays = isProtected(use, { keepKeys, includeOwed });
+    if (stays && use === 'debt') add(report.spared, head);
+    else if (stays) report.kept += 1;
     else {
       const answer = await client.submit({ kind: 'journal.delete', id: head.id }, waiting);
       if (answer.ok) {

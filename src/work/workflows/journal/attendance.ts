@@ -5,6 +5,7 @@
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done, type RowDeadline, type RowReader } from '../../../protocols/store/declare.ts';
+import { withBulk } from './bulk.ts';
 import { type JournalCommand, runTopic } from './commands.ts';
 import { assign, giveToWorker, type Loss, lose } from './owners.ts';
 import { refused } from './refusals.ts';
@@ -46,7 +47,7 @@ export function attend(change: Change, node: NodeId, command: JournalCommand & {
   worker.name = command.name;
   worker.kinds = command.kinds;
   for (const [workflow] of [...workers.servedBy(node), ...command.serves]) change.lines.add(workflow);
-  workers.serve(node, servedIn(command));
+  workers.serve(node, withBulk(change, servedIn(command), command.bulk));
   if (command.spare !== undefined) noteSpareSlots(rows, node, command.serves, command.spare);
   lease(change, worker, time + command.leaseMs);
   takeFree(change, node);

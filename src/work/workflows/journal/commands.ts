@@ -40,6 +40,13 @@ export const maxCalls = 1_000_000;
  * @limit Workflows
  */
 export const maxServed = 100;
+
+/** The library's workflow for bulk changes. Only commands with the field `bulk` start or serve it. */
+export const bulkWorkflow = 'quorate.bulk';
+/** Tells that a bulk change waits for a node to serve it. */
+export const bulkTopic = 'journal/bulk';
+/** Matches the ids of bulk changes: a digest, which in a client's change stands where `clientRunIdOf` has the key. */
+export const bulkId = /^(?:bulk-[\da-f]{24}|~[^:]+:[\da-f]{24}:quorate\.bulk)$/;
 /** Maximum length of a node's name, in characters. */
 export const maxNodeName = 80;
 /** A lease is short, because an unresponsive node keeps its runs for this long. */
@@ -285,6 +292,7 @@ export const startCommand = v.strictObject({
   /** For a child run: the id of the parent run, and the token of the parent's owner. */
   parent: v.optional(v.strictTuple([name, whole(1)])),
   trace: v.optional(trace),
+  bulk: since(10, flag),
   subject: since(7, v.optional(name)),
   chain: inChain,
   limits,
@@ -385,6 +393,8 @@ const otherCommands = v.variant('kind', [
     namedKeys: since(8, v.optional(v.pipe(v.array(whole()), v.maxLength(maxServed)))),
     /** The node is an outsider, and takes only the runs whose ids are below these kinds. */
     kinds: since(9, v.optional(v.array(name))),
+    /** The node also serves `bulkWorkflow`, which so takes none of the places in `serves`. */
+    bulk: since(10, flag),
     /** For each item of `serves`, the most runs of one version that the node takes. */
     limits: since(9, v.optional(v.pipe(v.array(whole(1)), v.maxLength(maxServed)))),
   }),
@@ -551,6 +561,8 @@ export const journalQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('journal.defined') }),
   /** With `cancelled`, it is about the other messages that are owed. */
   v.strictObject({ kind: since(9, v.literal('journal.failedMessages')), cancelled: since(10, flag) }),
+  /** Says whether a bulk change waits for a node to serve it, and which node has begun the change `id`. */
+  v.strictObject({ kind: since(10, v.literal('journal.bulk')), id: v.optional(name) }),
   v.strictObject({ kind: since(9, v.literal('journal.resting')) }),
   v.strictObject({ kind: since(9, v.literal('journal.restingSince')), node }),
   v.strictObject({ kind: since(7, v.literal('journal.agent')), id: name }),

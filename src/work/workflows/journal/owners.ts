@@ -16,8 +16,10 @@ import type { Value } from '../../../base/value.ts';
 import { type RowDeadline, type RowReader, timeOfDate } from '../../../protocols/store/declare.ts';
 import { holderToken, setDue, validHoldOf } from '../../holds.ts';
 import { kindAbove } from '../../host-lists.ts';
+import { isBulk } from './bulk.ts';
 import { standingOf } from './chains.ts';
 import {
+  bulkTopic,
   entryRow,
   forEver,
   maxToldBytes,
@@ -82,7 +84,10 @@ export function giveToWorker(change: Change, run: Run, hints: PlacementHints): '
   const chosen = marking === 'unserved' ? workers.choose(run, hints) : marking;
   if (chosen === 'full') return chosen;
   run.isInLine = false;
-  if (chosen === 'unserved') return chosen;
+  if (chosen === 'unserved') {
+    if (isBulk(change, run.workflow)) change.context.emit(bulkTopic, true);
+    return chosen;
+  }
   const { context, date } = change;
   const { worker, version, keepMs, hasNamedKeys } = chosen;
   if (run.token === 0) run.hasNamedKeys = hasNamedKeys;

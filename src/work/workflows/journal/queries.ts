@@ -6,6 +6,7 @@ import { principalsOf, shortNameOf } from '../../../base/links/users.ts';
 import type { Value } from '../../../base/value.ts';
 import { type Answer, done, type RowReader } from '../../../protocols/store/declare.ts';
 import { activitiesOf } from './activity.ts';
+import { bulkFacts } from './bulk.ts';
 import { deepRuns, pageOfChain } from './chain-queries.ts';
 import { asHost, isLargeValue, isNote, type JournalQuery, maxWaitsShown, type WholeEntry } from './commands.ts';
 import { pageOfCounts } from './counts.ts';
@@ -57,6 +58,7 @@ export function answerTo(query: JournalQuery, rows: RowReader, kinds: JournalWai
     return done(owedMessages(rows, query.cancelled ? 'cancelled' : 'failed'));
   if (query.kind === 'journal.chain') return done(pageOfChain(rows, query));
   if (query.kind === 'journal.deepRuns') return done(deepRuns(rows, query.after));
+  if (query.kind === 'journal.bulk') return done(bulkFacts(rows, query.id));
   if (query.kind === 'journal.resting') return done(restingWorkers(rows));
   if (query.kind === 'journal.restingSince') return done(restingSince(rows, query.node));
   if (query.kind === 'journal.pauses' || query.kind === 'journal.pauseOf') return done(answerAboutPauses(rows, query));

@@ -6,6 +6,7 @@ export const { accepted, refusalError, refused, tooMany } = defineRefusals({
     'events-per-run': 'events of one node for one run',
   },
   reasons: {
+    bulk: 'only a selection starts a bulk change; to repeat one, give its command again',
     'agent-paused': "the run's agent or kind is paused, and 'quorate agents unpause' ends that",
     'later-session': 'a later session of this node has begun',
     'not-undoable': 'the run was not started as a child that can be undone',

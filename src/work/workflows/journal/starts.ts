@@ -8,6 +8,7 @@ import { type Answer, done, mayOpenWork } from '../../../protocols/store/declare
 import { isDeleted, newcomers, noteUse, tombstones } from '../../gone.ts';
 import { holderToken, recordLeaseMs } from '../../holds.ts';
 import { dropRun } from './agent-changes.ts';
+import { isBulk, reserved } from './bulk.ts';
 import { continueChain, isStopped, joinChain, limitChain, repeatInChain, standingOf } from './chains.ts';
 import { type BriefEnd, type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
 import { cancel, cancelChildren } from './deferred-work.ts';
@@ -57,6 +58,7 @@ const isFollowUp = ({ context }: Change, { subject, hasBegun }: Pick<Start, 'sub
 export function start(change: Change, node: NodeId, command: Start): Answer {
   const { rows, date } = change;
   const { id, workflow, input, trace, generated, undoable } = command;
+  if (isBulk(change, workflow) && !command.bulk) return reserved(id);
   const claimant = command.claim && node;
   const [parentId, token] = command.parent ?? [];
   const parent = parentId === undefined ? undefined : findKept(change, parentId);
@@ -350,6 +352,7 @@ export function rerun(
   ofRetry?: Pick<Run, 'dueDate' | 'retried' | 'sender'>,
 ): Answer {
   const { rows, runs, date } = change;
+  if (isBulk(change, source.workflow)) return reserved(id);
   if (isAnswer(source) || source.sender?.isFinal) return refused('NOT_PERMITTED', { id, reason: 'of-round' });
   if (resumes) {
     // Another request has resumed the run already.

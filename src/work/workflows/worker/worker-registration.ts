@@ -20,6 +20,7 @@ export interface RegistrationParts {
   readonly store: Store;
   readonly stopping: AbortSignal;
   readonly served: () => readonly Definition[];
+  readonly servesBulk: () => boolean;
   /** Returns the kinds for whose agents an outsider works. */
   readonly kinds?: () => readonly string[];
   /** Returns the most runs of a definition that this node takes. */
@@ -191,6 +192,7 @@ export class WorkerRegistration {
       name: nameOf(self).slice(0, maxNodeName),
       spare: this.#announcedSpare,
       ...(this.#parts.kinds && { kinds: this.#parts.kinds() }),
+      ...(this.#parts.servesBulk() && { bulk: true }),
       limits: served.map(this.#parts.limitOf),
       ...(named.length > 0 && { namedKeys: named }),
     };

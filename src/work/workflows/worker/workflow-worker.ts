@@ -11,7 +11,7 @@ import { isExpected } from '../../../protocols/store/store.ts';
 import type { RunEnd } from '../failures.ts';
 import { flowOver } from '../flow/flow.ts';
 import type { Verbs } from '../flow/verb.ts';
-import { type Written, workerLeaseMs } from '../journal/commands.ts';
+import { bulkWorkflow, type Written, workerLeaseMs } from '../journal/commands.ts';
 import type { Child } from '../run/children.ts';
 import { Execution, type HostedRun } from '../run/execution.ts';
 import { SlowSteps } from '../run/jobs.ts';
@@ -96,6 +96,8 @@ export class WorkflowWorker {
   readonly #activeRuns = new WeakMap<Execution, ActiveRun>();
   readonly #handOvers = new WeakMap<Execution, Promise<void>>();
   readonly #rooms = new WeakMap<Definition, Room>();
+  /** Holds the workflow of bulk changes apart from the user's. It is set from the first change on. */
+  #builtIn: Definitions | undefined;
   #owned: OwnedRuns | undefined;
   #ofAgents: OwnedRuns | undefined;
   #isLeaving = false;
@@ -140,12 +142,13 @@ export class WorkflowWorker {
       stopping,
       ...parts.outsider,
       served: () => this.served,
+      servesBulk: () => !this.#isLeaving && !this.isCollecting && this.#builtIn?.all.length === 1,
       limitOf: (definition) => {
         const room = this.#roomOf(definition);
         room.watch();
         return room.limit;
       },
-      wasIdle: () => store.restsWhenIdle === true && this.#wasIdle(),
+      wasIdle: () => this.#mayRest && this.#wasIdle(),
       onBegin: (afterRest) => {
         this.#owned = new OwnedRuns(store, { execute: (assignment) => this.#execute(assignment) });
         if (!afterRest || this.#hasNewCode) this.#rescue.look();
@@ -194,6 +197,19 @@ export class WorkflowWorker {
       await retired;
     };
     return [definition.version, dispose];
+  }
+
+  /** Serves bulk changes in this worker's home, until the returned function is called. */
+  serveBulk(code: Definition['code']): () => Promise<unknown> {
+    this.#builtIn ??= new Definitions((count) => new Semaphore(count));
+    const [definition] = this.#builtIn.add(bulkWorkflow, code, {});
+    this.#onDefined([]);
+    return async () => this.#builtIn?.remove(definition) && !this.#isLeaving && this.#onRemoved(definition);
+  }
+
+  /** A node that became a worker only for a bulk change must not renew a lease for ever. */
+  get #mayRest(): boolean {
+    return this.#parts.store.restsWhenIdle === true || (this.#builtIn !== undefined && this.served.length === 0);
   }
 
   #onDefined(replaced: readonly Definition[]): void {
@@ -320,7 +336,7 @@ export class WorkflowWorker {
   #execute(assignment: Assignment): Execution | undefined {
     const { workflow, version } = assignment;
     if (this.#isLeaving) return undefined;
-    const definition = this.#definitions.find(workflow, version);
+    const definition = this.#builtIn?.find(workflow, version) ?? this.#definitions.find(workflow, version);
     if (definition === undefined) {
       void this.#decline(assignment);
       return undefined;

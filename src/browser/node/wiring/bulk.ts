@@ -1,0 +1,2 @@
+/** A page makes no bulk changes. */
+export const bulkService = { name: 'bulk changes' };

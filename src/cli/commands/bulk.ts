@@ -1,0 +1,108 @@
+/** The commands of bulk changes. They print progress to standard error, and the report to standard output. */
+import { QuorateError } from '../../base/errors.ts';
+import { pause, realClock } from '../../base/runtime/clock.ts';
+import { isUnderWay } from '../../base/under-way.ts';
+import { argument, type Field, option } from '../../control/field.ts';
+import { toJson } from '../../control/json.ts';
+import { checkInput, type Fields, type Input, type Operation } from '../../control/operation.ts';
+import { bulkOnAgents, bulkOnRuns } from '../../control/operations/bulk.ts';
+import {
+  describeControls,
+  describeCounts,
+  describeReport,
+  outcomeOfReport,
+  type Report,
+} from '../../control/operations/bulk-text.ts';
+import { readable } from '../../control/shell/readable.ts';
+import { chooseNode } from '../../control/shell/running-node.ts';
+import { paint } from '../../control/text.ts';
+import type { Value } from '../../index.ts';
+import type { CliCommand, CommandContext } from '../command.ts';
+import { exitCodes } from '../exit-codes.ts';
+
+const pollMs = 250;
+
+const refused = (why: string): QuorateError => new QuorateError('INVALID_ARGUMENT', why);
+
+async function runChange({ name }: Operation, input: Input<Fields>, context: CommandContext): Promise<number> {
+  const { node, terminal, json, interrupted } = context;
+  using client = (await chooseNode(node)).client;
+  const ask = async (operation: string, fields: Record<string, Value>): Promise<Report> =>
+    (await client.request(operation, fields, interrupted)) as unknown as Report;
+  let report = await ask(name, { ...input, wait: false });
+  const { id = '' } = report;
+  let shown: string | undefined;
+  while (input['wait'] !== false && isUnderWay(report)) {
+    const { problem } = readable(report);
+    const counts = describeCounts(report) + (problem === undefined ? '' : `. ${problem}`);
+    if (!json && counts !== shown)
+      terminal.err(`${paint.dim(shown === undefined ? `The change has begun. ${describeControls(id)}` : counts)}\n`);
+    shown = counts;
+    await pause(realClock, pollMs, interrupted);
+    report = await ask('workflows progress', { id });
+  }
+  terminal.out(json ? `${toJson(report)}\n` : describeReport(readable(report)));
+  return exitCodes[outcomeOfReport(report) ?? 'ok'];
+}
+
+const optionalWhere = ({ input: { where } }: Operation): Field =>
+  option('--where <terms...>', (where as Field).help, where as Field);
+
+export const callEach = (operation: Operation): CliCommand => ({
+  ...operation,
+  help: `
+An agent gets the same action and input only once, however often you repeat
+this. For a second call, add a new --key.
+
+  quorate agents call-each repair '{"cents": 0}' --where kind=order --dry-run`,
+  run: (input, context) => runChange(operation, input, context),
+});
+
+/** `agents pause` and `agents unpause` take their terms with or without `--where`. */
+export const pauseAgents = (operation: Operation): CliCommand => ({
+  ...operation,
+  help: `
+If the only term is 'kind', this also covers the future agents of that kind.
+
+  quorate ${operation.name} kind=payment
+  quorate ${operation.name} id=payment/7`,
+  input: {
+    terms: argument('[terms...]', 'the same as --where', optionalWhere(operation)),
+    ...operation.input,
+    where: optionalWhere(operation),
+  },
+  arrange({ terms, where, ...typed }) {
+    const words = [terms ?? [], where ?? []].flat() as string[];
+    if (words.length === 0) throw refused('Which agents? Give terms, such as kind=payment or id=payment/7.');
+    return { ...typed, where: words };
+  },
+  run: (input, context) => runChange(operation, input, context),
+});
+
+/** Adds `--where` to a command that changes one run or agent, if there is an operation that changes many. */
+export function withWhere(single: CliCommand): CliCommand {
+  const bulk = [...bulkOnRuns, ...bulkOnAgents].find(({ name }) => name === `${single.name}-each`);
+  if (bulk === undefined) return single;
+  const { id } = single.input;
+  const fields: Fields = {
+    ...single.input,
+    ...(id && { id: argument('[id]', `${id.help}; leave it out with --where`, id) }),
+    ...bulk.input,
+    where: optionalWhere(bulk),
+  };
+  return {
+    ...single,
+    input: fields,
+    // Commander gives `--no-wait` a default, and a list of ids an empty one. Neither was typed.
+    arrange: ({ wait, ids, ...typed }) => ({ ...typed, ...(!wait && { wait }), ...(ids?.toString() && { ids }) }),
+    check(input) {
+      const isBulk = 'where' in input;
+      const stray = Object.keys(input).find((name) => !(name in (isBulk ? bulk : single).input));
+      const word = stray && fields[stray]?.usage.replace(/ .*/, '').replace(/^\[.*/, 'An id');
+      if (word) throw refused(`${word} ${isBulk ? 'cannot be combined with' : 'needs'} --where. Nothing was changed.`);
+      if (id && !isBulk && !('id' in input)) throw refused('Give an id, or --where with terms.');
+      checkInput(isBulk ? bulk : single, input);
+    },
+    run: (input, context) => ('where' in input ? runChange(bulk, input, context) : single.run(input, context)),
+  };
+}

@@ -1,0 +1,46 @@
+/** Pauses and unpauses kinds or agents that the terms name. Each takes one command, so this needs no scan and no run. */
+import type { PauseTarget } from '../../agents/api/pauses.ts';
+import type { BulkGroup } from '../../work/bulk/changes.ts';
+import { checkKinds } from './agent-verbs.ts';
+import type { Order, Progress } from './order.ts';
+import { counting, done, skipped } from './tally.ts';
+import { type Context, onlyValuesOf } from './verb.ts';
+
+/** Returns undefined if the order needs a scan. */
+export function flagsOf({ verb, conditions }: Order): PauseTarget[] | undefined {
+  if (verb !== 'agents pause' && verb !== 'agents unpause') return undefined;
+  return (
+    onlyValuesOf(conditions, 'kind')?.map((kind) => ({ kind })) ?? onlyValuesOf(conditions, 'id')?.map((id) => ({ id }))
+  );
+}
+
+async function isPaused({ agents }: Context, target: PauseTarget): Promise<boolean> {
+  for await (const { kind, id } of agents.paused())
+    if ('id' in target ? id === target.id : id === undefined && kind === target.kind) return true;
+  return false;
+}
+
+export async function setFlags(
+  context: Context,
+  targets: readonly PauseTarget[],
+  { isDry, signal }: { readonly isDry: boolean; readonly signal: AbortSignal | undefined },
+): Promise<Partial<Progress>> {
+  const { agents, order } = context;
+  const pauses = order.verb === 'agents pause';
+  const options = { by: order.by, reason: order.reason, ...(signal && { signal }) };
+  let groups: BulkGroup[] = [];
+  const notes = new Set<string>();
+  if (pauses) await checkKinds(context);
+  for (const target of targets) {
+    const result = isDry
+      ? { hasChanged: pauses !== (await isPaused(context, target)), notes: [] }
+      : await agents[pauses ? 'pause' : 'unpause'](target, options);
+    // A kind that is gone may still have a pause to lift.
+    if (!pauses && !result.hasChanged && 'kind' in target) await checkKinds(context, [target.kind]);
+    const changed = done('kind' in target ? 'the whole kind, with its future agents' : '');
+    const outcome = result.hasChanged ? changed : skipped(pauses ? 'it is paused already' : 'it is not paused');
+    groups = counting(groups, 'kind' in target ? target.kind : target.id, outcome);
+    for (const note of result.notes) notes.add(note);
+  }
+  return { groups, total: targets.length, notes: [...notes] };
+}

@@ -1,0 +1,143 @@
+/** The verbs that change selected runs. */
+import * as v from 'valibot';
+import { agentOfRun } from '../../base/access/owned-ids.ts';
+import { ignoring } from '../../base/catching.ts';
+import { isQuorateError } from '../../base/errors.ts';
+import { parseReply, unwrap } from '../../protocols/store/store.ts';
+import { unitOf } from '../../work/homes/names.ts';
+import { ofRuns } from '../../work/selection/vocabularies.ts';
+import { isProtected } from '../../work/workflows/handles/cleanup.ts';
+import type { SelectedRun, WorkflowStatus } from '../../work/workflows/workflows.ts';
+import { digestOf } from './order.ts';
+import { done, type Outcome, skipped } from './tally.ts';
+import { type BulkParts, flag, onlyValuesOf, outcomeOfRun, type Source, type Verb } from './verb.ts';
+
+const ownerSchema = v.object({ agent: v.optional(v.string()) });
+
+const source: Source<SelectedRun> = {
+  vocabulary: ofRuns,
+  select({ workflows }, where) {
+    const selection = workflows.select(where);
+    return { ...selection, page: (options) => selection.page({ ...options, oldestFirst: true }) };
+  },
+  async permit({ policies, homes }, { id }, node) {
+    if (policies.byKind.keys().every((kind) => policies.allows(node, kind))) return;
+    const { client } = (await homes.find(id)).store;
+    // The id of a child need not name its agent.
+    const { agent = id } = parseReply(ownerSchema, unwrap(await client.query({ kind: 'journal.agent', id })));
+    for (const name of [id, agent]) policies.require(name, node);
+  },
+};
+
+/** Why a run is skipped, by the reason with which the validators refuse to change it. */
+const refusals = {
+  ended: 'it has ended',
+  open: 'it has not ended',
+  awaited: 'open work still needs it',
+  copying: 'a rerun is still copying results',
+  'was-rerun': 'it was run again already',
+  'of-round': 'it answers a round, which takes one answer from each agent',
+  'agent-paused': "its agent is paused; use 'quorate agents unpause'",
+} as const;
+
+/** Returns the outcome for an error that only says that an item is not as it was when it was selected. */
+export function skipFor(error: unknown): Outcome | undefined {
+  if (isQuorateError(error, 'NOT_FOUND') && error.data['id'] !== undefined) return skipped('it is gone');
+  const isRefusal = isQuorateError(error, 'NOT_PERMITTED') || isQuorateError(error, 'CONFLICT');
+  const reason: string | undefined = isRefusal ? Reflect.get(refusals, String(error.data['reason'])) : undefined;
+  return reason === undefined ? undefined : skipped(reason);
+}
+
+const cancel: Verb<SelectedRun> = {
+  source,
+  async prepare({ workflows, order }, scan, isDry) {
+    // Only open runs are cancelled anyway. Any other term means that a part of the chain is to go on.
+    const narrowing = order.conditions.filter(([path, values, op]) => `${path} ${op} ${values}` !== 'open in true');
+    const origins = onlyValuesOf(narrowing, 'origin') ?? [];
+    for (const origin of isDry ? [] : origins) await workflows.stopChain(origin, scan);
+    return origins.map((origin) => `The chain of '${origin}' ${isDry ? 'would be' : 'is'} stopped, and cannot grow.`);
+  },
+  plan({ open, state }) {
+    if (!open) return skipped(refusals.ended);
+    return state === 'undoing' ? skipped('it is being undone already') : done();
+  },
+  apply: ({ id }, { workflows }) => workflows.get(id).cancel(),
+};
+
+const pause: Verb<SelectedRun> = {
+  source,
+  // A run that shows as paused may only be held by its agent's pause, so it gets one of its own too.
+  plan: ({ open }) => (open ? done() : skipped(refusals.ended)),
+  apply: ({ id }, { workflows }) => workflows.get(id).pause(),
+};
+
+const resume: Verb<SelectedRun> = {
+  source,
+  plan: ({ state }) => (state === 'paused' || state === 'stuck' ? done() : skipped('it is neither paused nor stuck')),
+  apply: ({ id }, { workflows }) => workflows.get(id).resume(),
+};
+
+/** All changes give a run's rerun the same id, so the validators start it once. The id keeps the agent and the home. */
+function rerunIdOf({ id, startedAt }: SelectedRun): string {
+  const key = `rerun-${digestOf([id, startedAt])}`;
+  if (agentOfRun(id) !== undefined) return id.replace(/[^:]+$/, key);
+  return id.includes('/') ? `${unitOf(id).toWellFormed()}/${key}` : key;
+}
+
+/** Matches the results of `rerunIdOf`. */
+const rerunId = /(^|[:/])rerun-[\da-f]{24}$/;
+
+/** Follows a run back through its originals, because `retryMessages` may have retried the rerun of a change. */
+async function stemsFromChange(run: WorkflowStatus, parts: BulkParts): Promise<boolean> {
+  if (run.rerunOf === undefined) return false;
+  if (rerunId.test(run.id)) return true;
+  const original = await parts.workflows.get(run.rerunOf).status({ largeValues: false }).catch(ignoring('NOT_FOUND'));
+  // The id of a deleted original may have been used again.
+  return original !== undefined && original.startedAt <= run.startedAt && stemsFromChange(original, parts);
+}
+
+const rerun: Verb<SelectedRun> = {
+  source,
+  options: { again: flag },
+  async plan(run, context) {
+    const { state, open, rerunAs } = run;
+    if (rerunAs !== undefined) return skipped(refusals['was-rerun']);
+    if (open && state !== 'stuck') return skipped(refusals.open);
+    if (state === 'done') return skipped('it has succeeded');
+    const isRepeat = !context.order.again && (await stemsFromChange(run, context));
+    return isRepeat ? skipped('it is the rerun of an earlier change; for another try, add --again') : done();
+  },
+  apply: async (run, { workflows }) => outcomeOfRun(await workflows.get(run.id).rerun({ id: rerunIdOf(run) })),
+};
+
+const whyKept = {
+  debt: 'it is an owed message; run it again, or add --include-owed',
+  dependent: refusals.awaited,
+  key: 'it has an idempotency key',
+};
+const whatIsLost = {
+  debt: 'it is an owed message, which will never take effect',
+  dependent: '',
+  key: 'this frees its idempotency key, so a repeat runs again; --keep-keys avoids that',
+};
+
+const remove: Verb<SelectedRun> = {
+  source,
+  options: { keepKeys: flag, includeOwed: flag },
+  // Entries would take the space that the deletion is to free.
+  isUntraced: true,
+  plan({ open, keptFor }, { order }) {
+    if (open) return skipped(refusals.open);
+    if (keptFor === undefined) return done();
+    return isProtected(keptFor, order) ? skipped(whyKept[keptFor]) : done(whatIsLost[keptFor]);
+  },
+  apply: ({ id }, { workflows }) => workflows.get(id).delete(),
+};
+
+export const runVerbs = {
+  'workflows cancel': cancel,
+  'workflows rerun': rerun,
+  'workflows pause': pause,
+  'workflows resume': resume,
+  'workflows delete': remove,
+};

@@ -1,0 +1,75 @@
+/** What a verb of bulk changes declares, and what several verbs share. */
+import * as v from 'valibot';
+import { isQuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { errorGroupOf } from '../../base/reporting/error-group.ts';
+import { describeThrown } from '../../base/thrown.ts';
+import type { Condition } from '../../work/selection/conditions.ts';
+import { type Vocabulary, valuesOf } from '../../work/selection/conditions.ts';
+import type { ScanOptions, Selection, Where } from '../../work/selection/selection.ts';
+import type { WorkflowRun } from '../../work/workflows/workflows.ts';
+import type { Needs } from '../service-parts.ts';
+import type { Order } from './order.ts';
+import { done, failed, type Outcome } from './tally.ts';
+
+export type BulkParts = Needs<
+  'homes' | 'workflows' | 'agents' | 'hosts' | 'definitions' | 'policies' | 'operationsLog'
+>;
+
+export interface Context extends BulkParts {
+  readonly order: Order;
+}
+
+export interface Item {
+  readonly id: string;
+}
+
+/** Runs or agents. */
+export interface Source<Of extends Item> {
+  readonly vocabulary: Vocabulary;
+  /** The pages come in the order in which the items are changed. */
+  select(parts: BulkParts, where: Where): Pick<Selection<Of>, 'start' | 'page' | 'count'>;
+  /** Throws `NOT_PERMITTED` if the `hosts` of a kind keep that node from changing the item. */
+  permit(parts: BulkParts, item: Of, node: NodeId): Promise<void> | void;
+}
+
+export interface Verb<Of extends Item = Item> {
+  readonly source: Source<Of>;
+  /** Its own options and arguments. */
+  readonly options?: v.ObjectEntries;
+  /** Set if the operations log gets no entry for each item. */
+  readonly isUntraced?: boolean;
+  /** Throws if the order looks like a slip. */
+  check?(context: Context): Promise<void>;
+  /** Runs before the items are fixed, and returns notes for the report. A dry run must change nothing. */
+  prepare?(context: Context, scan: ScanOptions, isDry: boolean): Promise<string[]>;
+  /** Says whether the item is to be changed or skipped. It changes nothing, and is all that a dry run does. */
+  plan(item: Of, context: Context): Outcome | Promise<Outcome>;
+  /** Must be safe to repeat. It returns an outcome if that may differ from the plan. */
+  apply(item: Of, context: Context): Promise<Outcome> | Promise<void>;
+}
+
+export const flag = v.optional(v.boolean('must be true or false'));
+
+/** Returns the values of a field, if the conditions ask for nothing else. */
+export const onlyValuesOf = (conditions: readonly Condition[], field: string): string[] | undefined =>
+  conditions.length === 1 ? valuesOf(conditions, field)?.filter((value) => typeof value === 'string') : undefined;
+
+export const reasonOf = (error: unknown): string => errorGroupOf(describeThrown(error));
+
+/** How long a change waits for a run that it has started. That shows quick failures, and no paused agent holds it up. */
+const awaitedMs = 1_000;
+
+export async function outcomeOfRun(run: WorkflowRun): Promise<Outcome> {
+  try {
+    await run.result({ timeoutMs: awaitedMs });
+    return done();
+  } catch (error) {
+    if (isQuorateError(error, 'WORKFLOW_FAILED'))
+      return failed(`its new run failed: ${reasonOf(error.cause ?? error)}`);
+    if (!isQuorateError(error, 'TIMED_OUT')) throw error;
+    const { state, delay } = await run.status({ largeValues: false });
+    if (state === 'paused' || delay?.kind === 'paused') return done('its new run waits until its agent is unpaused');
+    return done(delay?.kind === 'host' ? 'its new run waits for a host' : 'its new run was still open after a second');
+  }
+}

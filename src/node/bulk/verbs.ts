@@ -1,0 +1,11 @@
+/** The table of all verbs. */
+import type { BulkVerb } from '../../work/bulk/changes.ts';
+import { whereOf } from '../../work/selection/conditions.ts';
+import { agentVerbs } from './agent-verbs.ts';
+import { runVerbs } from './run-verbs.ts';
+import type { Context, Item, Source, Verb } from './verb.ts';
+
+export const verbs: Readonly<Record<BulkVerb, Verb>> = { ...runVerbs, ...agentVerbs };
+
+export const selectionOf = (context: Context): ReturnType<Source<Item>['select']> =>
+  verbs[context.order.verb].source.select(context, whereOf(context.order.conditions));

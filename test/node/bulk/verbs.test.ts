@@ -1,0 +1,89 @@
+import { expect, test } from 'vitest';
+import { keys, openScene, reasons } from './scene.ts';
+
+test('a rerun that fails again is selected neither by its change nor by a repeat', async () => {
+  const { mesh, payment, provider, charge, chargesOf } = await openScene();
+  mesh.agents.host(payment);
+  provider.isDown = true;
+  await charge(keys(4));
+  const failed = mesh.workflows.select('kind=payment state=failed');
+  expect(await failed.rerun({ dryRun: true })).toMatchObject({ state: 'planned', done: 4 });
+  const first = await failed.rerun({ perSecond: 2, again: true });
+  expect(reasons(first)).toMatch(/^4 failed .*the provider is down$/);
+  expect(reasons(await failed.rerun())).toMatch(/^4 skipped it was run again already\n4 skipped .*--again$/);
+  provider.isDown = false;
+  await Promise.all([failed.rerun({ again: true }), failed.rerun({ again: true })]);
+  expect(await chargesOf(keys(4))).toEqual([1, 1, 1, 1]);
+});
+
+test('sleeping agents get a call once for each key, and the log tells who made it', async () => {
+  const { mesh, payment, charge, chargesOf } = await openScene();
+  mesh.agents.host(payment);
+  await charge(keys(3));
+  const all = mesh.agents.select('kind=payment');
+  const { id, done, total } = await all.call('charge', undefined, { by: 'ada', reason: 'fee' });
+  expect([done, total]).toEqual([3, 3]);
+  const log = (options = {}) => Array.fromAsync(mesh.operationsLog.list(options));
+  expect(await log()).toMatchObject([{ verb: 'agents call', target: `kind=payment as ${id}`, by: 'ada' }]);
+  expect(await log({ target: 'payment/101' })).toMatchObject([{ by: 'ada', reason: 'fee', partOf: id }]);
+  expect(reasons(await all.call('charge'))).toMatch(/^3 skipped .*--key$/);
+  await all.call('charge', undefined, { key: 'second' });
+  expect(await chargesOf(keys(3))).toEqual([3, 3, 3]);
+});
+
+test('calls and reruns for paused agents are stored, and the report says that they wait', async () => {
+  const { sim, mesh, payment, provider, charge, chargesOf } = await openScene();
+  mesh.agents.host(payment);
+  await charge(['a']);
+  provider.isDown = true;
+  await charge(['a']);
+  provider.isDown = false;
+  const all = mesh.agents.select('kind=payment');
+  expect(await all.pause()).not.toHaveProperty('id');
+  const waits = '1 done its new run waits until its agent is unpaused';
+  expect(reasons(await mesh.workflows.select('state=failed').rerun())).toBe(waits);
+  expect(reasons(await all.call('charge'))).toBe(waits);
+  expect(reasons(await mesh.agents.select('key=a').unpause())).toContain('its whole kind is paused');
+  expect(await chargesOf(['a'])).toEqual([1]);
+  await all.unpause();
+  await sim.advance(5_000);
+  expect(await chargesOf(['a'])).toEqual([3]);
+});
+
+test('deletions spare open runs, owed messages and, if asked, keys', async () => {
+  const { sim, mesh, payment, provider, charge, startRuns } = await openScene();
+  mesh.agents.host(payment);
+  await charge(['a']);
+  await startRuns(2);
+  await mesh.workflows.get('100').cancel();
+  provider.isDown = true;
+  await mesh.agents.get(payment, 'a').remind('a');
+  await sim.advance(1_000);
+  expect(reasons(await mesh.agents.select('kind=payment').delete())).toMatch(/^1 skipped it has owed/);
+  const all = mesh.workflows.select('all');
+  expect(await all.delete({ keepKeys: true })).toMatchObject({ done: 2, skipped: 3 });
+  expect(reasons(await all.delete({ includeOwed: true }))).toMatch(/frees its idempotency key.*never take effect/s);
+  expect(await Array.fromAsync(all)).toMatchObject([{ id: '101' }]);
+});
+
+test('cancelling by origin ends a chain that grows faster than the pace', async () => {
+  const { sim, mesh, payment } = await openScene();
+  sim.slowDisk(mesh, 5);
+  const { id } = await mesh.agents.host(payment).get('a').spread.start('x');
+  const chain = mesh.workflows.select({ origin: id });
+  while ((await chain.count()).total < 10) await sim.advance(10);
+  expect((await mesh.workflows.select({ origin: id, depth: 0 }).cancel({ dryRun: true })).notes).toEqual([]);
+  expect(await chain.cancel({ perSecond: 5 })).toMatchObject({ state: 'done', failed: 0 });
+  expect(await mesh.workflows.list({ open: true })).toEqual([]);
+});
+
+test('slips are refused before anything is stored', async () => {
+  const { mesh, payment } = await openScene();
+  mesh.agents.host(payment);
+  expect(() => mesh.workflows.select({}).cancel()).toThrow('they are empty');
+  for (const verb of ['pause', 'unpause', 'delete'] as const)
+    await expect(mesh.agents.select('kind=payment,paymnt')[verb]()).rejects.toThrow("the kind 'paymnt'");
+  await expect(mesh.agents.select('kind=payment').call('charg')).rejects.toThrow("Did you mean 'charge'");
+  await expect(mesh.workflows.select('all').cancel({ dryrun: true } as object)).rejects.toThrow('dryRun');
+  expect([await mesh.workflows.list(), await Array.fromAsync(mesh.agents.paused())]).toEqual([[], []]);
+});
