@@ -4,7 +4,8 @@ import { createReadStream, existsSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { addAbortSignal } from 'node:stream';
+import { addAbortSignal, Readable } from 'node:stream';
+import { createGunzip } from 'node:zlib';
 import { decodeLines, decodeText } from '../base/encoding/text.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import type { Shell } from '../control/shell/terminal.ts';
@@ -53,7 +54,30 @@ export async function readText(file: string, shell: Shell): Promise<string> {
 }
 
 export function readLines(file: string, shell: Shell): AsyncIterable<readonly string[]> {
-  return decodeLines(chunksOf(file, shell), sourceOf(file), maxValueBytes);
+  return decodeLines(unpacked(chunksOf(file, shell), sourceOf(file)), sourceOf(file), maxValueBytes);
+}
+
+/** Decompresses bytes that begin as gzip does, and passes others on. */
+async function* unpacked(chunks: AsyncGenerator<Buffer, void>, source: string): AsyncGenerator<Buffer, void> {
+  let start = Buffer.alloc(0);
+  while (start.length < 2) {
+    const next = await chunks.next();
+    if (next.done) break;
+    start = Buffer.concat([start, next.value]);
+  }
+  async function* all(): AsyncGenerator<Buffer, void> {
+    yield start;
+    yield* chunks;
+  }
+  try {
+    yield* start.toString('hex', 0, 2) === '1f8b' ? Readable.from(all()).compose(createGunzip()) : all();
+  } catch (cause) {
+    if (!String(Object(cause).code).startsWith('Z_')) throw cause;
+    const message = `The gzip data of ${source} is damaged or cut off: ${messageOf(cause)}.`;
+    throw new QuorateError('INVALID_ARGUMENT', message, {}, { cause });
+  } finally {
+    await chunks.return();
+  }
 }
 
 /** Runs what needs a real file. Standard input is copied into a private temporary one. */

@@ -3,5 +3,6 @@ import type { CommandGroup } from '../control/command-group.ts';
 import { links } from './links/control/operations.ts';
 import { channels } from './messages/control/operations.ts';
 import { rounds } from './rounds/control/operations.ts';
+import { imports } from './transfer/control/import.ts';
 
-export const featureGroups: readonly CommandGroup[] = [channels, links, rounds];
+export const featureGroups: readonly CommandGroup[] = [channels, links, rounds, imports];

@@ -101,6 +101,8 @@ export interface AgentDetails extends Pick<KeyedAgent, 'id' | 'node' | 'bytes' |
   readonly state: Value;
   /** Undefined if the state was left out. */
   readonly stateVersion: number | undefined;
+  /** When an import last wrote the agent, if one has. Milliseconds since 1970. */
+  readonly importedAt?: number;
   /** The length of each list. */
   readonly lists: Readonly<Record<string, number>>;
   /** What its factory or a plain method last threw, while that host runs. A failed durable call is a failed run. */

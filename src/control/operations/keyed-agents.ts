@@ -162,6 +162,7 @@ function describeAgent(agent: AgentPage, { nameOf }: Reader): string {
   return [
     `${paint.bold(agent.id)} is ${where}, and ${saved}\n`,
     agent.pause && describePauses([agent.pause]),
+    agent.importedAt && `It was imported ${since(agent.importedAt)}. 'quorate log' says by whom.\n`,
     state && `${paint.dim('STATE')}\n${state.lines.join('\n')}\n${part([], [], state.whole?.command)}`,
     part(['LIST', 'ITEMS'], lists),
     part(['ALARM', 'METHOD', 'WHEN', 'NEXT IN', 'ERROR'], alarms, more.alarms),

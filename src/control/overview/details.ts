@@ -99,6 +99,8 @@ export interface AgentPage extends Omit<KeyedRow, 'key' | 'state'> {
   readonly kind: string;
   readonly state?: Value;
   readonly stateVersion: number | undefined;
+  /** When an import last wrote the agent, if one has. Milliseconds since 1970. */
+  readonly importedAt?: number;
   /** The length of each list. */
   readonly lists: Readonly<Record<string, number>>;
   readonly lastError: { readonly at: number; readonly where: string; readonly message: string } | undefined;

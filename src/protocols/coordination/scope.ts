@@ -30,6 +30,12 @@ export interface Scopes {
   readonly checkZone?: (name: string, zone: string) => void;
 }
 
+const routing: unique symbol = Symbol.for('quorate.routing');
+
+/** Returns the `Coordination` of the group to which one that is `scoped` sends a name. */
+export const groupOfName = (coordination: Coordination, name: string): Coordination =>
+  Reflect.get(coordination, routing)(name);
+
 /** Returns a `Coordination` that routes each call to the validators of its scope. */
 export function scoped(scopes: Scopes): Coordination {
   const { zone, ofCluster, ofZone = ofCluster, rng, homeOf, checkZone } = scopes;
@@ -47,6 +53,7 @@ export function scoped(scopes: Scopes): Coordination {
   return {
     ...ofCluster,
     ...scopedMethods({ prefixes, newId: () => newId({ rng }), all, ownerOf }),
+    ...{ [routing]: ownerOf },
     [latest]: async (options) => (await Promise.all(listed.map((one) => one[latest]?.(options) ?? []))).flat(),
     storage: (options) => ownerOf(prefixes[options?.scope ?? 'cluster']).storage(options),
   };

@@ -80,7 +80,7 @@ export interface RecordInfo {
   readonly savedAt: number | undefined;
 }
 
-export type RecordContent = Pick<AgentDetails, 'lists' | 'state' | 'stateVersion' | 'delayed'>;
+export type RecordContent = Pick<AgentDetails, 'lists' | 'state' | 'stateVersion' | 'delayed' | 'importedAt'>;
 
 /** An agent whose holder was lost. It stays one until it is taken or deleted. */
 interface Orphan {
@@ -218,7 +218,7 @@ export class AgentRecords {
     const { client } = this.#store;
     const answer = await client.query({ kind: 'states.lists', id }, options);
     const lists = Object.fromEntries(parseReply(listsSchema, unwrap(answer)));
-    const kept = { lists, ...(await this.#delayedOf(id, options)) };
+    const kept = { lists, ...(await this.#delayedOf(id, options)), ...(await this.#importOf(id, options)) };
     while (withState) {
       const saves = parseReply(savesSchema, await querySaves(client, { kind: 'states.get', id }, options));
       const found = await this.#load(id, saves, { ...options }).then(
@@ -238,6 +238,14 @@ export class AgentRecords {
       unwrap(await client.query({ kind: 'channels.delayedOf', agent }, options)),
     );
     return delayed.messages.length === 0 ? {} : { delayed };
+  }
+
+  async #importOf(name: AgentId, options?: OrderingOptions): Promise<Pick<AgentDetails, 'importedAt'>> {
+    const { client } = this.#store;
+    if (!(await client.supports('imports', options))) return {};
+    const answer = await client.query({ kind: 'imports.look', place: { type: 'agent', name } }, options);
+    const { imported } = parseReply(v.object({ imported: v.optional(v.tuple([v.number()])) }), unwrap(answer));
+    return imported === undefined ? {} : { importedAt: imported[0] };
   }
 
   /** Reads a stored state without taking it. `version` changes with each save. `load` may find the state released. */
@@ -375,7 +383,7 @@ function resultOf(answer: Answer, record: FencedStore, holder: RecordHolder): Ho
   return { outcome: 'taken', record, saves, input };
 }
 
-function encodeInput(id: AgentId, input: Value): Uint8Array | undefined {
+export function encodeInput(id: AgentId, input: Value): Uint8Array | undefined {
   if (input === undefined) return undefined;
   const bytes = encodeLarge(`The input of agent '${id}'`, input);
   if (bytes.length <= maxRecordInputBytes) return bytes;

@@ -32,7 +32,7 @@ type Merge = (state: Value, other: Value) => Value;
 const versionIn = (stored: Value): Value => (stored as { readonly [field]?: Value } | null | undefined)?.[field];
 
 /** A state that looks like an envelope gets one in any version. */
-const withVersion = (version: number, state: Value, removed?: readonly Path[]): Value =>
+export const withVersion = (version: number, state: Value, removed?: readonly Path[]): Value =>
   version === 1 && removed === undefined && versionIn(state) === undefined
     ? state
     : { [field]: version, state, ...(removed && { removed }) };

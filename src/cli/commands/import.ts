@@ -1,0 +1,77 @@
+/** `quorate import` and `quorate agents import`, which read a file and send it to a node in batches. */
+import { randomUUID } from 'node:crypto';
+import { printable } from '../../base/reporting/printable.ts';
+import { argument, text } from '../../control/field.ts';
+import { toJson } from '../../control/json.ts';
+import type { Fields, Input, Operation } from '../../control/operation.ts';
+import { chooseNode } from '../../control/shell/running-node.ts';
+import { paint, plural } from '../../control/text.ts';
+import type { ImportProblem, ImportReport } from '../../features/transfer/api/import.ts';
+import type { CliCommand, CommandContext } from '../command.ts';
+import { exitCodes } from '../exit-codes.ts';
+import { readLines } from '../input.ts';
+
+const progressEveryMs = 2_000;
+
+const help = `
+Each agent is replaced whole, between two of its actions. What has changed since
+its line was exported is left alone, unless the line comes from the archive.
+A line that fails is named, the others go in, and the exit code is 1. It is safe
+to repeat an import.
+  quorate agents import orders.jsonl --dry-run
+  quorate agents export kind=order --at "2 hours ago" | quorate agents import`;
+
+export function importCommands({ summary, input: { lines: _, importId: __, ...options } }: Operation): CliCommand[] {
+  const file = argument('[file]', 'the lines of an export, also with gzip (default: standard input)', text);
+  return ['import', 'agents import'].map((name) => ({ name, summary, help, input: { file, ...options }, run }));
+}
+
+async function run({ file = '-', ...options }: Input<Fields>, context: CommandContext): Promise<number> {
+  const { terminal, interrupted, json, node } = context;
+  const { importLines } = await import('../../features/transfer/control/import-reading.ts');
+  const { sendingBy } = await import('../../features/transfer/control/import-remote.ts');
+  using client = (await chooseNode(node, { mustBeNamed: false })).client;
+  const importId = randomUUID();
+  const tell = (value: object, words: string): void => terminal.err(`${json ? toJson(value) : words}\n`);
+  let sent = 0;
+  let shownAt = performance.now();
+  const send = sendingBy(async (lines) => {
+    if (sent > 0 && performance.now() - shownAt >= progressEveryMs) {
+      shownAt = performance.now();
+      tell({ progress: { lines: sent } }, paint.dim(`${plural(sent, 'line')} so far.`));
+    }
+    sent += lines.length;
+    return (await client.request('import', { ...options, importId, lines }, interrupted)) as unknown as ImportReport;
+  });
+  const onProblem = (problem: ImportProblem): void => tell({ problem }, describeProblem(problem));
+  const isDry = options['dryRun'] === true;
+  try {
+    const report = await importLines(eachLine(String(file), context), { send, onProblem, signal: interrupted });
+    terminal.out(`${json ? toJson(report) : describe(report, isDry)}\n`);
+    return report.failed === 0 ? exitCodes.ok : exitCodes.failure;
+  } catch (error) {
+    const words = `Up to ${plural(sent, 'line')} may have gone in. Import the same lines again to go on.`;
+    if (sent > 0 && !isDry) tell({ progress: { lines: sent } }, words);
+    throw error;
+  }
+}
+
+async function* eachLine(file: string, context: CommandContext): AsyncGenerator<string, void> {
+  for await (const lines of readLines(file, context)) yield* lines;
+}
+
+const describeProblem = ({ line, name, message }: ImportProblem): string =>
+  printable(`Line ${line}${name === undefined ? '' : ` (${name})`}: ${message.replace(/\s*\n\s*/g, ' ')}`);
+
+function describe(report: ImportReport, isDry: boolean): string {
+  const { created, replaced, unchanged, repeated, erased, failed, overdueAlarms } = report;
+  const notes = [
+    `${isDry ? 'Dry run, nothing was changed' : 'Imported'}: ${created} created, ${replaced} replaced, ${unchanged} the same already.`,
+    repeated > 0 &&
+      `Left alone: ${plural(repeated, 'agent')} imported before, and changed since. --force replaces them.`,
+    erased > 0 && `Left out: ${plural(erased, 'line')} of users who were erased after the export.`,
+    overdueAlarms > 0 && `Overdue: ${plural(overdueAlarms, 'alarm')}, to ring at once.`,
+    failed > 0 && paint.red(`Not complete: ${plural(failed, 'problem')}. After a fix, import the same file again.`),
+  ];
+  return notes.filter(Boolean).join('\n');
+}

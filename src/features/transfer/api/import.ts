@@ -1,0 +1,50 @@
+/** The options and the result of an import. */
+
+export interface ImportOptions {
+  /** Reports what would happen, and changes nothing. Default false. */
+  readonly dryRun?: boolean | undefined;
+  /** Also replaces what has changed since the export, or since an earlier import of the same line. Default false. */
+  readonly force?: boolean | undefined;
+  /** How long an agent in the middle of an action is waited for, in milliseconds. Default 5,000. */
+  readonly waitMs?: number | undefined;
+  /** Who imports, and why, for the operations log. */
+  readonly by?: string | undefined;
+  readonly reason?: string | undefined;
+  /** Gets every problem as it occurs. */
+  readonly onProblem?: ((problem: ImportProblem) => void) | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** The numbers count agents, documents, entries, counters and sequences. After a dry run, they are a forecast. */
+export interface ImportReport {
+  readonly created: number;
+  readonly replaced: number;
+  /** They were the same already. */
+  readonly unchanged: number;
+  /** Agents that have gone on since an earlier import of the same line. They are left alone. */
+  readonly repeated: number;
+  /** They belong to users who were erased after the export, and are left out. */
+  readonly erased: number;
+  /** The number of problems. The import is complete if this is 0. */
+  readonly failed: number;
+  /** The imported alarms whose time has passed. Each rings once, at once. */
+  readonly overdueAlarms: number;
+  /** The first 1,000 problems. */
+  readonly problems: readonly ImportProblem[];
+}
+
+export interface ImportProblem {
+  /** The number of the line, from 1. */
+  readonly line: number;
+  /** The id of the agent, or the name of the data, if the line could be read. */
+  readonly name?: string | undefined;
+  /**
+   * - `invalid`: the line is not that of an export.
+   * - `incomplete`: the input lacks something, or could not be read to its end.
+   * - `changed`: the mesh has newer data, which `force` replaces.
+   * - `busy`: the agent is at work.
+   * - `refused`: a grant or a limit is in the way, or the home does not answer.
+   */
+  readonly reason: 'invalid' | 'incomplete' | 'changed' | 'busy' | 'refused';
+  readonly message: string;
+}

@@ -1,0 +1,81 @@
+/** Turns a line into what the validators store, and compares that with what they have. */
+import * as v from 'valibot';
+import * as Y from 'yjs';
+import { updatesPage } from '../../../agents/shared/documents/commands.ts';
+import { encodeLarge } from '../../../base/encoding/codec.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import { GuardedDocument } from '../../../crdt/documents/guarded-document.ts';
+import { defaultMaxBytes } from '../../../crdt/documents/limits.ts';
+import { storedSchema } from '../../../protocols/coordination/primitives/atoms/map-reducer.ts';
+import type { OrderingOptions } from '../../../protocols/store/options.ts';
+import { decodeStored, parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
+import { linesOfAgent } from '../export/agents.ts';
+import type { LineOf } from '../format/lines.ts';
+import type { Content } from '../validator/import-commands.ts';
+import { contentOfAgent } from './agents.ts';
+import type { DataLine } from './grouping.ts';
+
+/** Rejects with `INVALID_ARGUMENT`, or with an error of encoding. */
+export async function contentOf(line: DataLine, parts: readonly LineOf<'items'>[], store: Store): Promise<Content> {
+  switch (line.type) {
+    case 'agent':
+      return contentOfAgent(line, parts, store.clock.wallNow());
+    case 'entry':
+      return { type: 'entry', name: line.map, key: line.key, value: encodeLarge('Its value', line.value) };
+    case 'document':
+      checkDocument(line, store);
+      return { type: 'document', name: line.name, owner: line.id, update: encodeLarge('Its update', line.update) };
+    default:
+      return { type: line.type, name: line.name, value: line.value };
+  }
+}
+
+/** The validators do not read updates, and no node could open a document with a bad one. */
+function checkDocument({ id, name, update }: LineOf<'document'>, { onError }: Store): void {
+  if (id !== undefined && !`${name}/`.startsWith(`${id}/`))
+    throw new QuorateError('INVALID_ARGUMENT', `Its name does not begin with its id '${id}'. Change both or neither.`);
+  const trial = new GuardedDocument(new Y.Doc(), defaultMaxBytes, (error) => onError(error, 'importing a document'));
+  const outcome = trial.apply(update, undefined);
+  if (outcome.status === 'applied') return;
+  const why = outcome.status === 'waiting' ? 'it builds on changes that it lacks' : outcome.reason;
+  throw new QuorateError('INVALID_ARGUMENT', `Its update is not a whole Yjs document: ${why}. Export it again.`);
+}
+
+/** Resolves with true if writing this would change nothing. `at` is that of its line. */
+export async function isStored(
+  content: Content,
+  { at, revision }: { readonly at: Date | undefined; readonly revision: string | undefined },
+  { client, clock }: Store,
+  options: OrderingOptions,
+): Promise<boolean> {
+  const { name } = content;
+  if (content.type === 'agent') {
+    const lines = await Array.fromAsync(linesOfAgent(client, name, options));
+    const [line] = lines;
+    const parts = lines.filter((one) => one.type === 'items');
+    if (line?.type !== 'agent' || parts.length < lines.length - 1) return false;
+    return (await contentOfAgent({ ...line, at }, parts, clock.wallNow())).digest === content.digest;
+  }
+  if (content.type === 'entry') {
+    const answer = await client.query({ kind: 'map.get', name, key: content.key }, options);
+    const [stored] = parseReply(v.optional(storedSchema), unwrap(answer)) ?? [];
+    return stored !== undefined && Buffer.compare(await client.load(stored, options), content.value) === 0;
+  }
+  if (content.type === 'document') {
+    const wanted = new Y.Doc();
+    Y.applyUpdate(wanted, decodeStored<Uint8Array>(content.update));
+    const present = new Y.Doc();
+    const query = { kind: 'documents.read', name, after: 0 };
+    const pages = client.pages(
+      query,
+      updatesPage,
+      ({ through, last }) => (through < last ? through : undefined),
+      options,
+    );
+    for await (const { updates } of pages)
+      for (const stored of updates) Y.applyUpdate(present, await client.loadValue<Uint8Array>(stored, options));
+    return Buffer.compare(Y.encodeStateAsUpdate(present), Y.encodeStateAsUpdate(wanted)) === 0;
+  }
+  // The revision of a number is that number, and a sequence never goes back.
+  return content.type === 'sequence' ? Number(revision ?? 0) >= content.value : Number(revision) === content.value;
+}
