@@ -10,6 +10,7 @@ import { messages } from './clauses/messages.ts';
 import { pauses } from './clauses/pauses.ts';
 import { rounds } from './clauses/rounds.ts';
 import { search } from './clauses/search.ts';
+import { transfer } from './clauses/transfer.ts';
 import { trials } from './clauses/trials.ts';
 import { turns } from './clauses/turns.ts';
 import type { Clauses } from './scene.ts';
@@ -22,6 +23,7 @@ export const clauses: Clauses = {
   ...invitations,
   ...search,
   ...deletion,
+  ...transfer,
   ...messages,
   ...rounds,
   ...trials,

@@ -4,7 +4,7 @@ import { defineService } from '../../../node/service.ts';
 import type { Needs } from '../../../node/service-parts.ts';
 import { ExportsReducer } from '../validator/export-reducer.ts';
 
-export type ExportParts = Needs<'agents' | 'homes'> & Pick<Assembly<unknown>, 'options' | 'clock'>;
+export type ExportParts = Needs<'agents' | 'homes' | 'hosts'> & Pick<Assembly<unknown>, 'options' | 'clock'>;
 
 /** `mesh.agents` has a function under this key, so that printing it cannot show the keys among the options. */
 const exportParts: unique symbol = Symbol.for('quorate.exportParts');
@@ -15,7 +15,7 @@ export const exportPartsOf = ({ agents }: { readonly agents: object }): ExportPa
 export const exportsService = defineService({
   name: 'exports',
   reducers: () => [new ExportsReducer()],
-  start({ options, clock }, { agents, homes }: Needs<'agents' | 'homes'>) {
-    Object.assign(agents, { [exportParts]: (): ExportParts => ({ agents, homes, options, clock }) });
+  start({ options, clock }, { agents, homes, hosts }: Needs<'agents' | 'homes' | 'hosts'>) {
+    Object.assign(agents, { [exportParts]: (): ExportParts => ({ agents, homes, hosts, options, clock }) });
   },
 });

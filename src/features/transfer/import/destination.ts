@@ -10,9 +10,9 @@ import { acrossLink } from '../../../work/homes/across-link.ts';
 import { type Home, widestOf } from '../../../work/homes/homes.ts';
 import { zoneIn } from '../../../work/homes/names.ts';
 import { withoutErased } from '../erased.ts';
+import { type ExportParts, exportPartsOf } from '../export/service.ts';
 import { type Place, type Present, presentSchema } from '../validator/import-commands.ts';
 import { type DataLine, nameOf } from './grouping.ts';
-import { type ImportParts, importParts } from './service.ts';
 
 export async function look({ client }: Store, place: Place, options: OrderingOptions): Promise<Present> {
   return parseReply(presentSchema, unwrap(await client.query({ kind: 'imports.look', place }, options)));
@@ -22,13 +22,13 @@ const isOver = ({ state }: AgentStatus): boolean => state === 'ended' || state =
 
 export class Destination {
   readonly #mesh: Mesh;
-  readonly #parts: ImportParts;
+  readonly #parts: ExportParts;
   #running: ReadonlySet<string> | undefined;
   #held: Promise<ReadonlySet<string>> | undefined;
 
   constructor(mesh: Mesh) {
     this.#mesh = mesh;
-    this.#parts = Reflect.get(mesh.agents, importParts);
+    this.#parts = exportPartsOf(mesh);
   }
 
   /** Rejects if no line could be imported, so that this is not said of each. */
@@ -73,7 +73,7 @@ export class Destination {
   }
 
   #sleeps(kind: string): boolean {
-    const hosts = this.#parts.hosts.of(kind);
+    const hosts = this.#parts.hosts?.of(kind) ?? [];
     return hosts.length > 0 && hosts.every(({ sleeps }) => sleeps);
   }
 

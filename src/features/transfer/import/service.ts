@@ -2,14 +2,9 @@
 import { internal, ofKind, ofName } from '../../../agents/shared/guard/checks.ts';
 import { guardsOf } from '../../../agents/shared/guard/guard.ts';
 import { defineService } from '../../../node/service.ts';
-import type { Needs } from '../../../node/service-parts.ts';
 import { lastImports } from '../validator/import-agent.ts';
 import type { Command } from '../validator/import-commands.ts';
 import { ImportsReducer } from '../validator/import-reducer.ts';
-
-/** `mesh.agents` has the `ImportParts` of its node under this key. */
-export const importParts: unique symbol = Symbol.for('quorate.importParts');
-export type ImportParts = Needs<'homes' | 'hosts'>;
 
 export const importsService = defineService({
   name: 'imports',
@@ -26,7 +21,4 @@ export const importsService = defineService({
     'imports.forget': internal,
   }),
   agentRows: [{ exist: (rows, agent) => rows.has(lastImports, [agent]), droppedBy: 'imports.forget' }],
-  start(_, { agents, homes, hosts }: ImportParts & Needs<'agents'>) {
-    Object.assign(agents, { [importParts]: { homes, hosts } });
-  },
 });

@@ -8,7 +8,7 @@ import { generationOf, heads } from '../../../agents/shared/documents/store.ts';
 import { isNamedAfter } from '../../../base/access/owned-ids.ts';
 import { userIn } from '../../../base/links/users.ts';
 import { entries } from '../../../protocols/coordination/primitives/atoms/map-reducer.ts';
-import { CounterReducer, SequenceReducer } from '../../../protocols/coordination/primitives/atoms/number-reducers.ts';
+import { counters, sequences } from '../../../protocols/coordination/primitives/atoms/number-reducers.ts';
 import {
   type Answer,
   done,
@@ -43,7 +43,7 @@ import {
 /** How long an agent stays asleep for an importer that has died. Its callers wait that out. Milliseconds. */
 const reservedMs = 3_000;
 
-const numbers = { counter: new CounterReducer(), sequence: new SequenceReducer() };
+const numbers = { counter: counters, sequence: sequences };
 
 export class ImportsReducer implements RowReducer<Command, Query> {
   readonly name = 'imports';
@@ -85,7 +85,7 @@ const look = (rows: RowReader, place: Place): Present => ({
 function revisionOf(rows: RowReader, { type, name, key = '' }: Place): string | number | undefined {
   if (type === 'agent') return hasKeptAnything(rows, name) ? revisionOfAgent(rows, name) : undefined;
   if (type === 'document') return rows.get(heads, [name])?.last;
-  return type === 'entry' ? rows.get(entries, [name, key])?.[1] : numbers[type].get(rows, name);
+  return type === 'entry' ? rows.get(entries, [name, key])?.[1] : rows.get(numbers[type], [name]);
 }
 
 function write(command: Write, context: RowCommandContext): Answer {
@@ -128,7 +128,7 @@ function replace({ content, subject }: Write, context: RowCommandContext): Answe
       return forward({ kind: 'documents.append', name, generation, after: 0, update: content.update, subject });
     }
     default: {
-      const amount = content.value - (numbers[content.type].get(rows, name) ?? 0);
+      const amount = content.value - (rows.get(numbers[content.type], [name]) ?? 0);
       if (content.type === 'counter') return forward({ kind: 'counter.add', name, amount, subject, hasBegun: true });
       // A sequence that went back would issue its numbers twice.
       return amount > 0 ? forward({ kind: 'sequence.next', name, count: amount }) : done();

@@ -85,10 +85,6 @@ export abstract class NumberReducer implements RowReducer<NumberCommand, NumberQ
     return rows.first(this.numbers, []) === undefined;
   }
 
-  get(rows: RowReader, key: string): number | undefined {
-    return rows.get(this.numbers, [key]);
-  }
-
   put(rows: Rows, key: string, number: number, node: NodeId, subject?: string): void {
     rows.put(this.numbers, [key], number, this.#payer(node, shareOf(subject, 'counter', key)));
   }
