@@ -20,4 +20,7 @@ it('shows who has paused a kind, and why', async () => {
   for (const line of ['agents paused', 'inspect order/a', `workflows show ${id}`, 'doctor'])
     expect(await quorate(line)).toMatch(/bo\s+\(?outage/);
   expect(await quorate('doctor')).not.toContain('workflows resume');
+  await mesh.agents.pause({ id: 'order/new' });
+  for (const _ of ['kind', 'agent']) await quorate(`${/agents unpause [^']+/.exec(await quorate('doctor'))}`);
+  expect(await quorate('agents paused')).toBe('Nothing is paused.\n');
 });

@@ -1,4 +1,4 @@
-/** Reads the pauses that one group has stored, and puts them into words. A group in an earlier format has none. */
+/** Reads the pauses that one group has stored, and puts them into words. */
 
 import type * as v from 'valibot';
 import type { ReadOptions } from '../../../protocols/store/options.ts';

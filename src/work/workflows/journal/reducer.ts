@@ -364,7 +364,8 @@ function append(change: Change, node: NodeId, run: Run, command: Command<'append
     return refused('CONFLICT', { id });
   if (refusal !== undefined) return refusal;
   if (command.terms !== undefined && run.sender !== undefined) noteTerms(rows, run, command.terms);
-  followPause(change, run); // The owner must read of a pause before the outcome that leads to its next step.
+  // The owner must read of a pause before the outcome that leads to its next step.
+  if (entries.at(-1)?.kind !== 'ended') followPause(change, run);
   run.release = command.release;
   const from = run.length;
   for (const entry of entries) {
