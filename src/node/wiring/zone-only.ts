@@ -54,7 +54,7 @@ export function noAgents(): MeshParts<unknown>['agents'] & {
   return {
     host: refuse('host'),
     define: refuse('define'),
-    select: refuse('define'),
+    select: refuse('select'),
     start: async () => refuse('start')(),
     stop: async () => refuse('stop')(),
     delete: async () => refuse('delete')(),

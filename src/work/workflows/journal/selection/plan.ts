@@ -47,7 +47,10 @@ export function walkFor(rows: RowReader, query: SelectQuery): Iterable<Visit> {
   }
   // The history of a subject lacks the runs that are not in the packed index.
   const subjects = rows.first(numbers, []) === undefined ? keysOf('subject') : undefined;
-  const history = historyIn(rows, 'agent', agents, query) ?? historyIn(rows, 'subject', subjects, query);
+  const history =
+    historyIn(rows, 'agent', agents, query) ??
+    historyIn(rows, 'origin', keysOf('origin'), query) ??
+    historyIn(rows, 'subject', subjects, query);
   if (history !== undefined) return history;
   const workflows = keysOf('workflow') ?? workflowsOf(rows, keysOf('kind'));
   return workflows === undefined ? allRuns(rows, walk) : inSections(byWorkflow, workflows);
@@ -68,18 +71,36 @@ function runsWithIds(rows: RowReader, ids: readonly string[], { above, below, ol
 
 function historyIn(
   rows: RowReader,
-  by: 'agent' | 'subject',
+  by: 'agent' | 'origin' | 'subject',
   owners: readonly string[] | undefined,
   { above, below, oldestFirst }: SelectQuery,
 ): Iterable<Visit> | undefined {
-  if (owners?.length !== 1) return undefined;
-  const history = historyOf(rows, by, owners[0] as string, below);
+  const [owner, other] = owners ?? [];
+  if (owner === undefined || other !== undefined) return undefined;
+  const history: IteratorObject<Visit> =
+    by === 'origin' ? chainOf(rows, owner, below) : historyOf(rows, by, owner, below);
   if (!oldestFirst) return history;
   const newest = history
     .take(maxReversed)
     .filter(([number]) => number > above)
     .toArray();
   return newest.length < maxReversed ? newest.reverse() : undefined;
+}
+
+/** The index lacks the run that began a chain. That is not always the oldest, because it may have continued as new. */
+function* chainOf(rows: RowReader, origin: string, below: number): Generator<Visit, undefined> {
+  let first = findRun(rows, origin);
+  if (first !== undefined && first.number >= below) first = undefined;
+  for (const [number, run] of historyOf(rows, 'origin', origin, below)) {
+    if (first !== undefined && first.number >= number) {
+      const isSame = first.number === number;
+      yield [first.number, first];
+      first = undefined;
+      if (isSame) continue;
+    }
+    yield [number, run];
+  }
+  if (first !== undefined) yield [first.number, first];
 }
 
 function workflowsOf(rows: RowReader, kinds: readonly string[] | undefined): readonly string[] | undefined {
