@@ -3,9 +3,10 @@
 import * as v from 'valibot';
 import { errorGroupOf } from '../../base/reporting/error-group.ts';
 import { hiddenWorkflow, nameOfWorkflow, storedRunId } from '../../base/reporting/run-names.ts';
-import { explainThrown } from '../../base/thrown.ts';
+import { explainThrown, type Thrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
-import { fieldTest } from '../../crdt/registry/criteria.ts';
+import { fieldTest, type Path } from '../../crdt/registry/criteria.ts';
+import { decodedAs } from '../../protocols/store/declare.ts';
 import { parseReply, unwrap } from '../../protocols/store/store.ts';
 import { type Home, type Homes, widestOf } from '../homes/homes.ts';
 import { askEach, distinct, homesUnder, merged, reportAbsent } from '../homes/listing.ts';
@@ -43,6 +44,9 @@ interface HomeStep {
   readonly item?: SelectedRun | undefined;
 }
 
+/** A count has `fields` and no `limit`. Its runs then have only these fields, their error and their home. */
+type Reading = RunPageOptions & { readonly fields?: readonly string[] };
+
 type Found = v.InferOutput<typeof selectedSchema>['runs'];
 
 class RunScanner implements Scanner<SelectedRun, RunPageOptions> {
@@ -71,8 +75,7 @@ class RunScanner implements Scanner<SelectedRun, RunPageOptions> {
     return writeCursor(ranges);
   }
 
-  /** Without a `limit`, the runs have only the fields that terms can name. */
-  async *items(options: Resumed<RunPageOptions>, pace: Pace): AsyncGenerator<ScanStep<SelectedRun>, void> {
+  async *items(options: Resumed<Reading>, pace: Pace): AsyncGenerator<ScanStep<SelectedRun>, void> {
     const ranges = readCursor(options.after);
     const homes = this.#parts.homes.all().filter(({ name }) => ranges.has(name));
     // A node that has just started may not know every home of a cursor yet.
@@ -88,8 +91,9 @@ class RunScanner implements Scanner<SelectedRun, RunPageOptions> {
     }
   }
 
-  counted(_: unknown, options: Resumed<ScanOptions>, pace: Pace): AsyncIterable<ScanStep<SelectedRun>> {
-    return this.items(options, pace);
+  counted(paths: readonly Path[], options: Resumed<ScanOptions>, pace: Pace): AsyncIterable<ScanStep<SelectedRun>> {
+    const fields = new Set(['id', 'changedAt', ...paths.flat()]).difference(new Set(['error', 'home']));
+    return this.items({ ...options, fields: [...fields] }, pace);
   }
 
   /** Returns the homes that can have matches, so that the absence of another one does not matter. */
@@ -124,10 +128,10 @@ class RunScanner implements Scanner<SelectedRun, RunPageOptions> {
     );
   }
 
-  async *#stepsIn(home: Home, range: Range, options: RunPageOptions, pace: Pace): AsyncGenerator<HomeStep, void> {
-    const { oldestFirst = false, limit: heads, signal, timeoutMs } = options;
+  async *#stepsIn(home: Home, range: Range, options: Reading, pace: Pace): AsyncGenerator<HomeStep, void> {
+    const { oldestFirst = false, limit: heads, fields, signal, timeoutMs } = options;
     const wait = { signal, timeoutMs };
-    const query = { kind: 'journal.select', tests: this.conditions.flatMap(testsOf), oldestFirst, heads };
+    const query = { kind: 'journal.select', tests: this.conditions.flatMap(testsOf), oldestFirst, heads, fields };
     const stepAt = ({ number, at }: { readonly number: number; readonly at: number }) => ({
       home: home.name,
       order: oldestFirst ? at : -at,
@@ -154,13 +158,28 @@ class RunScanner implements Scanner<SelectedRun, RunPageOptions> {
     const reader = this.#parts.readerAt(home);
     const heads = runs.flatMap(({ head }) => (head === undefined ? [] : parseReply(headSchema, head)));
     const statuses = await reader.statusesOf(heads, wait);
-    const failures = await Promise.all(runs.map(({ error }) => error && reader.loadFailure(error, wait)));
+    const failures = await Promise.all(
+      runs.map(({ error }) => error && (plainFailure(error) ?? reader.loadFailure(error, wait))),
+    );
     return runs.map(({ facts }, at) => {
       const failure = failures[at];
       const added = { home: home.name, failure, error: failure && errorGroupOf(failure), keptFor: heads[at]?.keptFor };
       return Object.assign(facts, statuses[at], added) as SelectedRun;
     });
   }
+}
+
+const data = v.optional(v.record(v.string(), v.any()));
+const plainThrown: v.GenericSchema = v.strictObject({
+  ...v.entriesFromList(['name', 'message'], v.string()),
+  ...v.entriesFromList(['code', 'base'], v.optional(v.string())),
+  ...v.entriesFromList(['data', 'fields'], data),
+  cause: v.optional(v.lazy(() => plainThrown)),
+});
+
+/** Returns a stored error that is a `Thrown` as it is. `loadFailure` builds an `Error`, which would dominate a count. */
+function plainFailure(stored: Uint8Array): Thrown | undefined {
+  return decodedAs(plainThrown, stored, stored.length) as Thrown | undefined;
 }
 
 /** Tables spell the runs of votes and bids for people, and a term may have either spelling. */

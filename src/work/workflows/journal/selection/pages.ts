@@ -24,7 +24,7 @@ const maxPageNames = 100;
 const isInternal = ({ workflow }: Run): boolean => /^quorate[./]/.test(workflow);
 
 export function pageOfSelected(rows: RowReader, query: SelectQuery, headOf: (run: Run) => Head): Value {
-  const { above, below, heads } = query;
+  const { above, below, heads, fields } = query;
   const tests = query.tests.map(([field, value, op]) => ({ field, passes: fieldTest(op, value) }));
   const runs: Value[] = [];
   let [room, visitsLeft] = [maxPageBytes, maxVisits];
@@ -36,7 +36,14 @@ export function pageOfSelected(rows: RowReader, query: SelectQuery, headOf: (run
       at = run.continued === 0 ? run.startedAt : entryAt(rows, run, 0).at;
       const facts = factsOf(run);
       if (tests.every(({ field, passes }) => passes(facts[field])) && !isDropped(rows, run)) {
-        const found = { number, at, facts, error: copiedError ?? errorOf(rows, run), head: heads && headOf(run) };
+        const given = fields ? Object.fromEntries(fields.map((field) => [field, facts[field]])) : facts;
+        const found = {
+          number,
+          at,
+          facts: given,
+          error: copiedError ?? errorOf(rows, run),
+          head: heads && headOf(run),
+        };
         runs.push(found);
         room -= encodeValue(found).length;
       }

@@ -43,6 +43,8 @@ const select = v.strictObject({
   oldestFirst: v.boolean(),
   /** Asks for the heads too, and for at most so many runs. */
   heads: v.optional(whole(1)),
+  /** Gives only these facts of each run. */
+  fields: v.optional(v.pipe(v.array(field), v.maxLength(32))),
 });
 export type SelectQuery = v.InferOutput<typeof select>;
 
@@ -58,7 +60,14 @@ export const selectionQueries = [
 const place = { number: integer, at: v.number() };
 
 export const selectedSchema = v.object({
-  runs: v.array(v.object({ ...place, facts: factsSchema, error: v.optional(bytes()), head: v.optional(v.any()) })),
+  runs: v.array(
+    v.object({
+      ...place,
+      facts: v.record(field, v.optional(plain)),
+      error: v.optional(bytes()),
+      head: v.optional(v.any()),
+    }),
+  ),
   /** The last run that was passed, unless the range has ended. */
   next: v.optional(v.object(place)),
 });
