@@ -19,7 +19,7 @@ LEFT_OUT = {
     "They run the mesh, which the command does.": """
         status outbox members members/end homes/close homes/open homes/forget homes/unset
         channels/list channels/acknowledge channels/discard links/invite links/list links/grant links/key
-        watch storage monitors limits/resume
+        watch storage monitors limits/resume export agents/export
         validators/list validators/add validators/remove validators/replace
         tasks/pause tasks/resume tasks/groups tasks/limit""",
     "They show an operator what goes on.": """

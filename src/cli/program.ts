@@ -18,6 +18,7 @@ import { claim, claims } from './commands/claim.ts';
 import { deleteAgent } from './commands/delete-agent.ts';
 import { demo } from './commands/demo.ts';
 import { doctor } from './commands/doctor.ts';
+import { exportCommand } from './commands/export.ts';
 import { importCommands } from './commands/import.ts';
 import { init } from './commands/init.ts';
 import { keygen } from './commands/keygen.ts';
@@ -45,6 +46,7 @@ function commandsOf(operation: Operation): readonly CliCommand[] {
   if (operation.name === 'agents delete') return [deleteAgent(operation)];
   if (operation.name === 'agents call-each') return [callEach(operation)];
   if (operation.name === 'agents pause' || operation.name === 'agents unpause') return [pauseAgents(operation)];
+  if (operation.name === 'export' || operation.name === 'agents export') return [exportCommand(operation)];
   if (operation.name === 'import') return importCommands(operation);
   if (operation.name === 'tasks add') return [addTasks(operation)];
   return operation.text === undefined ? [] : [asking(operation)];

@@ -3,6 +3,7 @@ import type { CommandGroup } from '../control/command-group.ts';
 import { links } from './links/control/operations.ts';
 import { channels } from './messages/control/operations.ts';
 import { rounds } from './rounds/control/operations.ts';
+import { exporting } from './transfer/control/export.ts';
 import { imports } from './transfer/control/import.ts';
 
-export const featureGroups: readonly CommandGroup[] = [channels, links, rounds, imports];
+export const featureGroups: readonly CommandGroup[] = [channels, links, rounds, exporting, imports];

@@ -20,6 +20,9 @@ const ofAllNames = [
   'workflows/count',
   'tasks/questions',
   'lock/list',
+  'export',
+  // It needs `serve`, which no user has (test/features/transfer/export.test.ts).
+  'agents/export',
 ];
 
 async function worldOf(transport: Transport, users: string[]) {

@@ -180,6 +180,7 @@ export function inputsFor(route: string, { input }: Operation, things: Things): 
     ...{ queue: [name, 'shared'], key: ['k', task], keys: [['k'], [task], []] },
     ...{ workflow: [name, 'shared'], id: runs, ids: [runs, []], as: runs },
     ...(route === 'workflows/list' && { owed: [true], subject: [user] }),
+    ...(route.endsWith('export') && { only: [['maps'], ['documents'], ['counters']], prefix: ['', name], at: [1] }),
     ...(route === 'variables/report' && { name: [`learns/${user}`] }),
     ...(route === 'variables/trial' && { name: [`learns/${user}`, 'shared'], subject: [user] }),
     ...(route === 'variables/rate' && { name: [`learns/${user}`, 'shared'], id: [ticket], subject: [user] }),

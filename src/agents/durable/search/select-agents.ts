@@ -146,22 +146,26 @@ class AgentScanner implements Scanner<SelectedAgent, AgentPageOptions> {
     checkExcluded(this.conditions, 'kind', known);
   }
 
-  /** A state has no schema. So a path counts as mistyped if there are agents of the kind, and none has it. */
-  async #checkPath(path: Path, options: ScanOptions): Promise<void> {
+  #checkPath(path: Path, options: ScanOptions): Promise<void> {
     const ofKind = this.conditions.filter(([[field]]) => field === 'kind' || field === 'capabilities');
-    const siblings = new Set<string>();
-    let hasAgents = false;
-    for await (const agent of this.#others(ofKind, path, options)) {
-      if (readPath(agent, path) !== undefined) return;
-      hasAgents = true;
-      const parent = readPath(agent, path.slice(0, -1));
-      if (isPlainObject(parent) && siblings.size < maxSuggestions)
-        for (const name of Object.keys(parent).slice(0, maxSuggestions)) siblings.add(name);
-    }
-    if (!hasAgents) return;
-    const hint = didYouMean(path.at(-1) as string, [...siblings]);
-    throw invalidCriteria([`none of these agents has ${path.join('.')}${hint}; correct the term, or remove it`]);
+    return requirePath(this.#others(ofKind, path, options), path);
   }
+}
+
+/** A state has no schema. So a path counts as mistyped if there are agents of the kind, and none has it. */
+export async function requirePath(ofKind: AsyncIterable<object>, path: Path): Promise<void> {
+  const siblings = new Set<string>();
+  let hasAgents = false;
+  for await (const agent of ofKind) {
+    if (readPath(agent, path) !== undefined) return;
+    hasAgents = true;
+    const parent = readPath(agent, path.slice(0, -1));
+    if (isPlainObject(parent) && siblings.size < maxSuggestions)
+      for (const name of Object.keys(parent).slice(0, maxSuggestions)) siblings.add(name);
+  }
+  if (!hasAgents) return;
+  const hint = didYouMean(path.at(-1) as string, [...siblings]);
+  throw invalidCriteria([`none of these agents has ${path.join('.')}${hint}; correct the term, or remove it`]);
 }
 
 function selectedOf(agent: Scanned, paths: readonly Path[] | undefined): SelectedAgent {

@@ -38,7 +38,7 @@ export class ReadingClient extends CommandClient {
   /** The reader serves other callers too, so the context of this client's callers must not reach it. */
   readonly #context = new OwnContext();
 
-  constructor(reader: StateReader, { clock, rng }: Runtime) {
+  constructor(reader: StateReader, { clock, rng }: Pick<Runtime, 'clock' | 'rng'>) {
     super({ ordering: nowhere, clock, rng, timeoutMs });
     this.#reader = reader;
     ignorePromise(this.failed);
@@ -51,6 +51,10 @@ export class ReadingClient extends CommandClient {
 
   override query(query: Sent, options?: OrderingOptions): Promise<Answer> {
     return this.#read(() => this.#reader.query(query), options);
+  }
+
+  override async hasFormat(format: number, options?: OrderingOptions): Promise<boolean> {
+    return (await this.query({ kind: 'storage.ready', format }, options)).ok;
   }
 
   override load(stored: Uint8Array, options?: OrderingOptions): Promise<Uint8Array> {
