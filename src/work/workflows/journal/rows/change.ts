@@ -324,7 +324,7 @@ class Runs {
     if ((agentOf(run) ?? run.subject) !== undefined) this.#indexByOwner(run, before, now, packs);
     if (run.agent !== undefined) this.#indexQueue(run, run.agent, before, now);
     if (now.isFailure && this.#context.features.failureIndex) indexFailure(rows, run);
-    else if (before.isFailure) rows.delete(failures, [number]);
+    else if (before.isFailure && this.#context.features.failureIndex) rows.delete(failures, [number]);
     if (!isSame(before.halted, now.halted)) {
       if (before.halted !== undefined) rows.delete(halted, before.halted);
       if (now.halted !== undefined) rows.put(halted, now.halted, workflow, payer);
