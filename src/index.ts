@@ -94,6 +94,7 @@ export type { MirrorAge } from './base/links/mirror-age.ts';
 export type { ChannelLoss, ChannelStatus } from './base/reporting/channel-status.ts';
 export type { Logger, LogLevel, LogLevels, LogPart } from './base/reporting/log.ts';
 export type { TraceContext } from './base/reporting/telemetry.ts';
+export type { Where } from './base/selection/conditions.ts';
 export { isNonRetryable, NonRetryableError, type Thrown } from './base/thrown.ts';
 export type { AgentId, Value } from './base/value.ts';
 export { createMesh } from './control/create-mesh.ts';
@@ -390,7 +391,6 @@ export type {
   SelectionGroup,
   SelectionPage,
   SelectionPageOptions,
-  Where,
 } from './work/selection/selection.ts';
 export type {
   AgentStreams,

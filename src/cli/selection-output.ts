@@ -1,6 +1,8 @@
 /** Prints a selection as a table, JSON, CSV or counts, and then says what it has left out. */
 
 import { homesInWords } from '../base/absent-homes.ts';
+import type { Vocabulary } from '../base/selection/conditions.ts';
+import { maxSelected } from '../base/selection/conditions.ts';
 import type { Value } from '../base/value.ts';
 import { csvRow } from '../control/columns.ts';
 import { preview, toJson } from '../control/json.ts';
@@ -10,9 +12,7 @@ import { quote } from '../control/shell/join-line.ts';
 import { readable } from '../control/shell/readable.ts';
 import { chooseNode } from '../control/shell/running-node.ts';
 import { paint, plural, table } from '../control/text.ts';
-import type { Vocabulary } from '../work/selection/conditions.ts';
-import { maxSelected } from '../work/selection/scan.ts';
-import type { SelectionCount, SelectionPage, Where } from '../work/selection/selection.ts';
+import type { SelectionCount, SelectionPage, Where } from '../index.ts';
 import type { CommandContext } from './command.ts';
 import { exitCodes } from './exit-codes.ts';
 

@@ -2,10 +2,10 @@
 
 import * as v from 'valibot';
 import { momentProblem, parseMoment } from '../base/moments.ts';
+import type { Where } from '../base/selection/conditions.ts';
+import { conditionsOf, type Vocabulary } from '../base/selection/conditions.ts';
+import { ofAgents, ofRuns } from '../base/selection/vocabularies.ts';
 import { splitTerms } from '../base/terms.ts';
-import { conditionsOf, type Vocabulary } from '../work/selection/conditions.ts';
-import type { Where } from '../work/selection/selection.ts';
-import { ofAgents, ofRuns } from '../work/selection/vocabularies.ts';
 import { criteria, type Kind, option } from './field.ts';
 
 const isJson = (given: unknown): boolean => typeof given === 'string' && /^\s*[[{]/.test(given);

@@ -1,6 +1,6 @@
 /** The parts that features add to the journal. */
 
-import { ConvertingJournalReducer } from '../migrate/format-9/failures.ts';
+import { ConvertingJournalReducer } from '../migrate/failure-index.ts';
 import { pausesPart } from '../work/workflows/journal/pauses/part.ts';
 import type { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import type { Declared } from '../work/workflows/journal/rows/change.ts';

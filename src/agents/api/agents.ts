@@ -5,13 +5,13 @@
 
 import type { Attribution } from '../../base/access/attribution.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Where } from '../../base/selection/conditions.ts';
 import type { Thrown } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { FindOptions, FoundAgents } from '../../crdt/registry/search.ts';
 import type { AgentHandler, Messaging } from '../../protocols/messaging/messaging.ts';
 import type { AcrossHomes } from '../../work/homes/listing-options.ts';
-import type { Where } from '../../work/selection/selection.ts';
 import type { AgentDefinition } from '../../work/workflows/agent-definition.ts';
 import type { AgentContext, AgentFactory } from './factory.ts';
 import type { AgentKindOptions, HostOptions } from './options.ts';

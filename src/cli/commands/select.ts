@@ -4,9 +4,11 @@
  */
 
 import * as v from 'valibot';
-import type { SelectedAgent } from '../../agents/api/selection.ts';
 import { attempt } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { fieldProblem } from '../../base/selection/conditions.ts';
+import { comparisonsOf } from '../../base/selection/criteria.ts';
+import { ofAgents, ofRegistry, ofRuns } from '../../base/selection/vocabularies.ts';
 import { readTerm, splitTerms } from '../../base/terms.ts';
 import { cellsOf, checkColumns, columnOptions } from '../../control/columns.ts';
 import { parseTerms } from '../../control/criteria-syntax.ts';
@@ -18,9 +20,7 @@ import { describeAgents, search } from '../../control/operations/search.ts';
 import { oldestFirst, paging } from '../../control/operations/selecting.ts';
 import { agentTerms, runTerms, timeOptions, withFields } from '../../control/selector.ts';
 import { paint, plural } from '../../control/text.ts';
-import { compileCriteria } from '../../crdt/registry/criteria.ts';
-import { ofAgents, ofRuns } from '../../work/selection/vocabularies.ts';
-import type { SelectedRun } from '../../work/workflows/workflows.ts';
+import type { SelectedAgent, SelectedRun } from '../../index.ts';
 import { type CommandContext, command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { asking } from '../operation-command.ts';
@@ -116,7 +116,8 @@ function isSearch(words: readonly string[]): boolean {
     if (term.path.startsWith('custom.')) return !/(^|,)["']/.test(term.typed);
     return splitTerms(word).length === 1 && !/(^|,)([=<>~!"']|$)/.test(term.typed);
   };
-  return words.every(isPlain) && attempt(() => compileCriteria(parseTerms(words)), isQuorateError) !== undefined;
+  const read = () => comparisonsOf(parseTerms(words) ?? {}, (path) => fieldProblem(ofRegistry, path));
+  return words.every(isPlain) && attempt(read, isQuorateError) !== undefined;
 }
 
 export const searchAgents = command({

@@ -2,7 +2,7 @@
 
 import * as v from 'valibot';
 import { homesInWords } from '../../base/absent-homes.ts';
-import type { FoundAgent } from '../../crdt/registry/search.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { argument, criteria, option, text, timeout, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
 import { operation, type Reader } from '../operation.ts';
@@ -88,7 +88,9 @@ The metadata of an agent is below 'custom'.
   },
 });
 
-export function describeAgents(agents: readonly FoundAgent[], { nameOf }: Reader): string {
+type Found = Awaited<ReturnType<Mesh['agents']['find']>>;
+
+export function describeAgents(agents: Found['agents'], { nameOf }: Reader): string {
   const rows = agents.map(({ id, capabilities, zone, node, custom }) => [
     paint.bold(id),
     capabilities.join(','),

@@ -1,11 +1,11 @@
 /** Operations that page and count selections. `cli/commands/select.ts` gives them to the command line. */
 
 import * as v from 'valibot';
-import { prefixOf } from '../../agents/durable/search/agent-filter.ts';
 import type { Need, Verbs } from '../../base/access/access.ts';
-import { conditionsOf } from '../../work/selection/conditions.ts';
-import type { Where } from '../../work/selection/selection.ts';
-import { ofAgents } from '../../work/selection/vocabularies.ts';
+import { prefixOf } from '../../base/selection/agent-filter.ts';
+import type { Where } from '../../base/selection/conditions.ts';
+import { conditionsOf } from '../../base/selection/conditions.ts';
+import { ofAgents } from '../../base/selection/vocabularies.ts';
 import { columnOptions } from '../columns.ts';
 import { argument, flag, names, option, text, timeout, wholeFrom } from '../field.ts';
 import { allNames, type Operation, operation } from '../operation.ts';

@@ -1,15 +1,15 @@
 /** The verbs that change selected agents. */
 import * as v from 'valibot';
 import type { AgentPause } from '../../agents/api/pauses.ts';
-import { prefixOf } from '../../agents/durable/search/agent-filter.ts';
 import { unlogged } from '../../base/access/attribution.ts';
 import { runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
 import { ignoring } from '../../base/catching.ts';
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { prefixOf } from '../../base/selection/agent-filter.ts';
+import { valuesOf } from '../../base/selection/conditions.ts';
+import { ofAgents } from '../../base/selection/vocabularies.ts';
 import { givenName } from '../../protocols/store/store.ts';
-import { valuesOf } from '../../work/selection/conditions.ts';
-import { ofAgents } from '../../work/selection/vocabularies.ts';
 import { digestOf, type Order } from './order.ts';
 import { done, skipped } from './tally.ts';
 import { type Context, flag, type Item, outcomeOfRun, type Source, type Verb } from './verb.ts';

@@ -6,6 +6,7 @@ import { attributionOptions } from '../../base/checks/attribution.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import { pause } from '../../base/runtime/clock.ts';
+import { conditionsOf } from '../../base/selection/conditions.ts';
 import { isUnderWay } from '../../base/under-way.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import {
@@ -22,7 +23,6 @@ import {
 import type { BulkOptions, BulkReport } from '../../work/bulk/changes.ts';
 import type { BulkChanges, BulkRequest } from '../../work/bulk/methods.ts';
 import { widestOf } from '../../work/homes/homes.ts';
-import { conditionsOf } from '../../work/selection/conditions.ts';
 import { bulkWorkflow } from '../../work/workflows/journal/commands.ts';
 import type { MeshFlow } from '../../work/workflows/mesh-flow.ts';
 import { inRun } from '../../work/workflows/run/tenure.ts';

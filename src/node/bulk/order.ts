@@ -2,6 +2,7 @@
 import { hash } from 'node:crypto';
 import { clientRunIdOf } from '../../base/access/owned-ids.ts';
 import { encodeValue } from '../../base/encoding/codec.ts';
+import type { Condition } from '../../base/selection/conditions.ts';
 import type {
   BulkCallOptions,
   BulkDeleteAgentsOptions,
@@ -10,7 +11,6 @@ import type {
   BulkRerunOptions,
   BulkVerb,
 } from '../../work/bulk/changes.ts';
-import type { Condition } from '../../work/selection/conditions.ts';
 import { bulkWorkflow } from '../../work/workflows/journal/commands.ts';
 
 type AllOptions = BulkRerunOptions & BulkDeleteRunsOptions & BulkCallOptions & BulkDeleteAgentsOptions;

@@ -1,7 +1,8 @@
 /** Writes conditions as terms, for reports and the operations log. Pure. */
+
+import type { Condition, Vocabulary } from '../../base/selection/conditions.ts';
 import { termFor } from '../../base/terms.ts';
 import type { Value } from '../../base/value.ts';
-import type { Condition, Vocabulary } from '../../work/selection/conditions.ts';
 
 const symbols = { in: '=', notIn: '!=', gt: '>', gte: '>=', lt: '<', lte: '<=', contains: '~' } as const;
 /** An entry of the operations log has room for this and the id of the change. */

@@ -1,6 +1,7 @@
 /** The table of all verbs. */
+
+import { whereOf } from '../../base/selection/conditions.ts';
 import type { BulkVerb } from '../../work/bulk/changes.ts';
-import { whereOf } from '../../work/selection/conditions.ts';
 import { agentVerbs } from './agent-verbs.ts';
 import { runVerbs } from './run-verbs.ts';
 import type { Context, Item, Source, Verb } from './verb.ts';

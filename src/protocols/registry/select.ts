@@ -1,12 +1,6 @@
 /** Applies the order and the limit of a query. */
-import {
-  compilePath,
-  fieldProblem,
-  invalidCriteria,
-  type Path,
-  sortRecords,
-  type Test,
-} from '../../crdt/registry/criteria.ts';
+import { compilePath, invalidCriteria, type Path } from '../../base/selection/criteria.ts';
+import { fieldProblem, sortRecords, type Test } from '../../crdt/registry/criteria.ts';
 import type { QueryOptions } from '../../crdt/registry/queries.ts';
 import type { AgentRecord } from '../../crdt/registry/record.ts';
 import type { RegistryView } from '../../crdt/registry/view.ts';

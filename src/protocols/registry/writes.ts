@@ -10,8 +10,8 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
+import { equalValues } from '../../base/selection/criteria.ts';
 import type { AgentId, Value } from '../../base/value.ts';
-import { equalValues } from '../../crdt/registry/criteria.ts';
 import { type AgentRecord, makeRecord, type RecordFields, type StrongClaim } from '../../crdt/registry/record.ts';
 import type { AgentHandler, InputSchemas } from '../messaging/messaging.ts';
 import { type Accepted, acceptChanges, acceptRegistration, type CustomSchema } from './metadata.ts';

@@ -1,8 +1,8 @@
 /** The changing methods of selections. They only pass their arguments on, because the code behind them loads on demand. */
 
 import { QuorateError } from '../../base/errors.ts';
+import type { Where } from '../../base/selection/conditions.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
-import type { Where } from '../selection/selection.ts';
 import type { AgentChanges, BulkOptions, BulkReport, BulkVerb, RunChanges } from './changes.ts';
 
 export interface BulkRequest {

@@ -3,10 +3,16 @@
 import * as v from 'valibot';
 import { checkCall, wholeFrom } from '../../base/checks/arguments.ts';
 import { pause } from '../../base/runtime/clock.ts';
-import { invalidCriteria, type Path } from '../../crdt/registry/criteria.ts';
+import {
+  type Condition,
+  fieldProblem,
+  maxSelected,
+  type Vocabulary,
+  whereOf,
+} from '../../base/selection/conditions.ts';
+import { invalidCriteria, type Path } from '../../base/selection/criteria.ts';
 import { orderingOptions, type Store } from '../../protocols/store/store.ts';
 import { acrossHomes } from '../homes/listing.ts';
-import { type Condition, fieldProblem, type Vocabulary, whereOf } from './conditions.ts';
 import type { ScanOptions, Selection, SelectionPage, SelectionPageOptions } from './selection.ts';
 import { type Counted, Tally } from './tally.ts';
 
@@ -33,18 +39,13 @@ export interface Scanner<Item, PageOptions> {
   counted(paths: readonly Path[], options: Resumed<ScanOptions>, pace: Pace): AsyncIterable<ScanStep<Counted>>;
 }
 
-/**
- * Items in a page of a selection, and groups in a count. A higher `limit` is refused with `INVALID_ARGUMENT`.
- * @limit Workflows
- */
-export const maxSelected = 1_000;
 const usualLimit = 100;
 /** A page ends early after this many reads, so that a request takes seconds at most. */
 const maxPageReads = 200;
 /** It also ends once its values have this size. */
 const maxPageBytes = 4 * 1024 * 1024;
 /** A count of this many reads is over so soon that it need not make way. */
-const unpacedReads = 100;
+const unpacedReads = 64;
 /** While the node has other work, a scan rests this many times as long as its last read took, up to `maxRestMs`. */
 const [restFactor, maxRestMs] = [4, 200];
 

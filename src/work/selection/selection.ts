@@ -1,24 +1,8 @@
 /** The public types of `workflows.select` and `agents.select`. */
 
+import type { Where } from '../../base/selection/conditions.ts';
 import type { Value } from '../../base/value.ts';
-import type { Operator } from '../../crdt/registry/criteria.ts';
 import type { AcrossHomes } from '../homes/listing-options.ts';
-
-/**
- * Which runs or agents to select. All conditions must hold.
- *
- * - A text has terms between spaces: `kind=payment state=failed since=1h`. The term `all` selects everything.
- * - An object has the form of `Criteria`: `{ kind: 'payment', depth: { gte: 3 } }`.
- * - A list may mix single terms, objects and `[path, value, operator]`.
- */
-export type Where =
-  | string
-  | { readonly [field: string]: Value }
-  | readonly (
-      | string
-      | { readonly [field: string]: Value }
-      | readonly [path: string | readonly string[], value: Value, op: Operator]
-    )[];
 
 export interface ScanOptions extends AcrossHomes {
   /** Goes on behind a cursor: the result of `start`, or the `next` of a page. */

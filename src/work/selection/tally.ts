@@ -1,8 +1,8 @@
 /** Counts items by the values of some fields, in bounded memory. Pure. */
 
 import { encodeValue } from '../../base/encoding/codec.ts';
+import { invalidCriteria, type Path, readPath } from '../../base/selection/criteria.ts';
 import type { Value } from '../../base/value.ts';
-import { invalidCriteria, type Path, readPath } from '../../crdt/registry/criteria.ts';
 import type { SelectionCount, SelectionGroup } from './selection.ts';
 
 /**

@@ -8,12 +8,13 @@
 
 import type { ChainLimits } from '../../base/chain.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Where } from '../../base/selection/conditions.ts';
 import type { Thrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import type { ForSubject } from '../../protocols/store/options.ts';
 import type { BulkReport, RunChanges } from '../bulk/changes.ts';
 import type { AcrossHomes } from '../homes/listing-options.ts';
-import type { RunFields, RunPageOptions, Selection, Where } from '../selection/selection.ts';
+import type { RunFields, RunPageOptions, Selection } from '../selection/selection.ts';
 import type { Approval } from './calls.ts';
 import type { Chains } from './chains/chains.ts';
 import type { MeshFlow } from './mesh-flow.ts';

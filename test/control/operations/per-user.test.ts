@@ -188,7 +188,9 @@ describe('durable agents', () => {
     expect(await quorate('inspect account/bob')).toMatch(
       /queued.*:first +running.*approval pay.*--agent account\/bob/s,
     );
-    expect(await quorate('workflows list --agent account/bob --limit 1')).toMatch(/\n.* queued .*pay:first\n$/);
+    expect(await quorate('workflows list --agent account/bob --limit 1')).toMatch(
+      /\n.* queued .*pay:first\nOnly the newest 1 run: .*\n$/,
+    );
   });
 
   it('reports a failed call with its error, until it is deleted', async () => {

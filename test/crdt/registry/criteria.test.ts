@@ -2,14 +2,9 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isQuorateError } from '../../../src/base/errors.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { compareValues, equalValues, readPath } from '../../../src/base/selection/criteria.ts';
 import type { Value } from '../../../src/base/value.ts';
-import {
-  compareValues,
-  compileCriteria,
-  equalValues,
-  readPath,
-  type Test,
-} from '../../../src/crdt/registry/criteria.ts';
+import { compileCriteria, type Test } from '../../../src/crdt/registry/criteria.ts';
 import { type AgentRecord, makeRecord } from '../../../src/crdt/registry/record.ts';
 import { completeFields } from '../../../src/crdt/registry/record-fields.ts';
 import { runs } from '../../simulation/seeds.ts';

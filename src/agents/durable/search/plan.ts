@@ -4,8 +4,9 @@
  * Invariant: every agent that passes the tests has a term in each clause. So a test without a clause only costs time.
  */
 
+import type { Path } from '../../../base/selection/criteria.ts';
 import type { Value } from '../../../base/value.ts';
-import type { Path, Test } from '../../../crdt/registry/criteria.ts';
+import type { Test } from '../../../crdt/registry/criteria.ts';
 import type { AgentRecord } from '../../../crdt/registry/record.ts';
 import { maxSpans } from '../../shared/states/commands.ts';
 import { type Place, type Span, spanOfType, termOf } from '../../shared/states/terms.ts';

@@ -6,12 +6,8 @@ import { didYouMean } from '../../../base/checks/known-names.ts';
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { pause } from '../../../base/runtime/clock.ts';
-import type { Value } from '../../../base/value.ts';
-import { type Criteria, invalidCriteria, type Path, readPath } from '../../../crdt/registry/criteria.ts';
-import { isPlainObject } from '../../../crdt/registry/record.ts';
-import { recordFields } from '../../../crdt/registry/record-fields.ts';
-import { type Home, widestOf } from '../../../work/homes/homes.ts';
-import { merged } from '../../../work/homes/listing.ts';
+import { agentFilter, prefixOf } from '../../../base/selection/agent-filter.ts';
+import type { Where } from '../../../base/selection/conditions.ts';
 import {
   type Condition,
   checkExcluded,
@@ -20,12 +16,18 @@ import {
   excludedOf,
   homeTest,
   valuesOf,
-} from '../../../work/selection/conditions.ts';
+} from '../../../base/selection/conditions.ts';
+import { invalidCriteria, type Path, readPath } from '../../../base/selection/criteria.ts';
+import { ofAgents } from '../../../base/selection/vocabularies.ts';
+import type { Value } from '../../../base/value.ts';
+import type { Criteria } from '../../../crdt/registry/criteria.ts';
+import { isPlainObject } from '../../../crdt/registry/record.ts';
+import { recordFields } from '../../../crdt/registry/record-fields.ts';
+import { type Home, widestOf } from '../../../work/homes/homes.ts';
+import { merged } from '../../../work/homes/listing.ts';
 import { Pace, pathOf, type Resumed, type Scanner, type ScanStep, selectionOf } from '../../../work/selection/scan.ts';
-import type { ScanOptions, Selection, Where } from '../../../work/selection/selection.ts';
-import { ofAgents } from '../../../work/selection/vocabularies.ts';
+import type { ScanOptions, Selection } from '../../../work/selection/selection.ts';
 import type { AgentPageOptions, SelectedAgent } from '../../api/selection.ts';
-import { agentFilter, prefixOf } from './agent-filter.ts';
 import { type AgentSearch, type Candidate, type Candidates, foundOf, type SearchParts } from './agent-search.ts';
 import { storedFieldsOf } from './stored-fields.ts';
 

@@ -7,8 +7,8 @@
  */
 
 import { decodeValue, encodeValue } from '../../../base/encoding/codec.ts';
+import type { Path } from '../../../base/selection/criteria.ts';
 import type { Value } from '../../../base/value.ts';
-import type { Path } from '../../../crdt/registry/criteria.ts';
 import { isPlainObject } from '../../../crdt/registry/record.ts';
 
 /**

@@ -1,7 +1,8 @@
 /** The options and the lines of an export. */
+
+import type { Where } from '../../../base/selection/conditions.ts';
 import type { Value } from '../../../base/value.ts';
 import type { DefinedStateMachine } from '../../../node/options.ts';
-import type { Where } from '../../../work/selection/selection.ts';
 
 export const dataTypes = ['agents', 'documents', 'maps', 'counters', 'sequences'] as const;
 export type DataType = (typeof dataTypes)[number];

@@ -1,6 +1,9 @@
 /** The operations `agents export` and `export`. Neither takes the location of an archive: only the command line does. */
 import * as v from 'valibot';
 import type { Need, Principal } from '../../../base/access/access.ts';
+import type { Where } from '../../../base/selection/conditions.ts';
+import { conditionsOf, valuesOf } from '../../../base/selection/conditions.ts';
+import { ofAgents } from '../../../base/selection/vocabularies.ts';
 import { notGranted } from '../../../control/access/guard.ts';
 import { checkColumns, columnOptions, pickFields } from '../../../control/columns.ts';
 import type { CommandGroup } from '../../../control/command-group.ts';
@@ -10,9 +13,6 @@ import { needsOfAgents } from '../../../control/operations/selecting.ts';
 import * as replies from '../../../control/replies.ts';
 import { agentTerms, moment } from '../../../control/selector.ts';
 import type { Mesh } from '../../../node/mesh.ts';
-import { conditionsOf, valuesOf } from '../../../work/selection/conditions.ts';
-import type { Where } from '../../../work/selection/selection.ts';
-import { ofAgents } from '../../../work/selection/vocabularies.ts';
 import { type ArchiveExportOptions, type DataType, dataTypes } from '../api/export.ts';
 import type { ExportLine } from '../format/lines.ts';
 import { onlySchema, withIds } from './export-input.ts';

@@ -3,6 +3,7 @@
 import { homesInWords } from '../../../base/absent-homes.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { realClock, realRng } from '../../../base/runtime/clock.ts';
+import { checkHomes } from '../../../base/selection/conditions.ts';
 import { chooseGroup, type FoundGroup, groupsIn, iso } from '../../../node/backup/archived-groups.ts';
 import { pointOf } from '../../../node/backup/archived-point.ts';
 import { type OpenedPoint, type Opening, openPoint } from '../../../node/backup/opened-point.ts';
@@ -11,7 +12,6 @@ import { type CommandClient, ReadingClient } from '../../../protocols/store/stor
 import type { EncryptionKeys } from '../../../storage/encryption/keys.ts';
 import { openArchiveStores } from '../../../storage/objects/open.ts';
 import { rootName } from '../../../work/homes/names.ts';
-import { checkHomes } from '../../../work/selection/conditions.ts';
 import type { LineOf } from '../format/lines.ts';
 import { selectArchived } from './archived-selection.ts';
 import { missing, type Source, type SourceHome } from './source.ts';

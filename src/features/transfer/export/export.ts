@@ -2,9 +2,9 @@
 import { homesInWords } from '../../../base/absent-homes.ts';
 import { messageOf } from '../../../base/errors.ts';
 import { withoutStop } from '../../../base/reporting/printable.ts';
+import type { Condition } from '../../../base/selection/conditions.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { isRetryable } from '../../../protocols/store/store.ts';
-import type { Condition } from '../../../work/selection/conditions.ts';
 import { Pace } from '../../../work/selection/scan.ts';
 import type { DataType } from '../api/export.ts';
 import { withoutErased } from '../erased.ts';

@@ -1,9 +1,9 @@
 /** A running mesh, as the source of an export. */
+
+import { maxSelected, whereOf } from '../../../base/selection/conditions.ts';
 import { groupsOf } from '../../../node/subjects/inventory.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import type { Home } from '../../../work/homes/homes.ts';
-import { whereOf } from '../../../work/selection/conditions.ts';
-import { maxSelected } from '../../../work/selection/scan.ts';
 import type { ExportParts } from './service.ts';
 import { omitted, type SelectedIds, type Source, type SourceHome } from './source.ts';
 

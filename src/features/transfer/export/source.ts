@@ -1,6 +1,7 @@
 /** What an export reads: the homes of a running mesh, or those of a point in an archive. */
+
+import type { Condition } from '../../../base/selection/conditions.ts';
 import type { CommandClient, Store } from '../../../protocols/store/store.ts';
-import type { Condition } from '../../../work/selection/conditions.ts';
 import type { LineOf } from '../format/lines.ts';
 
 export interface SourceHome {

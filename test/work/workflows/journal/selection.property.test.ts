@@ -2,9 +2,9 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
-import { fieldTest } from '../../../../src/crdt/registry/criteria.ts';
-import { conditionsOf } from '../../../../src/work/selection/conditions.ts';
-import { ofRuns } from '../../../../src/work/selection/vocabularies.ts';
+import { conditionsOf } from '../../../../src/base/selection/conditions.ts';
+import { fieldTest } from '../../../../src/base/selection/criteria.ts';
+import { ofRuns } from '../../../../src/base/selection/vocabularies.ts';
 import { runs } from '../../../simulation/seeds.ts';
 import { Histories, input, messageTo } from './histories.ts';
 import { day, Journals } from './journals.ts';

@@ -2,8 +2,8 @@
 
 import { encodeValue } from '../../../../base/encoding/codec.ts';
 import { nameOfWorkflow } from '../../../../base/reporting/run-names.ts';
+import { fieldTest } from '../../../../base/selection/criteria.ts';
 import type { Value } from '../../../../base/value.ts';
-import { fieldTest } from '../../../../crdt/registry/criteria.ts';
 import type { RowReader } from '../../../../protocols/store/declare.ts';
 import { isDropped } from '../owners.ts';
 import type { Head } from '../replies.ts';

@@ -1,9 +1,11 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { isQuorateError } from '../../../src/base/errors.ts';
+import { conditionsOf, whereOf } from '../../../src/base/selection/conditions.ts';
+import { ofAgents, ofRegistry, ofRuns } from '../../../src/base/selection/vocabularies.ts';
 import { termFor } from '../../../src/base/terms.ts';
-import { conditionsOf, whereOf } from '../../../src/work/selection/conditions.ts';
-import { ofAgents, ofRuns } from '../../../src/work/selection/vocabularies.ts';
+import { recordFields } from '../../../src/crdt/registry/record-fields.ts';
+import { states } from '../../../src/work/workflows/journal/commands.ts';
 import { runs } from '../../simulation/seeds.ts';
 
 const now = Date.UTC(2026, 2, 1);
@@ -89,4 +91,9 @@ it('refuses any input, or gives conditions that mean the same later', () => {
   );
   fc.assert(property, { numRuns: runs(500) });
   expect(accepted).toBeGreaterThan(0);
+});
+
+it('knows every field of the registry, and every state of a run', () => {
+  expect(Object.keys(ofRegistry.fields).sort()).toEqual(recordFields.toSorted());
+  expect(ofRuns.fields['state']).toEqual(states);
 });

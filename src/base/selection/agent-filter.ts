@@ -1,8 +1,8 @@
 /** Decides whether an agent meets the conditions of a selection. Pure. */
 
-import type { Value } from '../../../base/value.ts';
-import { fieldTest, invalidCriteria, readPath } from '../../../crdt/registry/criteria.ts';
-import type { Condition } from '../../../work/selection/conditions.ts';
+import type { Value } from '../value.ts';
+import type { Condition } from './conditions.ts';
+import { fieldTest, invalidCriteria, readPath } from './criteria.ts';
 
 /** Returns the text with which all selected ids begin. Throws `INVALID_CRITERIA` if there is more than one. */
 export function prefixOf(conditions: readonly Condition[]): string {

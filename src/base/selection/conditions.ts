@@ -5,12 +5,33 @@
  * its values are read: `key=007` is text, and `depth=007` a number.
  */
 
-import { didYouMean } from '../../base/checks/known-names.ts';
-import { momentProblem, parseMoment } from '../../base/moments.ts';
-import { type Literal, operatorSymbols, readLiterals, readTerm, splitTerms } from '../../base/terms.ts';
-import type { Value } from '../../base/value.ts';
-import { compileCriteria, fieldTest, invalidCriteria, type Operator, type Path } from '../../crdt/registry/criteria.ts';
-import type { Where } from './selection.ts';
+import { didYouMean } from '../checks/known-names.ts';
+import { momentProblem, parseMoment } from '../moments.ts';
+import { type Literal, operatorSymbols, readLiterals, readTerm, splitTerms } from '../terms.ts';
+import type { Value } from '../value.ts';
+import { comparisonsOf, fieldTest, invalidCriteria, type Operator, type Path } from './criteria.ts';
+
+/**
+ * Which runs or agents to select. All conditions must hold.
+ *
+ * - A text has terms between spaces: `kind=payment state=failed since=1h`. The term `all` selects everything.
+ * - An object has the form of `Criteria`: `{ kind: 'payment', depth: { gte: 3 } }`.
+ * - A list may mix single terms, objects and `[path, value, operator]`.
+ */
+export type Where =
+  | string
+  | { readonly [field: string]: Value }
+  | readonly (
+      | string
+      | { readonly [field: string]: Value }
+      | readonly [path: string | readonly string[], value: Value, op: Operator]
+    )[];
+
+/**
+ * Items in a page of a selection, and groups in a count. A higher `limit` is refused with `INVALID_ARGUMENT`.
+ * @limit Workflows
+ */
+export const maxSelected = 1_000;
 
 /** A list has the only texts that the field can have. `data` is the application's: any value, with paths into it. */
 type FieldType = 'text' | 'number' | 'boolean' | 'time' | 'data' | readonly string[];
@@ -48,10 +69,10 @@ export function conditionsOf(where: unknown, vocabulary: Vocabulary, now: number
     refuse(`they are empty; name a condition such as kind=order, or write '${everything}' to select everything`);
   const criteria = parts.flatMap((part): unknown[] => {
     if (typeof part === 'string') return part === everything ? [] : [criterionOf(part, vocabulary)];
-    const tests = compileCriteria(Array.isArray(part) ? [part] : part, problemOf);
+    const tests = comparisonsOf(Array.isArray(part) ? [part] : part, problemOf);
     return tests.map(({ path, value, op }) => [path, value, op === 'match' ? 'eq' : op]);
   });
-  return compileCriteria(criteria, problemOf).map(({ path, value, op }) => {
+  return comparisonsOf(criteria, problemOf).map(({ path, value, op }) => {
     if (op === 'eq' || op === 'match') return checked([path, [value], 'in'], vocabulary, now);
     return checked(op === 'neq' ? [path, [value], 'notIn'] : [path, value, op], vocabulary, now);
   });
@@ -93,7 +114,10 @@ export function checkHomes(conditions: readonly Condition[], homes: readonly { r
   }
 }
 
-export function fieldProblem({ noun, fields, adviceFor }: Vocabulary, [field = '', ...rest]: Path): string | undefined {
+export function fieldProblem(
+  { noun, fields, adviceFor }: Omit<Vocabulary, 'time'>,
+  [field = '', ...rest]: Path,
+): string | undefined {
   const names = Object.keys(fields);
   if (!names.includes(field)) {
     const hint = didYouMean(field, [...names, 'since', 'until']);

@@ -1,11 +1,11 @@
 /** Format 9 has no index of failed runs. The move to a later format builds it, in portions. */
 
-import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Features, RowContext, RowDeadline } from '../../protocols/store/declare.ts';
-import { JournalReducer } from '../../work/workflows/journal/reducer.ts';
-import { indexFailure, unindexedBelow } from '../../work/workflows/journal/rows/failures.ts';
-import { isKeptFailure } from '../../work/workflows/journal/rows/run.ts';
-import { allRuns } from '../../work/workflows/journal/rows/walks.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
+import type { Features, RowContext, RowDeadline } from '../protocols/store/declare.ts';
+import { JournalReducer } from '../work/workflows/journal/reducer.ts';
+import { indexFailure, unindexedBelow } from '../work/workflows/journal/rows/failures.ts';
+import { isKeptFailure } from '../work/workflows/journal/rows/run.ts';
+import { allRuns } from '../work/workflows/journal/rows/walks.ts';
 
 const timerKey = 'index failures';
 /** At this pace, a million runs take a few minutes, and calls go on meanwhile. */

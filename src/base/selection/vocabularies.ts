@@ -1,7 +1,5 @@
 /** The fields that terms can name. */
 
-import { recordFields } from '../../crdt/registry/record-fields.ts';
-import { states } from '../workflows/journal/commands.ts';
 import type { Vocabulary } from './conditions.ts';
 
 export const ofRuns: Vocabulary = {
@@ -13,7 +11,7 @@ export const ofRuns: Vocabulary = {
     agent: 'text',
     kind: 'text',
     action: 'text',
-    state: states,
+    state: ['waiting', 'running', 'paused', 'stuck', 'undoing', 'done', 'failed', 'cancelled'],
     open: 'boolean',
     owed: 'boolean',
     rerun: 'boolean',
@@ -30,12 +28,10 @@ export const ofRuns: Vocabulary = {
   },
 };
 
-export const ofAgents: Vocabulary = {
+/** The fields of an agent that the registry and its search know. */
+export const ofRegistry: Pick<Vocabulary, 'noun' | 'fields'> = {
   noun: 'an agent',
-  time: 'savedAt',
-  adviceFor: (name) => `a field of your own is custom.${name} or state.${name}`,
   fields: {
-    ...Object.fromEntries(recordFields.map((field) => [field, 'data'])),
     id: 'text',
     kind: 'text',
     node: 'text',
@@ -43,6 +39,24 @@ export const ofAgents: Vocabulary = {
     version: 'text',
     capabilities: 'text',
     health: ['healthy', 'degraded', 'unhealthy'],
+    claimedAt: 'number',
+    timeoutMs: 'number',
+    strong: 'data',
+    description: 'text',
+    inputSchema: 'data',
+    methods: 'data',
+    capacity: 'data',
+    preferences: 'data',
+    custom: 'data',
+  },
+};
+
+export const ofAgents: Vocabulary = {
+  noun: 'an agent',
+  time: 'savedAt',
+  adviceFor: (name) => `a field of your own is custom.${name} or state.${name}`,
+  fields: {
+    ...ofRegistry.fields,
     key: 'text',
     /** A start of the id. */
     prefix: 'text',
