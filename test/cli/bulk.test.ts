@@ -1,4 +1,4 @@
-/** The commands of bulk changes, in one process: agents call-each, agents pause, agents unpause and --where. */
+/** The commands of bulk changes, in one process. */
 import { expect, onTestFinished, test } from 'vitest';
 import { serveControl } from '../../src/admin.ts';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
@@ -26,7 +26,6 @@ async function start() {
 
 async function says(line: string, printed: string | RegExp, exitCode = 0): Promise<void> {
   const { code, out, err } = await run(...line.split(' '));
-  console.log(line, '\n', err + out);
   expect(out + err, line).toMatch(printed);
   expect(code, line).toBe(exitCode);
 }

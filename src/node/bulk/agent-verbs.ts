@@ -1,6 +1,6 @@
 /** The verbs that change selected agents. */
 import * as v from 'valibot';
-import type { AgentPause } from '../../agents/api/pauses.ts';
+import type { SelectedAgent } from '../../agents/api/selection.ts';
 import { unlogged } from '../../base/access/attribution.ts';
 import { runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
 import { ignoring } from '../../base/catching.ts';
@@ -12,9 +12,9 @@ import { ofAgents } from '../../base/selection/vocabularies.ts';
 import { givenName } from '../../protocols/store/store.ts';
 import { digestOf, type Order } from './order.ts';
 import { done, skipped } from './tally.ts';
-import { type Context, flag, type Item, outcomeOfRun, type Source, type Verb } from './verb.ts';
+import { type Context, flag, outcomeOfRun, pauseOf, type Source, type Verb } from './verb.ts';
 
-const source: Source<Item> = {
+const source: Source<SelectedAgent> = {
   vocabulary: ofAgents,
   select: ({ agents }, where) => agents.select(where),
   permit: ({ policies }, { id }, node) => policies.require(id, node),
@@ -27,10 +27,10 @@ function kindsIn({ conditions }: Order): string[] {
 
 /** Throws `NOT_FOUND` for a kind that has neither a host nor an agent. */
 export async function checkKinds({ agents, hosts, order }: Context, kinds = kindsIn(order)): Promise<void> {
-  const unhosted = kinds.filter((kind) => hosts?.of(kind).length === 0);
-  if (unhosted.length === 0) return;
+  const hostless = kinds.filter((kind) => hosts?.of(kind).length === 0);
+  if (hostless.length === 0) return;
   const known = (await agents.kinds()).map(({ kind }) => kind);
-  const kind = unhosted.find((one) => !known.includes(one));
+  const kind = hostless.find((one) => !known.includes(one));
   if (kind === undefined) return;
   const text = `No node hosts the kind '${kind}'${didYouMean(kind, known)}, and none of its agents is stored. Nothing was changed. 'quorate agents' lists the kinds.`;
   throw new QuorateError('NOT_FOUND', text, { kind });
@@ -45,7 +45,11 @@ const keyOf = ({ input, key, subject }: Order): string => `bulk.${digestOf([inpu
 /** How long one try may take to store a call. Milliseconds. */
 const storedWithinMs = 10_000;
 
-const call: Verb = {
+/** A change tries the agent again after this error, because hosts come back after a restart or a deploy. */
+const unhosted = (kind: string | undefined): QuorateError =>
+  new QuorateError('NOT_DELIVERED', `No node hosts the kind '${kind}'. Repeat the change when one does.`, { kind });
+
+const call: Verb<SelectedAgent> = {
   source,
   options: { action: givenName, input: v.optional(v.unknown()), key: v.optional(givenName) },
   async check(context) {
@@ -53,33 +57,32 @@ const call: Verb = {
     await checkKinds(context);
     for (const kind of kindsIn(context.order)) {
       // Only the hosts say which actions are open to clients.
-      if (subject !== undefined && context.hosts?.of(kind).length === 0)
-        throw new QuorateError('NO_MATCH', `No node hosts the kind '${kind}'. Try again when one does.`, { kind });
+      if (subject !== undefined && context.hosts?.of(kind).length === 0) throw unhosted(kind);
       const actions = context.definitions.actions(`${kind}/key`);
       if (actions === undefined || actions.includes(action)) continue;
       const text = `The kind '${kind}' has no action '${action}'${didYouMean(action, actions)}. Nothing was called.`;
       throw new QuorateError('NOT_FOUND', text, { kind, action });
     }
   },
-  async plan({ id }, { agents, definitions, workflows, order }) {
+  async plan({ id, kind, node }, { agents, hosts, definitions, workflows, order }) {
     const { action = '' } = order;
+    if (node === undefined && hosts?.of(kind ?? '').length === 0) throw unhosted(kind);
     const lacksAction = definitions.actions(id)?.includes(action) === false;
-    if (lacksAction || agents.messagingFor(id)?.mayBeDurable !== true) return skipped('no host has this action for it');
+    if (lacksAction || agents.messagingFor(id)?.mayBeDurable !== true) return skipped('it has no such action');
     const run = workflows.get(runIdOf(id, action, keyOf(order)));
     const earlier = await run.status({ largeValues: false }).catch(ignoring('NOT_FOUND'));
     if (earlier === undefined) return done();
     return skipped(`it has had this call already (${earlier.state}); for a second one, add a new --key`);
   },
-  async apply({ id }, { agents, workflows, order }) {
+  async apply({ id, kind }, context) {
+    const { agents, workflows, order } = context;
     const { action, input, subject } = order;
     const options = { method: action + startSuffix, idempotencyKey: keyOf(order), subject, timeoutMs: storedWithinMs };
     const run = await agents.messagingFor(id)?.call<string>(id, input, options);
-    return run === undefined ? skipped('no host has this action for it') : outcomeOfRun(workflows.get(run));
+    if (run === undefined) throw unhosted(kind);
+    return outcomeOfRun(workflows.get(run), id, context);
   },
 };
-
-const pauseOf = async ({ id }: Item, { agents }: Context): Promise<AgentPause | undefined> =>
-  (await agents.inspect(id, { largeValues: false }))?.pause;
 
 const pause: Verb = {
   source,

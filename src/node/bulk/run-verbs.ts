@@ -107,7 +107,10 @@ const rerun: Verb<SelectedRun> = {
     const isRepeat = !context.order.again && (await stemsFromChange(run, context));
     return isRepeat ? skipped('it is the rerun of an earlier change; for another try, add --again') : done();
   },
-  apply: async (run, { workflows }) => outcomeOfRun(await workflows.get(run.id).rerun({ id: rerunIdOf(run) })),
+  async apply(run, context) {
+    const again = await context.workflows.get(run.id).rerun({ id: rerunIdOf(run) });
+    return outcomeOfRun(again, run.agent, context);
+  },
 };
 
 const whyKept = {

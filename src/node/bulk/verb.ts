@@ -1,5 +1,6 @@
 /** What a verb of bulk changes declares, and what several verbs share. */
 import * as v from 'valibot';
+import type { AgentPause } from '../../agents/api/pauses.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { errorGroupOf } from '../../base/reporting/error-group.ts';
@@ -57,10 +58,14 @@ export const onlyValuesOf = (conditions: readonly Condition[], field: string): s
 
 export const reasonOf = (error: unknown): string => errorGroupOf(describeThrown(error));
 
+/** Resolves with the pause of an agent, or else with that of its kind. */
+export const pauseOf = async ({ id }: Item, { agents }: BulkParts): Promise<AgentPause | undefined> =>
+  (await agents.inspect(id, { largeValues: false }))?.pause;
+
 /** How long a change waits for a run that it has started. That shows quick failures, and no paused agent holds it up. */
 const awaitedMs = 1_000;
 
-export async function outcomeOfRun(run: WorkflowRun): Promise<Outcome> {
+export async function outcomeOfRun(run: WorkflowRun, agent: string | undefined, parts: BulkParts): Promise<Outcome> {
   try {
     await run.result({ timeoutMs: awaitedMs });
     return done();
@@ -68,8 +73,8 @@ export async function outcomeOfRun(run: WorkflowRun): Promise<Outcome> {
     if (isQuorateError(error, 'WORKFLOW_FAILED'))
       return failed(`its new run failed: ${reasonOf(error.cause ?? error)}`);
     if (!isQuorateError(error, 'TIMED_OUT')) throw error;
-    const { state, delay } = await run.status({ largeValues: false });
-    if (state === 'paused' || delay?.kind === 'paused') return done('its new run waits until its agent is unpaused');
+    if (agent && (await pauseOf({ id: agent }, parts))) return done('its new run waits until its agent is unpaused');
+    const { delay } = await run.status({ largeValues: false });
     return done(delay?.kind === 'host' ? 'its new run waits for a host' : 'its new run was still open after a second');
   }
 }

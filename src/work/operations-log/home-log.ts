@@ -12,6 +12,7 @@ import { givenName, newId, orderingOptions, type Store, unwrap } from '../../pro
 import { type Home, type Homes, servedBy, widestOf } from '../homes/homes.ts';
 import { acrossHomes, distinct, merged } from '../homes/listing.ts';
 import { maxTargetLength, pageSchema } from './commands.ts';
+import { hasName } from './names.ts';
 import type { ListOperationsOptions, OperationsLog } from './operations-log.ts';
 
 /** How long a change waits for its entry, and how long the entry is tried. Milliseconds. */
@@ -69,7 +70,11 @@ export class HomeOperationsLog implements OperationsLog {
       ({ at }) => -at,
       onAbsent,
     );
-    for await (const { number: _, ...entry } of found) if (target === undefined || entry.target === target) yield entry;
+    for await (const { number: _, ...entry } of found) {
+      // The items of an operator's bulk change would bury all else that this operator has done.
+      if (entry.partOf !== undefined && !hasName(entry.target, about ?? '')) continue;
+      if (target === undefined || entry.target === target) yield entry;
+    }
   }
 
   async #store(change: OperatorChange): Promise<void> {

@@ -24,6 +24,9 @@ const testedIn: Readonly<Record<string, string>> = {
   repo: 'process/repo',
   lock: 'cli/agreement',
   claim: 'cli/agreement',
+  'agents call-each': 'cli/bulk',
+  'agents pause': 'cli/bulk',
+  'agents unpause': 'cli/bulk',
   'validators follow': 'mesh/two-groups',
 };
 

@@ -45,7 +45,11 @@ export async function openScene(options: Partial<SimulationOptions> = {}, home?:
       }
     },
     chargesOf: (all: readonly string[], through = mesh): Promise<number[]> =>
-      Promise.all(all.map(async (key) => Reflect.get(Object((await through.agents.inspect(`payment/${key}`))?.state), 'charges') ?? 0)),
+      Promise.all(
+        all.map(
+          async (key) => Reflect.get(Object((await through.agents.inspect(`payment/${key}`))?.state), 'charges') ?? 0,
+        ),
+      ),
     /** No node defines their workflow, so these runs stay open. */
     async startRuns(count: number): Promise<void> {
       for (const id of keys(count)) await mesh.workflows.start('idle', null, { id });

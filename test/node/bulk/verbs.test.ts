@@ -25,6 +25,7 @@ test('sleeping agents get a call once for each key, and the log tells who made i
   expect([done, total]).toEqual([3, 3]);
   const log = (options = {}) => Array.fromAsync(mesh.operationsLog.list(options));
   expect(await log()).toMatchObject([{ verb: 'agents call', target: `kind=payment as ${id}`, by: 'ada' }]);
+  expect(await log({ about: 'ada' })).toHaveLength(1);
   expect(await log({ target: 'payment/101' })).toMatchObject([{ by: 'ada', reason: 'fee', partOf: id }]);
   expect(reasons(await all.call('charge'))).toMatch(/^3 skipped .*--key$/);
   await all.call('charge', undefined, { key: 'second' });

@@ -53,7 +53,9 @@ test.each([1, 2])('each agent is called once through the end of a script and of 
   const [validators, script] = [sim.nodes.slice(0, 3), sim.nodes[3] as Mesh];
   mesh.agents.host(payment);
   await charge(keys(16));
-  const { id = '' } = await script.agents.select('kind=payment').call('charge', undefined, { perSecond: 2, wait: false });
+  const { id = '' } = await script.agents
+    .select('kind=payment')
+    .call('charge', undefined, { perSecond: 2, wait: false });
   await sim.advance(1_300 + 350 * seed);
   expect((await mesh.workflows.get(id).status()).node).toBe(script.id);
   if (seed === 1) sim.crash(script);
@@ -61,6 +63,7 @@ test.each([1, 2])('each agent is called once through the end of a script and of 
   expect(await until(id, mesh, ({ done }) => done >= 6)).toMatchObject({ state: 'running' });
   for (const node of validators) sim.crash(node);
   const [back] = (await Promise.all(validators.map((node) => sim.restart(node)))) as [Mesh];
+  await sim.advance(15_000); // The change goes on before the kind has a host again.
   back.agents.host(payment);
   const { done, skipped, state } = await until(id, back);
   expect([state, done + skipped]).toEqual(['done', 16]);
@@ -82,7 +85,10 @@ test('a change reaches all homes, and names an absent one', async () => {
 });
 
 test('a linked site makes its own changes', async () => {
-  const { sim, payment, charge, chargesOf } = await openScene({ nodes: [{}, { zone: 'shop', link: { grant: {} } }] }, 'byKey');
+  const { sim, payment, charge, chargesOf } = await openScene(
+    { nodes: [{}, { zone: 'shop', link: { grant: {} } }] },
+    'byKey',
+  );
   const site = sim.nodes[1] as Mesh;
   site.agents.host(payment);
   await charge(['shop/1'], site);
@@ -113,11 +119,19 @@ test('a client stays within its grant, and a ban ends its change', async () => {
   });
   const post = async (route: string, body: object) => {
     const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
-    const response = await handler(new Request(`http://localhost/v1/${route}`, { method: 'POST', headers, body: JSON.stringify(body) }));
+    const response = await handler(
+      new Request(`http://localhost/v1/${route}`, { method: 'POST', headers, body: JSON.stringify(body) }),
+    );
     return { status: response.status, ...((await response.json()) as { id: string }) };
   };
   const own = { where: 'prefix=payment/ada/', action: 'charge' };
-  const beyond = [{ where: 'all' }, { where: 'prefix=payment/' }, { where: `${own.where} state.charges=1` }, { action: 'open' }, { perSecond: 500 }];
+  const beyond = [
+    { where: 'all' },
+    { where: 'prefix=payment/' },
+    { where: `${own.where} state.charges=1` },
+    { action: 'open' },
+    { perSecond: 500 },
+  ];
   for (const more of beyond) expect(await post('agents/call-each', { ...own, ...more })).toMatchObject({ status: 403 });
   expect(await post('workflows/cancel-each', { where: 'all', dryRun: true })).toMatchObject({ status: 403 });
   const reserved = { status: 400, detail: expect.stringContaining('only a selection') };
