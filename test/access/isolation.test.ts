@@ -18,6 +18,8 @@ const ofAllNames = [
   'agents/count',
   'workflows/select',
   'workflows/count',
+  'agents/call-each',
+  ...['cancel', 'rerun', 'pause', 'resume', 'delete'].map((verb) => `workflows/${verb}-each`),
   'tasks/questions',
   'lock/list',
   'export',

@@ -111,7 +111,7 @@ export function stateOf(
 const neutral: Record<string, unknown> = {
   ...{ value: 1, input: 1, answer: 1, note: 'n', error: 'e', event: 'e', purpose: 'p', method: 'who', add: 1 },
   ...{ accept: true, amount: 1, score: 1, proposal: 1, resource: 1 },
-  ...{ requestsPerSecond: 1e6, ms: 0 },
+  ...{ requestsPerSecond: 1e6, ms: 0, action: 'who' },
   ...{ type: 'float', options: { min: 0, max: 9, default: 7 }, call: 'c', verdict: 'failure' },
   ...{ wait: false, limit: 1, update: typed('x'), awareness: { $bytes: 'AA==' }, visit: 'v' },
 };
@@ -120,6 +120,7 @@ const unused = [
   ...['revealMs', 'startPrice', 'increment', 'quietMs', 'hardEndMs', 'stepBy', 'stepMs'],
   ...['context', 'among', 'user'],
   ...['keepKeys', 'includeOwed'],
+  ...['since', 'until', 'dryRun', 'perSecond', 'operator'],
   ...['oldestFirst', 'fields'],
   ...['tokens', 'burst', 'total', 'per'],
   ...['failureThreshold', 'failureRatio', 'windowMs', 'recoveryTimeMs', 'maxRecoveryTimeMs', 'slowCallMs'],

@@ -16,8 +16,8 @@ export function reportOf({ verb, terms }: Order, state: BulkReport['state'], pro
 export async function readReport(run: WorkflowRun, options?: OrderingOptions): Promise<BulkReport> {
   const { id, workflow, state, reason, delay } = await run.status(options);
   if (workflow !== bulkWorkflow) {
-    const text = `Run '${id}' is no bulk change. 'quorate workflows list --workflow ${bulkWorkflow}' lists those.`;
-    throw new QuorateError('INVALID_ARGUMENT', text, { id });
+    const text = `There is no bulk change '${id}'. 'quorate workflows list --workflow ${bulkWorkflow}' lists those.`;
+    throw new QuorateError('NOT_FOUND', text, { id });
   }
   // The input is read last. If the run has continued as new meanwhile, that has the progress.
   const steps = await run.steps({ last: 2, ...options });

@@ -1,14 +1,14 @@
 /** The verbs that change selected runs. */
 import * as v from 'valibot';
-import { agentOfRun } from '../../base/access/owned-ids.ts';
-import { ignoring } from '../../base/catching.ts';
-import { isQuorateError } from '../../base/errors.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { storedRunId } from '../../base/reporting/run-names.ts';
 import { ofRuns } from '../../base/selection/vocabularies.ts';
+import { termFor } from '../../base/terms.ts';
 import { parseReply, unwrap } from '../../protocols/store/store.ts';
-import { unitOf } from '../../work/homes/names.ts';
+import type { ScanOptions } from '../../work/selection/selection.ts';
 import { isProtected } from '../../work/workflows/handles/cleanup.ts';
-import type { SelectedRun, WorkflowStatus } from '../../work/workflows/workflows.ts';
-import { digestOf } from './order.ts';
+import type { SelectedRun } from '../../work/workflows/workflows.ts';
+import { isRepeatedByAsker, rerunIdOf, stemsFromChange } from './reruns.ts';
 import { done, type Outcome, skipped } from './tally.ts';
 import { type BulkParts, flag, onlyValuesOf, outcomeOfRun, type Source, type Verb } from './verb.ts';
 
@@ -48,12 +48,22 @@ export function skipFor(error: unknown): Outcome | undefined {
   return reason === undefined ? undefined : skipped(reason);
 }
 
+/** Throws unless a chain begins with this run. That run itself may be gone. */
+async function checkOrigin({ workflows }: BulkParts, id: string, scan: ScanOptions): Promise<void> {
+  const { origin } = await workflows.tree(id, { limit: 1, ...scan });
+  if (origin === storedRunId(id)) return;
+  const text = `Run '${id}' begins no chain, so nothing was changed. For the whole chain that it is in, use ${termFor('origin', origin)}.`;
+  throw new QuorateError('INVALID_ARGUMENT', text, { id, origin });
+}
+
 const cancel: Verb<SelectedRun> = {
   source,
-  async prepare({ workflows, order }, scan, isDry) {
+  async prepare(context, scan, isDry) {
+    const { workflows, order } = context;
     // Only open runs are cancelled anyway. Any other term means that a part of the chain is to go on.
     const narrowing = order.conditions.filter(([path, values, op]) => `${path} ${op} ${values}` !== 'open in true');
     const origins = onlyValuesOf(narrowing, 'origin') ?? [];
+    for (const origin of origins) await checkOrigin(context, origin, scan);
     for (const origin of isDry ? [] : origins) await workflows.stopChain(origin, scan);
     return origins.map((origin) => `The chain of '${origin}' ${isDry ? 'would be' : 'is'} stopped, and cannot grow.`);
   },
@@ -77,25 +87,6 @@ const resume: Verb<SelectedRun> = {
   apply: ({ id }, { workflows }) => workflows.get(id).resume(),
 };
 
-/** All changes give a run's rerun the same id, so the validators start it once. The id keeps the agent and the home. */
-function rerunIdOf({ id, startedAt }: SelectedRun): string {
-  const key = `rerun-${digestOf([id, startedAt])}`;
-  if (agentOfRun(id) !== undefined) return id.replace(/[^:]+$/, key);
-  return id.includes('/') ? `${unitOf(id).toWellFormed()}/${key}` : key;
-}
-
-/** Matches the results of `rerunIdOf`. */
-const rerunId = /(^|[:/])rerun-[\da-f]{24}$/;
-
-/** Follows a run back through its originals, because `retryMessages` may have retried the rerun of a change. */
-async function stemsFromChange(run: WorkflowStatus, parts: BulkParts): Promise<boolean> {
-  if (run.rerunOf === undefined) return false;
-  if (rerunId.test(run.id)) return true;
-  const original = await parts.workflows.get(run.rerunOf).status({ largeValues: false }).catch(ignoring('NOT_FOUND'));
-  // The id of a deleted original may have been used again.
-  return original !== undefined && original.startedAt <= run.startedAt && stemsFromChange(original, parts);
-}
-
 const rerun: Verb<SelectedRun> = {
   source,
   options: { again: flag },
@@ -104,6 +95,7 @@ const rerun: Verb<SelectedRun> = {
     if (rerunAs !== undefined) return skipped(refusals['was-rerun']);
     if (open && state !== 'stuck') return skipped(refusals.open);
     if (state === 'done') return skipped('it has succeeded');
+    if (await isRepeatedByAsker(run, context)) return skipped('the rerun of its parent or caller repeats it');
     const isRepeat = !context.order.again && (await stemsFromChange(run, context));
     return isRepeat ? skipped('it is the rerun of an earlier change; for another try, add --again') : done();
   },

@@ -119,6 +119,15 @@ it('starts, signals, approves and reads runs', async () => {
   expect(await api.ok('workflows/start', { workflow: 'pubish' })).toMatchObject({ defined: ['publish'] });
 });
 
+it('changes selected runs and agents', async () => {
+  await mesh.workflows.start('idle', null, { id: 'one' });
+  for (const verb of ['pause', 'resume', 'cancel', 'rerun', 'delete']) {
+    const { id } = await api.ok(`workflows/${verb}-each`, { where: 'id=one' });
+    expect(await api.ok('workflows/progress', { id })).toMatchObject({ state: 'done', done: 1 });
+  }
+  expect(await api.ok('agents/call-each', { where: 'id=upper', action: 'a', dryRun: true })).toMatchObject({ done: 0 });
+});
+
 it('reads and sets variables with plain JSON', async () => {
   using heat = mesh.variables.float('heat', { default: 0.5, min: 0, max: 1 });
   using size = mesh.variables.choice('size', { choices: ['1', '2'], default: '1' });

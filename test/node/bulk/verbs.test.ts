@@ -74,6 +74,11 @@ test('cancelling by origin ends a chain that grows faster than the pace', async 
   const chain = mesh.workflows.select({ origin: id });
   while ((await chain.count()).total < 10) await sim.advance(10);
   expect((await mesh.workflows.select({ origin: id, depth: 0 }).cancel({ dryRun: true })).notes).toEqual([]);
+  const { items } = await chain.page({ limit: 1 });
+  await expect(mesh.workflows.select({ origin: items[0]?.id }).cancel()).rejects.toMatchObject({
+    data: { origin: id },
+  });
+  await expect(mesh.workflows.select('origin=typo').cancel()).rejects.toMatchObject({ code: 'NOT_FOUND' });
   expect(await chain.cancel({ perSecond: 5 })).toMatchObject({ state: 'done', failed: 0 });
   expect(await mesh.workflows.list({ open: true })).toEqual([]);
 });
@@ -87,4 +92,38 @@ test('slips are refused before anything is stored', async () => {
   await expect(mesh.agents.select('kind=payment').call('charg')).rejects.toThrow("Did you mean 'charge'");
   await expect(mesh.workflows.select('all').cancel({ dryrun: true } as object)).rejects.toThrow('dryRun');
   expect([await mesh.workflows.list(), await Array.fromAsync(mesh.agents.paused())]).toEqual([[], []]);
+});
+
+test.each(['state=failed', 'workflow!=checkout rerun=false'])(
+  'a callee is not rerun beside its caller: %s',
+  async (terms) => {
+    const { sim, mesh, payment, provider, chargesOf } = await openScene();
+    mesh.agents.host(payment);
+    mesh.workflows.define('checkout', (flow) => flow.call(payment, 'called').charge());
+    const order = mesh.workflows.define('order', async (flow) => {
+      await flow.send(payment, 'sent').charge();
+      await flow.child('checkout');
+    });
+    provider.isDown = true;
+    await order.start();
+    await sim.advance(1_000);
+    provider.isDown = false;
+    const failed = mesh.workflows.select(terms);
+    expect(await failed.rerun({ dryRun: true })).toMatchObject({ done: 2, failed: 0 });
+    expect(reasons(await failed.rerun({ perSecond: 1 }))).toMatch(
+      /^2 done\n. skipped the rerun of its parent or caller/,
+    );
+    expect(await chargesOf(['sent', 'called'])).toEqual([1, 1]);
+  },
+);
+
+test('an erasure deletes the ended changes that name the user, and reports the open ones', async () => {
+  const { mesh, payment, charge } = await openScene();
+  mesh.agents.host(payment);
+  await charge(['ada', 'bo']);
+  await mesh.agents.select('kind=payment').call('open');
+  const ofBo = await mesh.agents.select('key=bo').call('charge');
+  const open = await mesh.agents.select('key=ada,bo').call('charge', null, { perSecond: 0.1, wait: false });
+  expect((await mesh.access.erase('ada')).kept).toEqual([{ type: 'run', name: open.id, reason: 'open' }]);
+  expect(await mesh.workflows.list({ workflow: 'quorate.bulk' })).toMatchObject([{ id: open.id }, { id: ofBo.id }]);
 });

@@ -1,6 +1,6 @@
 /**
  * What the validators do for bulk changes. Such a run acts with the rights of a node, so no client may start, rerun or
- * serve one. The validators see to that, because a client's request may come through a node of an earlier release.
+ * serve one. The validators see to that, because a client's request may come through a node that does not check it.
  */
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Answer, RowReader } from '../../../protocols/store/declare.ts';

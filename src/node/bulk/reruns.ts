@@ -1,0 +1,56 @@
+/** What keeps a bulk rerun from doing any work twice. */
+import { agentOfRun } from '../../base/access/owned-ids.ts';
+import { ignoring } from '../../base/catching.ts';
+import { unitOf } from '../../work/homes/names.ts';
+import type { SelectedRun, WorkflowStatus } from '../../work/workflows/workflows.ts';
+import { digestOf } from './order.ts';
+import type { BulkParts, Context } from './verb.ts';
+
+const statusOf = ({ workflows }: BulkParts, id: string): Promise<WorkflowStatus | undefined> =>
+  workflows.get(id).status({ largeValues: false }).catch(ignoring('NOT_FOUND'));
+
+/** All changes give a run's rerun the same id, so the validators start it once. The id keeps the agent and the home. */
+export function rerunIdOf({ id, startedAt }: SelectedRun): string {
+  const key = `rerun-${digestOf([id, startedAt])}`;
+  if (agentOfRun(id) !== undefined) return id.replace(/[^:]+$/, key);
+  return id.includes('/') ? `${unitOf(id).toWellFormed()}/${key}` : key;
+}
+
+/** Matches the results of `rerunIdOf`. */
+const rerunId = /(^|[:/])rerun-[\da-f]{24}$/;
+
+/** Follows a run back through its originals, because `retryMessages` may have retried the rerun of a change. */
+export async function stemsFromChange(run: WorkflowStatus, parts: BulkParts): Promise<boolean> {
+  if (run.rerunOf === undefined) return false;
+  if (rerunId.test(run.id)) return true;
+  const original = await statusOf(parts, run.rerunOf);
+  // The id of a deleted original may have been used again.
+  return original !== undefined && original.startedAt <= run.startedAt && stemsFromChange(original, parts);
+}
+
+/** Resolves with the id of the run that has waited for this one. Nobody waits for a one-way message. */
+async function askerOf(run: WorkflowStatus, { workflows }: BulkParts): Promise<string | undefined> {
+  const { id, parent, caller, askedBy, topic, isOwed, state } = run;
+  if (isOwed || topic !== undefined) return undefined;
+  if (caller === undefined || state === 'failed') return parent ?? caller ?? askedBy;
+  const steps = await workflows.get(caller).steps({ largeValues: false }).catch(ignoring('NOT_FOUND'));
+  return steps?.some(({ kind, child }) => kind === 'call' && child === id) ? caller : undefined;
+}
+
+/** A rerun asks anew for what has failed. So this says whether a run above this one has a rerun, or is selected too. */
+export async function isRepeatedByAsker(run: WorkflowStatus, context: Context): Promise<boolean> {
+  const { workflows, homes, order } = context;
+  const seen = new Set<string>();
+  let id = await askerOf(run, context);
+  while (id !== undefined && !seen.has(id) && homes.linkOf(id) === undefined) {
+    seen.add(id);
+    // The status comes second, because a rerun may end the match. It also fails if the home that matters is absent.
+    const { total } = await workflows.select([...order.conditions, { id }]).count({ onAbsent: () => undefined });
+    const asker = await statusOf(context, id);
+    if (asker?.rerunAs !== undefined) return true;
+    if (asker === undefined || !['failed', 'cancelled', 'stuck'].includes(asker.state)) return false;
+    if (total > 0) return true;
+    id = await askerOf(asker, context);
+  }
+  return false;
+}
