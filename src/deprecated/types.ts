@@ -3,6 +3,7 @@
 import type * as admin from '../admin.ts';
 import type { Page } from '../base/deprecated.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
+import type * as comparisons from '../base/selection/criteria.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import type * as certificates from '../certificates.ts';
 import type * as criteria from '../crdt/registry/criteria.ts';
@@ -109,7 +110,7 @@ export type Membership = membership.Members;
 /** @deprecated Use `MeshEvents['member']`. */
 export type MembershipEvents = membership.MembershipEvents;
 /** @deprecated Use `Criterion`. */
-export type Operator = criteria.Operator;
+export type Operator = comparisons.Operator;
 /** @deprecated Use `CriteriaObject`. */
 export type OperatorObject = criteria.OperatorObject;
 /** @deprecated Use `ReadOptions['consistency']`. */
