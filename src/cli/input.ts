@@ -4,7 +4,7 @@ import { createReadStream, existsSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { addAbortSignal, Readable } from 'node:stream';
+import { addAbortSignal, pipeline, Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
 import { decodeLines, decodeText } from '../base/encoding/text.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
@@ -66,17 +66,21 @@ async function* unpacked(chunks: AsyncGenerator<Buffer, void>, source: string): 
     start = Buffer.concat([start, next.value]);
   }
   async function* all(): AsyncGenerator<Buffer, void> {
-    yield start;
-    yield* chunks;
+    try {
+      yield start;
+      yield* chunks;
+    } finally {
+      await chunks.return();
+    }
   }
+  if (start.toString('hex', 0, 2) !== '1f8b') return yield* all();
   try {
-    yield* start.toString('hex', 0, 2) === '1f8b' ? Readable.from(all()).compose(createGunzip()) : all();
+    // An error destroys the last stream, and so reaches its reader without the callback.
+    yield* pipeline(Readable.from(all()), createGunzip(), () => undefined);
   } catch (cause) {
     if (!String(Object(cause).code).startsWith('Z_')) throw cause;
     const message = `The gzip data of ${source} is damaged or cut off: ${messageOf(cause)}.`;
     throw new QuorateError('INVALID_ARGUMENT', message, {}, { cause });
-  } finally {
-    await chunks.return();
   }
 }
 

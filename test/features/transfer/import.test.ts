@@ -140,34 +140,35 @@ it('names a supervised agent while it runs, and its eventual saves do not come b
   expect(await mesh.call('one', undefined, { method: 'read' })).toEqual(['new']);
 });
 
-it.each(['ada', 'https://id.example/ada'])(
-  'does not revive %s, but keeps her data since she came back',
-  async (user) => {
-    await using sim = await simulateMesh({ nodes: 1 });
-    const [mesh] = sim.nodes;
-    mesh.agents.host(cart);
-    const own = mesh.agents.get(cart, user);
-    await own.add('secret');
-    await mesh.coordination.map('profiles').set(encodeURIComponent(user), 'secret');
-    await append(mesh, `diaries/${user}/1`, 'secret');
-    const shared = { ...cartLine('team', []), subject: user, alarms: [{ name: 'add', everyMs: 1e9, subject: user }] };
-    const before = [...(await exported(mesh)), shared];
-    // The erasure finds nothing, and must count all the same.
-    await mesh.agents.delete(own.id);
-    await mesh.coordination.map('profiles').delete(encodeURIComponent(user));
-    await mesh.documents.delete(`diaries/${user}/1`);
-    await mesh.access.erase(user);
-    await sim.advance(3_700_000);
-    expect(await importData(mesh, before, { force: true })).toMatchObject({ erased: 3, created: 1, failed: 0 });
-    expect(JSON.stringify(await exported(mesh))).not.toMatch(/secret|\bada\b|everyMs/);
+// The other rows of an erasure expire after an hour.
+it.each([
+  ['ada', 3_700_000],
+  ['https://id.example/ada', 1_000],
+])('does not revive %s, but keeps her data since she came back', async (user, laterMs) => {
+  await using sim = await simulateMesh({ nodes: 1 });
+  const [mesh] = sim.nodes;
+  mesh.agents.host(cart);
+  const own = mesh.agents.get(cart, user);
+  await own.add('secret');
+  await mesh.coordination.map('profiles').set(encodeURIComponent(user), 'secret');
+  await append(mesh, `diaries/${user}/1`, 'secret');
+  const shared = { ...cartLine('team', []), subject: user, alarms: [{ name: 'add', everyMs: 1e9, subject: user }] };
+  const before = [...(await exported(mesh)), shared];
+  // The erasure finds nothing, and must count all the same.
+  await mesh.agents.delete(own.id);
+  await mesh.coordination.map('profiles').delete(encodeURIComponent(user));
+  await mesh.documents.delete(`diaries/${user}/1`);
+  await mesh.access.erase(user);
+  await sim.advance(laterMs);
+  expect(await importData(mesh, before, { force: true })).toMatchObject({ erased: 3, created: 1, failed: 0 });
+  expect(JSON.stringify(await exported(mesh))).not.toMatch(/secret|\bada\b|everyMs/);
 
-    await own.add('back');
-    const after = await exported(mesh);
-    await mesh.agents.delete(own.id);
-    expect(await importData(mesh, [...after, ...before])).toMatchObject({ erased: 3, created: 1, failed: 0 });
-    expect((await own.read()).added).toEqual(['back']);
-  },
-);
+  await own.add('back');
+  const after = await exported(mesh);
+  await mesh.agents.delete(own.id);
+  expect(await importData(mesh, [...after, ...before])).toMatchObject({ erased: 3, created: 1, failed: 0 });
+  expect((await own.read()).added).toEqual(['back']);
+});
 
 it('writes into the home of each name, once the kind has a home', async () => {
   await using sim = await simulateMesh({ nodes: [{}, { home: 'east' }], validators: 1 });
@@ -195,6 +196,7 @@ it.each(seeds(5))('shows callers a whole agent while importers and hosts crash, 
       if (turn % 10 === 0) await ada.add('call', { timeoutMs: 60_000 });
       const [read] = await Promise.allSettled([ada.read()]);
       if (read.status === 'fulfilled' && read.value.count !== read.value.added.length) torn.push(read.value);
+      await sim.advance(5);
     }
   };
   const calling = keepCalling();

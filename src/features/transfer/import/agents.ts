@@ -58,13 +58,24 @@ function byName<Named extends { readonly name: string }>(what: string, all: read
 }
 
 function segmentsOf(lists: readonly { readonly name: string; readonly items: readonly Value[] }[]): ListEdit[] {
-  const bytesEach = Math.max(segmentBytes, encodeTrusted(lists).length / maxSegments);
+  const measured = lists.map(({ name, items }) => ({
+    name,
+    items,
+    sizes: items.map((item) => encodeLarge(`An item of the list '${name}'`, item).length),
+  }));
+  const total = measured.flatMap(({ sizes }) => sizes).reduce((sum, size) => sum + size, 0);
+  const bytesEach = Math.max(segmentBytes, total / maxSegments);
   const edits: ListEdit[] = [];
-  for (const { name, items } of lists) {
-    const count = Math.ceil((items.length * bytesEach) / encodeTrusted(items).length);
-    for (let from = 0; from < items.length; from += count) {
-      const some = items.slice(from, from + count);
-      edits.push([name, from, some.length, encodeLarge(`A part of the list '${name}'`, some) as ListEdit[3]]);
+  for (const { name, items, sizes } of measured) {
+    let from = 0;
+    let bytes = 0;
+    for (const [at, size] of sizes.entries()) {
+      bytes += size;
+      if (bytes < bytesEach && at < items.length - 1) continue;
+      const some = items.slice(from, at + 1);
+      edits.push([name, from, some.length, encodeLarge(`A part of the list '${name}'`, some)]);
+      from = at + 1;
+      bytes = 0;
     }
   }
   return edits;
