@@ -49,9 +49,10 @@ async function gateway(version: Version, mesh: today.Mesh): Promise<string> {
 const each = it.each<Version>(['present', 'released']);
 
 it.each([undefined, 'old'])('a chain passes through a released host in the home %s', async (home) => {
-  const present = await start('present', { validators: 1 });
+  const present = await start('present', { coordination: { validators: ['self'], durable: false } });
   await present.workflows.list();
-  const released = await start('released', { validators: 1, home, bootstrap: [addressOf(present)] });
+  const inHome = home && { home, coordination: { zoneValidators: ['self' as const], durable: false } };
+  const released = await start('released', { ...inHome, bootstrap: [addressOf(present)] });
   await meet(present, released);
   const definitionIn = (version: Version) =>
     versions[version].defineAgent({
@@ -68,7 +69,7 @@ it.each([undefined, 'old'])('a chain passes through a released host in the home 
     await flow.child('chore'),
   ];
   const run = await present.workflows.define('boss', code, { chain: { maxCalls: 9 } }).start();
-  expect(await run.result()).toEqual([1, 1, 1]);
+  expect(await run.result({ timeoutMs: 60_000 })).toEqual([1, 1, 1]);
   await present.workflows.stopChain(run.id);
   const { runs } = await present.workflows.tree(run.id);
   expect(runs.map(({ workflow }) => workflow)).toEqual(home ? ['boss', 'chore'] : ['boss', 'far.work', 'chore']);

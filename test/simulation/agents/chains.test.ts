@@ -193,6 +193,30 @@ describe('a limit', () => {
 });
 
 describe('a stop', () => {
+  test('ends a loop with a backlog and retries, as part of cancelling by origin', async () => {
+    const { sim, mesh } = await simulate();
+    let paid = 0;
+    const bot = defineAgent({
+      name: 'bot',
+      retryMessages: { retries: 100, backoffMs: 100 },
+      actions: {
+        async hear({ flow, key }) {
+          await flow.step('pay', () => void paid++);
+          await flow.sleep(1_000);
+          for (const other of ['ada', 'bo']) await flow.send(bot, other).hear();
+          if (key === 'bo') throw new Error('no');
+        },
+      },
+    });
+    const { id } = await mesh.agents.host(bot).get('ada').hear.start();
+    await sim.advance(6_000);
+    await mesh.workflows.select({ origin: id }).cancel({ perSecond: 2 });
+    const paidAtStop = paid;
+    await sim.advance(20_000);
+    expect(paid).toBe(paidAtStop);
+    expect(await mesh.workflows.list({ open: true })).toEqual([]);
+  });
+
   test('reaches messages that are delayed or on their way to another home, and spares other chains', async () => {
     const { sim, mesh } = await simulate(twoHomes);
     const { first, heard } = bots(sim.nodes.slice(1), { home: 'byKey' });

@@ -38,7 +38,7 @@ export const headSchema = v.strictObject({
   keptFor: v.optional(v.picklist(['debt', 'dependent', 'key'])),
   /** With `errors`: what a failed run has thrown. */
   error: v.optional(bytes()),
-  // These come with `uses` too.
+  // These come only with `uses`.
   origin: v.optional(v.string()),
   depth: v.optional(integer),
   askedBy: v.optional(v.string()),
