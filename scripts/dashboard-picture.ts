@@ -1,4 +1,4 @@
-/** `node scripts/dashboard-picture.ts` takes the README's picture: the dashboard of a mesh with the demo's agents. */
+/** `node scripts/dashboard-picture.ts` takes pictures of a mesh with the demo's agents: well, and without a quorum. */
 import { join } from 'node:path';
 import { ensureNodeKey } from '../src/admin.ts';
 import { temporaryFolder } from '../src/cli/demo/program.ts';
@@ -46,7 +46,7 @@ await editor.decide.start('Publish on Friday'); // One voter gets no answer from
 const dashboard = stack.use(await serveDashboard(mesh, { changes: true }));
 const browser = stack.use(await startBrowser());
 const page = await browser.newPage({
-  viewport: { width: 1280, height: 545 },
+  viewport: { width: 1280, height: 720 },
   colorScheme: 'dark',
   reducedMotion: 'reduce',
 });
@@ -54,3 +54,8 @@ await page.goto(dashboard.url);
 await page.getByText(/19\d asleep/).waitFor();
 await page.getByText('Publish on Friday').first().waitFor();
 await page.screenshot({ path: join(import.meta.dirname, '../docs/images/dashboard.png') });
+
+await Promise.all(hosts.slice(1).map((host) => host.stop()));
+await page.getByRole('heading', { level: 1, name: 'Nothing can be decided' }).waitFor();
+await page.getByText('1 of 3 validators answer').first().waitFor();
+await page.screenshot({ path: join(import.meta.dirname, '../docs/images/page-quorum-lost.png') });

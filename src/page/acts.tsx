@@ -1,8 +1,10 @@
 /** The buttons that change something, and their guards against a click that was meant for something else. */
+
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Action } from '../control/overview/overview.ts';
+import { printable } from '../base/reporting/printable.ts';
+import type { Action } from '../control/overview/actions.ts';
 import { AskError, askOnce, changed } from './link.ts';
-import { Command } from './pieces.tsx';
+import { Command, useMesh } from './pieces.tsx';
 
 /** Buttons that have appeared or moved do nothing for this long. It outlasts a double click, and a reaction. */
 const settleMs = 700;
@@ -22,10 +24,12 @@ interface Props {
 /** Shows a button for each action. If an action fails or is not allowed, also shows the equivalent command. */
 export function Acts(props: Props) {
   // Typed text and messages belong to one question, and must not pass to the next one in its place.
-  return <Buttons key={JSON.stringify(props.acts.map(({ operation, input }) => [operation, input]))} {...props} />;
+  const own = props.acts.filter(({ change }) => change === undefined);
+  return <Buttons key={JSON.stringify(own.map(({ operation, input }) => [operation, input]))} {...props} />;
 }
 
 function Buttons({ acts, isAnswer = false }: Props) {
+  const { propose } = useMesh();
   const [said, setSaid] = useState<{ readonly text: string; readonly command?: string }>();
   /** The action that waits for typed text, or for a confirmation. */
   const [begun, setBegun] = useState<Action>();
@@ -48,7 +52,8 @@ function Buttons({ acts, isAnswer = false }: Props) {
   };
   const onClick = (act: Action, isByMouse: boolean): void => {
     setSaid(undefined);
-    if (isAnswer && isByMouse && isUnderMouse.current) {
+    if (act.change !== undefined) propose(act);
+    else if (isAnswer && isByMouse && isUnderMouse.current) {
       isUnderMouse.current = false;
       setSaid({ text: 'This question has come under the pointer. Read it, and click again.' });
     } else if (act.warning !== undefined || (act.asks !== undefined && answer === '')) setBegun(act);
@@ -66,7 +71,7 @@ function Buttons({ acts, isAnswer = false }: Props) {
           disabled={isBusy || (isAnswer && !isSettled)}
           onClick={({ detail }) => onClick(act, detail > 0)}
         >
-          {act.label}
+          {printable(act.label)}
         </button>
       ))}
       {begun?.asks !== undefined && (

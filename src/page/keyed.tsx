@@ -2,29 +2,18 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { byteSize } from '../base/reporting/byte-size.ts';
+import { unpausingOf } from '../control/overview/actions.ts';
 import type { AgentPage, AlarmRow, DelayedRow, Excerpt, KeyedRow, StreamRow } from '../control/overview/details.ts';
-import type { KindRow } from '../control/overview/overview.ts';
 import { kindInWords, toneOf } from '../control/overview/words.ts';
+import { Activity, Pauses } from './application.tsx';
 import { Text } from './excerpts.tsx';
+import { trueId } from './link.ts';
+import { OperationsOn } from './log.tsx';
 import { Ago, Command, Dot, Facts, Few, linkTo, NodeName, Problem, plural, State, Title, useMesh } from './pieces.tsx';
 import { useAnswer } from './polling.ts';
 import { Runs } from './work.tsx';
 
 export const keysPerPage = 50;
-
-export function Kind(row: KindRow) {
-  const { kind, agents, awake } = row;
-  return (
-    <a class="group" href={linkTo('kind', kind)}>
-      <b>{kind}</b>
-      <span class="share" aria-hidden="true">
-        {awake > 0 && <i style={{ flexGrow: awake }} />}
-        {agents > awake && <i class="quiet" style={{ flexGrow: agents - awake }} />}
-      </span>
-      <small>{kindInWords(row)}</small>
-    </a>
-  );
-}
 
 export function KindSheet({ id: kind }: { readonly id: string }) {
   const row = useMesh().mesh.kinds.find((one) => one.kind === kind);
@@ -39,6 +28,8 @@ export function KindSheet({ id: kind }: { readonly id: string }) {
     <>
       <Title sort="kind">{kind}</Title>
       {row !== undefined && <p class="lead">{kindInWords(row)}</p>}
+      <Activity sort="kind" name={kind} />
+      <h3>Agents</h3>
       <nav class="acts" aria-label="Keys">
         <input
           aria-label="Key begins with"
@@ -92,7 +83,8 @@ export function KeyedSheet({ id }: { readonly id: string }) {
 }
 
 function Details(agent: AgentPage) {
-  const { id, kind, node, bytes, savedAt, stateVersion, lastError, alarms, delayed, runs, streams, more } = agent;
+  const { id, kind, node, bytes, savedAt, stateVersion, lastError, alarms, delayed, runs, streams, more, pause } =
+    agent;
   const mailbox = useMesh().mesh.calls.mailboxes.find((one) => one.agent === id);
   const lists = Object.entries(agent.lists).map(([name, length]) => [name, plural(length, 'item')]);
   return (
@@ -107,6 +99,7 @@ function Details(agent: AgentPage) {
         {stateVersion !== undefined && ` · version ${stateVersion}`}
         {mailbox !== undefined && ` · handles ${plural(mailbox.running, 'message')}, ${mailbox.queued} waiting`}
       </p>
+      {pause && <Pauses of={[{ ...pause, acts: [unpausingOf({ kind: trueId(kind), id: pause.id && trueId(id) })] }]} />}
       {lastError !== undefined && (
         <ul class="concerns">
           <li class="bad">
@@ -144,6 +137,7 @@ function Details(agent: AgentPage) {
           {(some) => <ul class="rows">{some.map(streamItem)}</ul>}
         </Few>
       </Part>
+      <OperationsOn entries={agent.operations} />
     </>
   );
 }

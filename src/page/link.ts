@@ -1,7 +1,7 @@
 /** The connection to the node: one stream of changes, and single requests. The token is stored only for this tab. */
 
 import { whenSettled } from '../base/catching.ts';
-import { printable } from '../base/reporting/printable.ts';
+import { printable, printableLines } from '../base/reporting/printable.ts';
 import { backoffDelay } from '../base/runtime/backoff.ts';
 import type { Overview } from '../control/overview/overview.ts';
 
@@ -57,7 +57,7 @@ async function* ask<Answer>(operation: string, input: object = {}, signal?: Abor
     rest = events.pop() ?? '';
     for (const event of events) {
       const { answer, error, end } = JSON.parse(event.slice('data: '.length));
-      if (error !== undefined) throw new AskError(error.code, printable(error.message));
+      if (error !== undefined) throw new AskError(error.code, printableLines(error.message));
       if (end === true) return;
       yield answer as Answer;
     }
@@ -115,6 +115,8 @@ const idFields = new Set([
   'id',
   'key',
   'after',
+  'next',
+  'origin',
   'agent',
   'run',
   'parent',
@@ -125,11 +127,13 @@ const idFields = new Set([
   'context',
 ]);
 
-/** A reviver for `JSON.parse`, which turns an id as it is shown into the id itself. */
-export function withTrueIds(field: string, value: unknown): unknown {
-  if (typeof value !== 'string' || !idFields.has(field)) return value;
-  return value.replace(/\\u\{([\da-f]{1,5})\}/g, (_, code: string) => String.fromCodePoint(Number.parseInt(code, 16)));
-}
+/** Turns an id as it is shown into the id itself. */
+export const trueId = (shown: string): string =>
+  shown.replace(/\\u\{([\da-f]{1,5})\}/g, (_, code: string) => String.fromCodePoint(Number.parseInt(code, 16)));
+
+/** A reviver for `JSON.parse`, which applies `trueId` to the fields that have ids. */
+export const withTrueIds = (field: string, value: unknown): unknown =>
+  typeof value === 'string' && idFields.has(field) ? trueId(value) : value;
 
 /**
  * Escapes characters that could reverse or hide text. Leaves `input` unchanged, because it is sent back to the node.

@@ -1,9 +1,10 @@
 /** The top of the page: a one-sentence summary, followed by the concerns and their advice. */
 
-import { headlineOf } from '../control/overview/headline.ts';
+import { headlineOf, titleOf } from '../control/overview/headline.ts';
 import type { Concern } from '../control/overview/overview.ts';
 import { censusOf, type Tone } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
+import { Errors } from './application.tsx';
 import { Ago, count, Dot, isThere, linkTo, plural, useMesh } from './pieces.tsx';
 
 const toneOf: Readonly<Record<Concern['sort'], Tone>> = {
@@ -43,25 +44,28 @@ export function Now({ isLost }: { readonly isLost: boolean }) {
   );
 }
 
-/** Two questions may have the same text, but their answers differ in their input. */
-const keyOf = ({ sort, what, about, acts }: Concern): string =>
-  JSON.stringify([sort, sort === 'decide' ? acts?.[0]?.input : undefined, about, what]);
+/** Two questions may have the same text, but their answers differ in their input. A count of errors may change. */
+const keyOf = ({ sort, what, about, acts, errors }: Concern): string =>
+  JSON.stringify([sort, sort === 'decide' ? acts?.[0]?.input : undefined, about, errors ? 'errors' : what]);
 
 /** Shows a concern. `isSaid` omits its title, because the headline already shows it. */
-function Item({ sort, what, why, advice, since, acts, about, isSaid }: Concern & { readonly isSaid: boolean }) {
+function Item({ sort, what, why, advice, since, acts, about, errors, isSaid }: Concern & { readonly isSaid: boolean }) {
   return (
     <li class={toneOf[sort]}>
       <Dot tone={toneOf[sort]} />
       <div>
-        {!isSaid && <h3>{what}</h3>}
+        {!isSaid && <h3>{titleOf({ what, about })}</h3>}
         {why !== undefined && <p>{why}</p>}
         {advice !== undefined && <p class="advice">{advice}</p>}
-        {about !== undefined && (
-          <p class="soft">
-            <a href={linkTo(about.sort, about.id)}>Open the {about.sort}</a>
-          </p>
-        )}
-        {acts !== undefined && acts.length > 0 && <Acts acts={acts} isAnswer={sort === 'decide'} />}
+        {errors !== undefined && <Errors of={errors} />}
+        <footer>
+          {acts !== undefined && acts.length > 0 && <Acts acts={acts} isAnswer={sort === 'decide'} />}
+          {about !== undefined && (
+            <p class="soft">
+              <a href={linkTo(about.sort, about.id)}>Open the {about.sort}</a>
+            </p>
+          )}
+        </footer>
       </div>
       <Ago at={since} />
     </li>

@@ -3,9 +3,8 @@
 import { figure } from '../base/reporting/figures.ts';
 import { nameOfWorkflow } from '../base/reporting/run-names.ts';
 import type { AgentRow, Hold, Overview } from '../control/overview/overview.ts';
-import { absenceInWords, censusOf, toneOf } from '../control/overview/words.ts';
+import { censusOf, toneOf } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
-import { Kind } from './keyed.tsx';
 import { Ago, count, Dot, Few, Line, linkTo, ms, NodeName, plural, Section, State, useMesh } from './pieces.tsx';
 import { historyOf } from './state.ts';
 
@@ -59,7 +58,7 @@ function Holding({ sort, name, node, run, agent, purpose, isHeld, since, act }: 
 export function Agents() {
   const { mesh } = useMesh();
   const { kinds, calls } = mesh;
-  const { total: inAll, others: agents } = censusOf(mesh);
+  const { others: agents } = censusOf(mesh);
   const groups = new Map<string, AgentRow[]>();
   for (const agent of agents) {
     const names = agent.capabilities.length > 0 ? agent.capabilities : [agent.kind ?? 'without a capability'];
@@ -70,12 +69,9 @@ export function Agents() {
   const sum = (all: readonly AgentRow[], what: 'running' | 'queued'): number =>
     all.reduce((total, { id }) => total + (busy.get(id)?.[what] ?? 0), 0);
   const ordered = [...groups].sort(([a, all], [b, others]) => others.length - all.length || a.localeCompare(b));
-  if (agents.length + kinds.length === 0) return null;
+  if (agents.length === 0) return null;
   return (
-    <Section title="Agents" note={[plural(inAll, 'agent'), absenceInWords(mesh.absent)].filter(Boolean).join(', ')}>
-      <Few of={kinds} most={8}>
-        {(some) => some.map((row) => <Kind key={row.kind} {...row} />)}
-      </Few>
+    <Section title={kinds.length === 0 ? 'Agents' : 'Other agents'} note={plural(agents.length, 'agent')}>
       <Few of={ordered} most={8}>
         {(some) =>
           some.map(([name, all]) => (

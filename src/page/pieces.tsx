@@ -2,6 +2,8 @@
 
 import { type ComponentChildren, createContext } from 'preact';
 import { useContext, useState } from 'preact/hooks';
+import type { Action } from '../control/overview/actions.ts';
+import { type NamedRun, nameOfRun } from '../control/overview/names.ts';
 import type { Overview } from '../control/overview/overview.ts';
 import { type Tone, toneOf } from '../control/overview/words.ts';
 import type { Point } from './state.ts';
@@ -9,6 +11,10 @@ import type { Point } from './state.ts';
 export interface Shown {
   readonly mesh: Overview;
   readonly now: number;
+  /** Puts terms into the search field. */
+  readonly search: (terms: string) => void;
+  /** Opens the dialog of a bulk change. */
+  readonly propose: (act: Action) => void;
 }
 
 export const Mesh = createContext({} as Shown);
@@ -39,6 +45,23 @@ export function NodeName({ id }: { readonly id: string | undefined }) {
   if (id === undefined) return null;
   const name = mesh.members.find((member) => member.id === id)?.name ?? `…${id.slice(-8)}`;
   return <a href={linkTo('node', id)}>{name}</a>;
+}
+
+export function RunLink(run: NamedRun) {
+  return (
+    <a href={linkTo('run', run.id)} title={run.id}>
+      {nameOfRun(run)}
+    </a>
+  );
+}
+
+export function SearchLink({ terms, children }: { readonly terms: string; readonly children: string }) {
+  const { search } = useMesh();
+  return (
+    <button type="button" class="link" onClick={() => search(terms)}>
+      {children}
+    </button>
+  );
 }
 
 export function Section(props: {

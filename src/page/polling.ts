@@ -1,13 +1,19 @@
 /** Reads from the node what the overview does not include. */
 import { useEffect, useState } from 'preact/hooks';
-import { askOnce, nextChange, withTrueIds } from './link.ts';
+import { type AskError, askOnce, nextChange, withTrueIds } from './link.ts';
 
 interface Polled<Answer> {
   readonly answer?: Answer;
   readonly problem?: string;
+  readonly code?: string;
+  /** Asking again would bring the same problem. */
+  readonly isRefused?: boolean;
 }
 
 const againMs = 2_000;
+/** A search that may read much, or ask every linked site, waits for this pause in the typing. */
+export const typingPauseMs = 500;
+const refusals = ['INVALID_ARGUMENT', 'INVALID_CRITERIA', 'REFUSED', 'WRONG_VERSION'];
 
 /**
  * Polls an operation. `answer` is undefined until the first reply arrives. With `version`, it asks again only when
@@ -24,10 +30,10 @@ export function useAnswer<Answer>(operation: string, input: object, version?: st
         const began = performance.now();
         const next = await askOnce<Answer>(operation, JSON.parse(text, withTrueIds), signal).then(
           (answer) => ({ answer }),
-          (error: Error) => ({ problem: error.message }),
+          ({ message, code }: AskError) => ({ problem: message, code, isRefused: refusals.includes(code) }),
         );
         if (!signal.aborted) setState((before) => ('answer' in next ? next : { ...before, ...next }));
-        if ('answer' in next && version !== undefined) return;
+        if ('answer' in next ? version !== undefined : next.isRefused) return;
         // A read that is costly for the node, as of a very long run, is repeated less often.
         await nextChange(Math.max(againMs, 10 * Math.min(againMs, performance.now() - began)));
       }

@@ -1,11 +1,17 @@
 /** The page of one run: why it waits, what the user can do, and its steps. */
+
 import { useState } from 'preact/hooks';
 import { duration } from '../base/reporting/duration.ts';
-import { nameOfWorkflow, withReadableIds } from '../base/reporting/run-names.ts';
+import { nameOfWorkflow } from '../base/reporting/run-names.ts';
 import type { RunPage, RunWait } from '../control/overview/details.ts';
+import { nameOfRun, withoutOwnId } from '../control/overview/names.ts';
+import { isBulkChange } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
+import { Chain } from './chain.tsx';
+import { Progress } from './change.tsx';
 import { Text, Unfolding, Values } from './excerpts.tsx';
-import { Ago, count, Dot, linkTo, NodeName, Problem, plural, State, Title } from './pieces.tsx';
+import { OperationsOn } from './log.tsx';
+import { Ago, Command, count, Dot, NodeName, Problem, plural, RunLink, State, Title } from './pieces.tsx';
 import { useAnswer } from './polling.ts';
 import { RoundList } from './rounds.tsx';
 import { Timeline } from './timeline.tsx';
@@ -18,13 +24,20 @@ export function RunSheet({ id }: { readonly id: string }) {
   const [upTo, setUpTo] = useState<number>();
   const input = { id, before: upTo && upTo + 1 };
   const { answer: run, problem } = useAnswer<RunPage>('workflows timeline', input);
+  const name = nameOfRun({ ...run, id });
   return (
     <>
-      <Title sort={run === undefined ? 'run' : `run of ${nameOfWorkflow(run.workflow)}`}>{withReadableIds(id)}</Title>
+      <Title sort={run === undefined ? 'run' : `run of ${nameOfWorkflow(run.workflow)}`}>{name}</Title>
+      {name !== id && (
+        <p class="soft id">
+          Id <Command text={id} />
+        </p>
+      )}
       <Problem text={problem} />
       {run !== undefined && (
         <>
-          <Summary {...run} />
+          <Summary {...run} trouble={run.trouble.map((line) => withoutOwnId(line, id))} />
+          {isBulkChange(run) && <Progress id={id} />}
           <Unfolding title="Input and result">
             <Values operation="workflows unfold" input={{ id }} version={`${run.state} ${run.continued}`} />
           </Unfolding>
@@ -34,11 +47,13 @@ export function RunSheet({ id }: { readonly id: string }) {
               <RoundList of={run.rounds} />
             </>
           )}
+          <OperationsOn entries={run.operations} />
           <header class="steps">
             <h3>{run.lastStep === 0 ? 'No steps yet' : plural(run.lastStep, 'step')}</h3>
             {run.lastStep > stepsPerPage && <Pages run={run} isAtEnd={upTo === undefined} onShow={setUpTo} />}
           </header>
           {run.steps.length > 0 && <Timeline id={id} run={run} />}
+          <Chain id={id} now={run.now} />
         </>
       )}
     </>
@@ -74,14 +89,14 @@ function Summary(run: RunPage) {
             other !== undefined && (
               <span key={relation}>
                 {` · ${relation} `}
-                <a href={linkTo('run', other)}>{other}</a>
+                <RunLink id={other} />
               </span>
             ),
         )}
       </p>
       {run.sent?.map((message) => (
         <p key={message} class="soft">
-          Sent <a href={linkTo('run', message)}>{message}</a>
+          Sent <RunLink id={message} />
         </p>
       ))}
       {delay !== undefined && <p>{delay}</p>}

@@ -1,46 +1,56 @@
-/** Searches all named items of the overview, and agents that sleep: by key, by capability, or by criteria. */
+/** The search. Terms select runs or agents. Other text finds the items of the overview, and agents by key or capability. */
 
+import { useEffect, useState } from 'preact/hooks';
 import { printable } from '../base/reporting/printable.ts';
 import { nameOfWorkflow } from '../base/reporting/run-names.ts';
 import type { FoundPage, KeyedRow } from '../control/overview/details.ts';
 import { toneOfLink } from '../control/overview/fleet.ts';
+import { nameOfRun } from '../control/overview/names.ts';
 import type { Overview } from '../control/overview/overview.ts';
-import {
-  absenceInWords,
-  kindInWords,
-  type Tone,
-  toneOf,
-  toneOfRound,
-  toneOfSchedule,
-} from '../control/overview/words.ts';
+import { absenceInWords, kindInWords, toneOf, toneOfRound, toneOfSchedule } from '../control/overview/words.ts';
+import { agentFound, type Found, FoundList } from './found.tsx';
 import { keysPerPage } from './keyed.tsx';
-import { Dot, Few, linkTo, Problem, useMesh } from './pieces.tsx';
-import { useAnswer } from './polling.ts';
+import { linkTo, Problem, useMesh } from './pieces.tsx';
+import { typingPauseMs, useAnswer } from './polling.ts';
+import { Selected } from './selected.tsx';
 
-interface Found {
-  readonly sort: string;
-  readonly name: string;
-  readonly about: string;
-  readonly tone: Tone;
-  readonly href?: string;
-}
-
-/** A search may ask every linked site, so it waits for a pause in the typing. */
-const typingPauseMs = 500;
-
-const rowOf = ({ id, capabilities, node, custom }: FoundPage['agents'][number]): Found => {
-  const state = node === undefined ? 'asleep' : 'awake';
-  const fields = Object.entries(custom).map(([name, value]) => `${name}=${JSON.stringify(value)}`);
-  const about = [...capabilities, state, ...fields].join(', ');
-  return { sort: 'agent', name: id, about, tone: toneOf(state), href: linkTo('agent', id) };
-};
+/** Text that has a field with an operator, or is JSON. The `~` of a run's id follows a slash or a colon. */
+const terms = /(^|\s)[\p{L}\w.$-]+\s*(!=|[=<>~])|^[[{]/u;
 
 /** Shows the search results. The arrow keys move between them, and `onLeave` returns the focus to the search field. */
 export function Results({ of, onLeave }: { readonly of: string; readonly onLeave: () => void }) {
+  const onKeyDown = (event: KeyboardEvent): void => {
+    const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
+    if (step === undefined && event.key !== 'Escape') return;
+    event.preventDefault();
+    const links = [...document.querySelectorAll<HTMLElement>('#results a')];
+    const next = step === undefined ? -1 : links.indexOf(event.target as HTMLElement) + step;
+    if (next < 0) onLeave();
+    else links[next]?.focus();
+  };
+  return (
+    <section id="results" aria-label="Search results" onKeyDown={onKeyDown}>
+      {terms.test(of.trim()) ? <ByTerms typed={of.trim()} /> : <ByName of={of} />}
+    </section>
+  );
+}
+
+function ByTerms({ typed }: { readonly typed: string }) {
+  const [where, setWhere] = useState<string>();
+  const [preferred, prefer] = useState<string>();
+  useEffect(() => {
+    const timer = setTimeout(() => setWhere(typed), typingPauseMs);
+    return () => clearTimeout(timer);
+  }, [typed]);
+  if (where !== typed) return <p class="lead">Searching …</p>;
+  return <Selected where={where} preferred={preferred} onPrefer={prefer} />;
+}
+
+function ByName({ of }: { readonly of: string }) {
   const { mesh } = useMesh();
   const words = of.toLowerCase().split(/\s+/).filter(Boolean);
-  const known = everything(mesh).filter(({ sort, name, about }) => {
-    const text = `${sort} ${name} ${about}`.toLowerCase();
+  const known = everything(mesh).filter(({ sort, name, about, id = '' }) => {
+    const text = `${sort} ${name} ${about} ${id}`.toLowerCase();
     return words.every((word) => text.includes(word));
   });
   const prefix = of.trim();
@@ -63,59 +73,29 @@ export function Results({ of, onLeave }: { readonly of: string; readonly onLeave
         href: linkTo('agent', id),
       }),
     );
-  // Text with an operator is criteria, as on the command line. Any other text may be a capability.
-  const isTyped = /[=<>~{]/.test(prefix);
-  const where = isTyped ? prefix : { capabilities: prefix };
+  const where = { capabilities: prefix };
   const searched = useAnswer<FoundPage>('agents search', { where, limit: keysPerPage }, prefix, delayMs);
   const absence = absenceInWords(searched.answer?.absent);
   const page = searched.problem === undefined ? searched.answer : undefined;
-  const matching = (page?.agents ?? []).filter(
-    ({ capabilities }) => isTyped || capabilities.includes(printable(prefix)),
-  );
-  const agents = [...matching.map(rowOf), ...keyed.filter(({ name }) => !matching.some(({ id }) => id === name))];
+  const matching = (page?.agents ?? []).filter(({ capabilities }) => capabilities.includes(printable(prefix)));
+  const agents = [...matching.map(agentFound), ...keyed.filter(({ name }) => !matching.some(({ id }) => id === name))];
   const found = [...agents, ...known.filter(({ href }) => !agents.some((one) => one.href === href))];
-  const onKeyDown = (event: KeyboardEvent): void => {
-    const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
-    if (step === undefined && event.key !== 'Escape') return;
-    event.preventDefault();
-    const links = [...document.querySelectorAll<HTMLElement>('#results a')];
-    const next = step === undefined ? -1 : links.indexOf(event.target as HTMLElement) + step;
-    if (next < 0) onLeave();
-    else links[next]?.focus();
-  };
   return (
-    <section id="results" aria-label="Search results" onKeyDown={onKeyDown}>
+    <>
       <p class="lead" role="status">
-        {found.length === 0
-          ? isTyped
-            ? 'No agent matches.'
-            : `Nothing here is called “${of}”.`
-          : `${found.length} found`}
-        {page?.next !== undefined && '. More agents may match: narrow the criteria, or use “quorate agents search”.'}
+        {found.length === 0 ? `Nothing here is called “${of}”` : `${found.length} found`}
+        {page?.next !== undefined && `. More agents may match: search for capabilities=${prefix}`}
         {keyed.length === keysPerPage && '. More keys may begin like this.'}
       </p>
       <Problem text={problem && `Agents that sleep were not searched. ${problem}`} />
       <Problem text={problem === undefined ? searched.problem : undefined} />
       <Problem text={absence && `Searched ${absence}.`} />
-      {page?.indexing.map((kind) => (
-        <Problem key={kind} text={`The metadata of “${kind}” is still being indexed, so its agents may be missing.`} />
-      ))}
-      <Few of={found} most={50}>
-        {(some) => (
-          <ul class="rows">
-            {some.map(({ sort, name, about, tone, href }) => (
-              <li key={`${sort} ${name} ${about}`}>
-                <Dot tone={tone} />
-                <div>
-                  {href === undefined ? <b>{name}</b> : <a href={href}>{name}</a>} <small>{sort}</small>
-                  <p>{about}</p>
-                </div>
-              </li>
-            ))}
-          </ul>
-        )}
-      </Few>
-    </section>
+      <FoundList of={found} indexing={page?.indexing ?? []} />
+      <p class="soft">
+        To search all runs and agents, type terms such as <code>kind=payment state=failed since=1h</code> or{' '}
+        <code>id=…</code>
+      </p>
+    </>
   );
 }
 
@@ -161,9 +141,10 @@ function everything(mesh: Overview): Found[] {
     ...mesh.queues.map(
       ({ queue }) => ({ sort: 'queue', name: queue, about: '', tone: 'good', href: linkTo('queue', queue) }) as const,
     ),
-    ...mesh.runs.map(({ id, workflow, state }) => ({
+    ...mesh.runs.map(({ id, workflow, state, rerunOf }) => ({
       sort: 'run',
-      name: id,
+      id,
+      name: nameOfRun({ id, workflow, rerunOf }),
       about: `${nameOfWorkflow(workflow)}, ${state}`,
       tone: toneOf(state),
       href: linkTo('run', id),

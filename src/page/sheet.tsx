@@ -1,8 +1,11 @@
 /** The detail sheet for one item. While it is open, it polls the node for data that the overview does not include. */
+
 import { useEffect, useRef } from 'preact/hooks';
 import { figure } from '../base/reporting/figures.ts';
+import { WorkflowSheet } from './application.tsx';
 import { AuctionSheet, VoteSheet } from './decisions.tsx';
 import { KeyedSheet, KindSheet } from './keyed.tsx';
+import { LogSheet } from './log.tsx';
 import { Ago, Command, Facts, ms, NodeName, plural, State, Title, useMesh } from './pieces.tsx';
 import { useAnswer } from './polling.ts';
 import { RoundSheet } from './round.tsx';
@@ -15,6 +18,8 @@ const sheets = {
   node: NodeSheet,
   agent: AgentSheet,
   kind: KindSheet,
+  workflow: WorkflowSheet,
+  log: LogSheet,
   variable: VariableSheet,
   run: RunSheet,
   queue: QueueSheet,

@@ -6,7 +6,7 @@ import type { RunPage, StepRow } from '../control/overview/details.ts';
 import type { Tone } from '../control/overview/words.ts';
 import { type Axis, axisOf, type Span } from './axis.ts';
 import { Values } from './excerpts.tsx';
-import { count, Dot, linkTo } from './pieces.tsx';
+import { count, Dot, RunLink } from './pieces.tsx';
 
 const tones: Readonly<Record<string, Tone>> = {
   running: 'good',
@@ -111,7 +111,7 @@ function Step({ id, runState, step, span, axis }: StepProps) {
               Began {new Date(span.from).toLocaleString()}
               {child !== undefined && (
                 <>
-                  , as the run <a href={linkTo('run', child)}>{child}</a>
+                  , as the run <RunLink id={child} />
                 </>
               )}
             </p>

@@ -1,11 +1,27 @@
 /** The queues and the runs, and the details of one queue. */
 
+import { agentOfRun } from '../base/access/agent-of-run.ts';
 import { nameOfWorkflow } from '../base/reporting/run-names.ts';
+import { withoutOwnId } from '../control/overview/names.ts';
 import type { GroupLimits, RunRow } from '../control/overview/overview.ts';
 import { absenceInWords, heldBackInWords, limitsInWords, notableFirst, toneOf } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
 import { Unfolding, Values } from './excerpts.tsx';
-import { Ago, count, Dot, Facts, Few, linkTo, NodeName, plural, Section, Title, useMesh } from './pieces.tsx';
+import {
+  Ago,
+  count,
+  Dot,
+  Facts,
+  Few,
+  linkTo,
+  NodeName,
+  plural,
+  RunLink,
+  SearchLink,
+  Section,
+  Title,
+  useMesh,
+} from './pieces.tsx';
 import { useAnswer } from './polling.ts';
 
 const taskStates = ['done', 'running', 'asking', 'ready', 'waiting', 'failed', 'cancelled'] as const;
@@ -37,9 +53,9 @@ export function Work() {
       })}
       <Runs of={runs} />
       {runs.length >= newestRuns && (
-        <Unfolding title="Look for older failed runs">
-          <FailedRuns />
-        </Unfolding>
+        <p class="soft">
+          These are the newest. <SearchLink terms="state=failed">List the failed runs</SearchLink>
+        </p>
       )}
     </Section>
   );
@@ -50,16 +66,17 @@ export function Runs({ of }: { readonly of: readonly RunRow[] }) {
     <Few of={notableFirst(of)} most={6}>
       {(some) => (
         <ul class="rows">
-          {some.map(({ id, workflow, state, node, steps, startedAt, waitsFor, reason, error }) => (
+          {some.map(({ id, workflow, state, node, steps, startedAt, waitsFor, reason, error, rerunOf, rerunAs }) => (
             <li key={id}>
-              <Dot tone={toneOf(state)} />
+              <Dot tone={rerunAs === undefined ? toneOf(state) : 'quiet'} />
               <div>
-                <a href={linkTo('run', id)}>
-                  <b>{id}</b>
-                </a>{' '}
-                <small>{nameOfWorkflow(workflow)}</small>
+                <b>
+                  <RunLink id={id} workflow={workflow} rerunOf={rerunOf} />
+                </b>{' '}
+                {!agentOfRun(rerunOf ?? id) && <small>{nameOfWorkflow(workflow)}</small>}
                 <p>
-                  {state}, {plural(steps, 'step')} done
+                  {state}
+                  {rerunAs !== undefined && ' and run again'}, {plural(steps, 'step')} done
                   {waitsFor.length > 0 && `, waits for ${waitsFor.map(({ name }) => name).join(', ')}`}
                   {node !== undefined && (
                     <>
@@ -67,7 +84,7 @@ export function Runs({ of }: { readonly of: readonly RunRow[] }) {
                     </>
                   )}
                 </p>
-                {(error ?? reason) !== undefined && <p>{error ?? reason}</p>}
+                {(error ?? reason) !== undefined && <p>{error === undefined ? reason : withoutOwnId(error, id)}</p>}
               </div>
               <Ago at={startedAt} />
             </li>
@@ -76,13 +93,6 @@ export function Runs({ of }: { readonly of: readonly RunRow[] }) {
       )}
     </Few>
   );
-}
-
-/** The node may have to read all runs, so it is asked only once. */
-function FailedRuns() {
-  const { answer, problem } = useAnswer<readonly RunRow[]>('workflows failures', {}, 'once');
-  if (answer === undefined) return <p class="soft">{problem ?? 'Reading …'}</p>;
-  return answer.length === 0 ? <p class="soft">No run that is kept has failed.</p> : <Runs of={answer} />;
 }
 
 export function QueueSheet({ id }: { readonly id: string }) {

@@ -59,7 +59,7 @@ describe.skipIf(chromiumProgram === undefined)('work on the page of a node', () 
     expect(await sheet().innerText()).toMatch(/asleep.*"note": "<img.*2 items.*card declined.*remind.*news/s);
     expect(await page.locator('img').count()).toBe(0);
     expect(await sheet().evaluate((one) => one.scrollWidth - one.clientWidth)).toBe(0);
-    await sheet().getByRole('link', { name: '/charge:' }).click();
+    await sheet().getByRole('link', { name: '· charge' }).click();
     await button('Run again').waitFor();
     expect(await mesh.agents.kinds()).toMatchObject([{ awake: 0 }]);
   });
@@ -189,8 +189,8 @@ describe.skipIf(chromiumProgram === undefined)('work on the page of a node', () 
     expect((await sheet().innerText()).length).toBeLessThan(50_000);
     expect(await sheet().evaluate((dialog) => dialog.scrollWidth)).toBe(375);
     await step('scan').locator('summary').click();
-    await sheet().getByRole('link', { name: 'kid' }).click();
-    await sheet().getByRole('link', { name: 'r', exact: true }).click();
+    await step('scan').getByRole('link', { name: 'kid' }).click();
+    await sheet().getByText('child of').getByRole('link', { name: 'r', exact: true }).click();
     await step('charge').locator('summary').click();
     await step('charge').getByText('caused by RangeError: certificate has expired').waitFor();
     isFixed = true;

@@ -2,8 +2,12 @@
  * The ids of runs and tasks that name their owner: an agent, or the subject of a client. So any process can find them by
  * their key, and a grant is checked without asking the validators. Users keep these ids.
  */
+
 import { hash } from 'node:crypto';
 import type { AgentId } from '../value.ts';
+import { agentOfRun } from './agent-of-run.ts';
+
+export { agentOfRun };
 
 const maxAgentLength = 120;
 
@@ -66,12 +70,6 @@ export const isRunOf = (reply: unknown, agent: AgentId, method: string): reply i
 
 /** Reports whether a run began as a message from another run, or as the item of a topic. */
 export const isMessageId = (id: string): boolean => id.endsWith('~m');
-
-/** Returns the `agentInIds` of a durable call, or undefined for another run. */
-export function agentOfRun(id: string): string | undefined {
-  const slash = id.lastIndexOf('/');
-  return id.indexOf('/') < slash && /^[^:]+:[^:]+$/.test(id.slice(slash + 1)) ? id.slice(0, slash) : undefined;
-}
 
 /** Like `agentOfRun`, but also for the descendants of a durable call, unless their parents have chosen their ids. */
 export const agentBehind = (id: string): string | undefined =>

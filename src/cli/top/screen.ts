@@ -4,8 +4,10 @@ import { byteSize } from '../../base/reporting/byte-size.ts';
 import { figure } from '../../base/reporting/figures.ts';
 import { countLinks, fleetInWords } from '../../base/reporting/link-counts.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
+import type { Action } from '../../control/overview/actions.ts';
 import { toneOfLink } from '../../control/overview/fleet.ts';
 import { headlineOf } from '../../control/overview/headline.ts';
+import { measuresOf } from '../../control/overview/measures.ts';
 import type { Concern, Overview } from '../../control/overview/overview.ts';
 import {
   backlogOfChannel,
@@ -16,6 +18,7 @@ import {
   kindInWords,
   notableFirst,
   roundInWords,
+  sourceOfFailures,
   stateOfHome,
   ticksInWords,
   toneOf,
@@ -32,6 +35,7 @@ const wideColumns = 120;
 const asideColumns = 46;
 /** The maximum number of rows in each list. */
 const maxRows = 8;
+const maxErrors = 3;
 
 export function screenOf(mesh: Overview, columns: number, now: number): string[] {
   if (columns < wideColumns)
@@ -53,7 +57,7 @@ function head(mesh: Overview, width: number, now: number): string[] {
 }
 
 function describe(
-  { sort, what, why, advice, since, acts = [] }: Concern,
+  { sort, what, why, advice, since, acts = [], errors = [] }: Concern,
   isSaid: boolean,
   width: number,
   now: number,
@@ -66,12 +70,22 @@ function describe(
     ...(advice === undefined ? [] : wrap(`→ ${advice}`, width - 2)),
   ];
   // Commands are never truncated, so that they can be copied.
-  return [
-    '',
-    ...lines,
-    ...more.map((line) => `  ${paint.dim(line)}`),
-    ...acts.map(({ command }) => `  ${paint.cyan(command)}`),
-  ];
+  const commandOf = ({ command }: Action): string => `  ${paint.cyan(command)}`;
+  const groups = errors.slice(0, maxErrors).flatMap((group) => {
+    const text = `${group.count}× ${group.error ?? 'an unknown error'} (${sourceOfFailures(group)})`;
+    return [...wrap(text, width - 2).map((line) => `  ${line}`), ...group.acts.map(commandOf)];
+  });
+  if (errors.length > maxErrors) more.push(plural(errors.length - maxErrors, 'more error'));
+  return ['', ...lines, ...groups, ...more.map((line) => `  ${paint.dim(line)}`), ...acts.map(commandOf)];
+}
+
+function activityOf({ activity }: Overview, width: number): string[] {
+  const { kinds = [], silent = [] } = activity ?? {};
+  const title = silent.length === 0 ? 'Application' : `Application, without ${plural(silent.length, 'silent node')}`;
+  return few(title, kinds, (kind) => {
+    const measures = measuresOf(kind).map(({ label, current }) => `${label.toLowerCase()} ${current}`);
+    return row({ name: kind.name, about: measures.join(', ') }, width);
+  });
 }
 
 function section(title: string, rows: readonly string[], more = 0): string[] {
@@ -97,6 +111,7 @@ function main(mesh: Overview, width: number, now: number): string[] {
   }
   const busy = calls.mailboxes.filter(({ queued }) => queued > 0);
   return [
+    ...activityOf(mesh, width),
     ...few('Nodes', zones, ([zone, all]) => {
       const away = all.filter(({ state }) => state !== 'alive' && state !== 'suspect');
       const times = all.flatMap(({ rttMs }) => rttMs || []).sort((a, b) => a - b);

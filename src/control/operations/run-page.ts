@@ -7,21 +7,20 @@ import type { Mesh } from '../../node/mesh.ts';
 import { argument, option, text, wholeFrom } from '../field.ts';
 import { preview } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
-import { act, approvalsOf, cancellingOf } from '../overview/actions.ts';
+import { type Action, act, approvalsOf, cancellingOf } from '../overview/actions.ts';
 import type { Excerpt, RunPage, RunWait, StepRow, Unfolded } from '../overview/details.ts';
 import { errorExcerptOf, errorLines, excerptOf, maxFetchedBytes, unread } from '../overview/excerpts.ts';
-import type { Action } from '../overview/overview.ts';
 import { readRounds } from '../overview/rounds.ts';
 import {
   delayOf,
   failureOf,
   queuedBehind,
   type Run,
-  rowsOf,
   type Status,
   shownState,
   type WaitOptions,
 } from '../overview/runs.ts';
+import { entriesFor } from './log.ts';
 import { queue } from './queues.ts';
 import { id, oneStep, type Step } from './runs.ts';
 
@@ -53,15 +52,6 @@ export const runPage: readonly Operation[] = [
     },
   }),
   operation({
-    name: 'workflows failures',
-    access: 'local',
-    isReading: true,
-    summary: 'read the newest failed runs, with the beginnings of their errors',
-    input: {},
-    run: async (mesh, _, { signal }) =>
-      rowsOf(mesh, await mesh.workflows.list({ state: 'failed', signal }), { signal }),
-  }),
-  operation({
     name: 'tasks unfold',
     access: 'local',
     isReading: true,
@@ -88,10 +78,11 @@ async function readPage(
   const run = mesh.workflows.get(of);
   const status = await run.status({ largeValues: false, ...waitOptions });
   const { waitsFor, steps: done, reason: _, delay, ...facts } = status;
-  const [steps, failure, rounds] = await Promise.all([
+  const [steps, failure, rounds, operations] = await Promise.all([
     run.steps({ last: maxSteps, before, largeValues: false, ...waitOptions }),
     failureOf(run, status, waitOptions),
     readRounds(mesh, { run: run.id, ...waitOptions }),
+    entriesFor(mesh, run.id, waitOptions),
   ]);
   const halted = await haltedChildren(mesh.workflows, steps, waitOptions);
   const reason = delayOf(status);
@@ -104,6 +95,7 @@ async function readPage(
     delay: delay?.needsRepair ? undefined : reason,
     waits: waitsFor.map((wait) => waitOf(of, wait)),
     rounds,
+    operations,
     acts: actsOf(status),
     steps: steps.map((step) => stepRow(step, halted)),
     lastStep: Math.max(done + waitsFor.length, steps.at(-1)?.number ?? 0),

@@ -1,5 +1,20 @@
 /** Builds the actions that the user can take, both as an operation and as the equivalent command. */
-import type { Action } from './overview.ts';
+import { termFor } from '../../base/terms.ts';
+import type { Value } from '../../base/value.ts';
+
+/** An action that the user can take: an operation with its input, and the equivalent command. */
+export interface Action {
+  readonly label: string;
+  readonly operation: string;
+  readonly input: Readonly<Record<string, Value>>;
+  readonly command: string;
+  /** The input field that the user must fill in. */
+  readonly asks?: string;
+  /** What the user must confirm first. */
+  readonly warning?: string;
+  /** Set for a bulk change, which has a dry run. With `verb`, its confirmation names the number of runs. */
+  readonly change?: { readonly effect: string; readonly verb?: string };
+}
 
 /**
  * Quotes a word for a shell, and replaces control characters. Names come from other nodes, and users paste these
@@ -57,3 +72,46 @@ export function answerTo(queue: string, key: string, question: string | undefine
 
 export const cancellingOf = (id: string): Action =>
   act('Cancel', 'workflows cancel', { id }, { warning: 'Cancel the run, and undo its steps?' });
+
+/** Builds a bulk change. `words` are those of its command before the terms. */
+function change(
+  action: Pick<Action, 'label' | 'operation'> & Required<Pick<Action, 'change'>>,
+  words: string,
+  terms: readonly string[],
+  options: Action['input'] = {},
+): Action {
+  const command = ['quorate', words, ...terms.map(quoted)].join(' ');
+  return { ...action, input: { where: terms.join(' '), ...options }, command };
+}
+
+export function retryingOf(terms: readonly string[]): Action {
+  const effect = 'Each run goes on from the step that failed, oldest first. Fix the cause before you retry.';
+  return change(
+    { label: 'Retry', operation: 'workflows rerun-each', change: { effect, verb: 'Retry' } },
+    'workflows rerun --dry-run --again --where',
+    terms,
+    { again: true },
+  );
+}
+
+export function stoppingOf(origin: string): Action {
+  const effect = 'Its open runs are cancelled and their steps undone. So is every run that joins the chain later.';
+  return change(
+    { label: 'Stop the chain', operation: 'workflows cancel-each', change: { effect, verb: 'Stop it, and cancel' } },
+    'workflows cancel --dry-run --where',
+    [termFor('origin', origin)],
+  );
+}
+
+export function pausingOf(kind: string): Action {
+  const effect = 'Open runs stop before their next step. New calls are stored, and queries still answer.';
+  const operation = 'agents pause';
+  return change({ label: `Pause ${kind}`, operation, change: { effect } }, operation, [termFor('kind', kind)]);
+}
+
+export function unpausingOf({ kind, id }: { readonly kind: string; readonly id: string | undefined }): Action {
+  const effect = 'Open runs go on, and the stored calls run in their order.';
+  const operation = 'agents unpause';
+  const term = id === undefined ? termFor('kind', kind) : termFor('id', id);
+  return change({ label: `Unpause ${id ?? kind}`, operation, change: { effect } }, operation, [term]);
+}

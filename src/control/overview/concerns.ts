@@ -1,41 +1,58 @@
 /** Derives the concerns: pending decisions, failures and stuck work, each with a reason and advice. Pure. */
 
+import { isMessageId } from '../../base/access/owned-ids.ts';
 import { endOfId } from '../../base/identity/node-id.ts';
 import { type Finding, warn } from '../../base/reporting/finding.ts';
 import { few } from '../text.ts';
 import { act } from './actions.ts';
+import { ofFailures, ofPauses, ofReported } from './application-concerns.ts';
 import type { Concern, MemberRow, Overview } from './overview.ts';
 import { maxEach, maxNamed, ofFailedRuns, ofQueues, ofRuns, ofSchedules } from './work-concerns.ts';
 
-type Parts = Pick<Overview, 'members' | 'agents' | 'queues' | 'runs' | 'schedules' | 'holds'> & {
+type Parts = Pick<
+  Overview,
+  'members' | 'agents' | 'queues' | 'runs' | 'schedules' | 'holds' | 'failures' | 'pauses'
+> & {
   readonly agreement: Pick<Overview['agreement'], 'validators' | 'quorum'>;
 };
 type Work = Pick<Parts, 'agents' | 'queues' | 'runs' | 'schedules'>;
 
-/** Checks that are not shown: members and runs have their own concerns, feeds repair themselves, and limits should reject. */
-const leftOut = ['members', 'runs', 'zone runs', 'home runs', 'feeds', 'limits'];
+/** Checks that are not shown. Most have concerns of their own. Feeds repair themselves, and limits should reject. */
+const leftOut = ['members', 'runs', 'zone runs', 'home runs', 'pauses', 'home pauses', 'feeds', 'limits'];
 /** The lag in batches at which a validator is reported. Two healthy validators may differ by 16. */
 const manyBatches = 64;
 /** How long a wait must last to count as stuck. The value is an estimate. */
 const stuckAfterMs = 10_000;
 
-const order: readonly Concern['sort'][] = ['broken', 'decide', 'doubtful', 'stuck'];
+const order = ['broken', 'urgent', 'decide', 'doubtful', 'stuck'];
+const rankOf = ({ sort, isUrgent }: Concern): number => order.indexOf(isUrgent && sort !== 'broken' ? 'urgent' : sort);
+
+export const worstFirst = (concerns: readonly Concern[]): Concern[] =>
+  concerns.toSorted((a, b) => rankOf(a) - rankOf(b));
 
 /** Returns all concerns, worst first. `now` should be rounded, so that unchanged concerns compare equal. */
 export function concernsOf(findings: readonly Finding[], parts: Parts, now: number): Concern[] {
-  const all = [
+  const ofWork = [
+    ...(parts.failures === undefined ? ofFailedRuns(parts, now) : ofFailures(parts, now)),
+    ...ofPauses(parts),
+    ...ofReported(findings, parts),
     ...ofRuns(parts),
     ...ofQueues(parts),
     ...ofSchedules(parts),
-    ...findings.filter(isConcern).map(concernOf),
+  ];
+  const showsMessages = ofWork.some(({ errors = [] }) => errors.some(({ run }) => isMessageId(run)));
+  const isRepeat = ({ check }: Finding): boolean => showsMessages && check.endsWith('messages');
+  // A broken node or quorum comes before failed work, because it is the likely cause and prevents the repair.
+  const all = [
+    ...findings.filter((finding) => isConcern(finding) && !isRepeat(finding)).map(concernOf),
     ...ofValidators(parts, findings),
+    ...ofWork.sort((a, b) => (b.count ?? 0) - (a.count ?? 0)),
     ...ofUnready(parts),
     ...ofMembers(parts),
     ...ofAgents(parts),
-    ...ofFailedRuns(parts, now),
     ...ofWaiting(parts, now),
   ];
-  return all.sort((a, b) => order.indexOf(a.sort) - order.indexOf(b.sort));
+  return worstFirst(all);
 }
 
 /** Returns the concerns about runs, queues, schedules and agents that have failed or are stuck. */
@@ -65,8 +82,8 @@ export function workAbsent(homes: readonly string[]): Finding[] {
   return homes.length === 0 ? [] : [warn('work', found, "'quorate homes' shows why.")];
 }
 
-function isConcern({ check, level, found }: Finding): boolean {
-  if (level === 'ok' || leftOut.includes(check)) return false;
+function isConcern({ check, level, found, about }: Finding): boolean {
+  if (level === 'ok' || about !== undefined || leftOut.includes(check)) return false;
   // Some connections fail on any network. Report only nodes whose settings prevent them from ever joining.
   return check !== 'refused' || /WRONG_|NOT_ALLOWED/.test(found);
 }
@@ -106,6 +123,7 @@ function* ofValidators({ agreement, members }: Parts, findings: readonly Finding
         : `${spare} more may fail before decisions stop.`;
   yield {
     sort: spare < 0 ? 'broken' : 'doubtful',
+    isUrgent: true,
     what: `${names} ${areDown ? `${is} down` : `${does} not answer`}. ${meaning}`,
     why: `${validators.length - silent.length} of ${validators.length} validators answer, ${quorum} needed.`,
     advice: adviceOnGone(silent.length),
@@ -157,6 +175,7 @@ function* ofMembers({ members, agreement }: Parts): Generator<Concern> {
   );
   yield {
     sort: 'doubtful',
+    isUrgent: true,
     what: isWholeZone ? `Zone ${zone} cannot be reached` : `${names} cannot be reached`,
     why: isWholeZone ? `All ${gone.length} nodes: ${names}` : undefined,
     advice: adviceOnGone(gone.length),

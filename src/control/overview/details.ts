@@ -2,7 +2,14 @@
 
 import type { LoggedOperation } from '../../base/access/attribution.ts';
 import type { Value } from '../../base/value.ts';
-import type { Action, RoundRow, RunRow } from './overview.ts';
+import type { Mesh } from '../../node/mesh.ts';
+import type { Action } from './actions.ts';
+import type { RoundRow, RunRow } from './overview.ts';
+
+type Workflows = Mesh['workflows'];
+export type BulkReport = Awaited<ReturnType<Workflows['progress']>>;
+export type RunTree = Awaited<ReturnType<Workflows['tree']>>;
+export type SelectedRun = Awaited<ReturnType<ReturnType<Workflows['select']>['page']>>['items'][number];
 
 /** The beginning of a value or an error, as text. */
 export interface Excerpt {
@@ -46,6 +53,7 @@ export interface RunPage extends Pick<RunRow, 'workflow' | 'state' | 'node' | 's
   readonly delay?: string | undefined;
   readonly waits: readonly RunWait[];
   readonly rounds: readonly RoundRow[];
+  readonly operations: readonly LoggedOperation[];
   readonly acts: readonly Action[];
   /** One page of steps, in order. */
   readonly steps: readonly StepRow[];

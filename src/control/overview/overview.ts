@@ -4,15 +4,16 @@
  */
 import type { ChannelStatus } from '../../base/reporting/channel-status.ts';
 import type { LinkState } from '../../base/reporting/link-counts.ts';
-import type { Value } from '../../base/value.ts';
+import type { Action } from './actions.ts';
+import type { Application, FailureGroup } from './application-rows.ts';
 
-/** All parts of the overview. The first reply has every part, and later replies have only the changed ones. */
-export interface Overview {
+/** All parts of the overview. The first reply has all that are required, and later ones only what has changed. */
+export interface Overview extends Partial<Application> {
   /** The queried node. */
   readonly node: AskedNode;
   /** Problems and pending decisions, worst first. */
   readonly concerns: readonly Concern[];
-  /** True until the first diagnosis has finished. Until then, empty `concerns` do not mean that the mesh is healthy. */
+  /** True until everything has been checked once. Until then, empty `concerns` do not mean that all is well. */
   readonly isLooking: boolean;
   /** The holders of locks, claims and tasks, and their waiters. */
   readonly holds: readonly Hold[];
@@ -58,18 +59,6 @@ export interface AskedNode {
   readonly lateMs: number;
 }
 
-/** An action that the user can take: an operation with its input, and the equivalent command. */
-export interface Action {
-  readonly label: string;
-  readonly operation: string;
-  readonly input: Readonly<Record<string, Value>>;
-  readonly command: string;
-  /** The input field that the user must fill in. */
-  readonly asks?: string;
-  /** What the user must confirm first. */
-  readonly warning?: string;
-}
-
 export interface Concern {
   /**
    * `broken`: has failed. `decide`: waits for a person. `doubtful`: works, but is at risk. `stuck`: waits for something
@@ -82,8 +71,15 @@ export interface Concern {
   /** Milliseconds since 1970, like all timestamps in this file. */
   readonly since?: number | undefined;
   readonly acts?: readonly Action[];
+  /** Nodes are gone or work stands still, so it comes before questions although nothing has failed. */
+  readonly isUrgent?: boolean;
+  /** How many runs or tasks have failed. Within a sort, the largest number comes first. */
+  readonly count?: number;
+  readonly errors?: readonly FailureGroup[];
   /** The item whose details say more. */
-  readonly about?: { readonly sort: 'run' | 'queue' | 'schedule'; readonly id: string } | undefined;
+  readonly about?:
+    | { readonly sort: 'run' | 'queue' | 'schedule' | 'kind' | 'workflow'; readonly id: string }
+    | undefined;
 }
 
 export interface Hold {
@@ -260,6 +256,7 @@ export interface RunRow {
   /** The beginning of its error. Only the newest failed runs have it. */
   readonly error?: string | undefined;
   readonly parent?: string | undefined;
+  readonly rerunOf?: string | undefined;
   readonly rerunAs?: string | undefined;
   readonly waitsFor: readonly {
     readonly id: string;

@@ -5,6 +5,7 @@
 
 import { whenSettled } from '../../base/catching.ts';
 import { messageOf } from '../../base/errors.ts';
+import { surveyOf } from '../../base/reporting/activity.ts';
 import { type Finding, warn } from '../../base/reporting/finding.ts';
 import { delay, realClock } from '../../base/runtime/clock.ts';
 import { endsNormally } from '../../base/runtime/closable.ts';
@@ -15,8 +16,10 @@ import type { Facts } from '../facts.ts';
 import { toJson } from '../json.ts';
 import { Absence } from './absence.ts';
 import { nothingHeld, readAgreement, readHeld } from './agreed-state.ts';
+import { ApplicationReader } from './application.ts';
+import type { Application } from './application-rows.ts';
 import { CallLog } from './call-log.ts';
-import { concernOf, concernsOf, workAbsent, workUnread } from './concerns.ts';
+import { concernOf, concernsOf, workAbsent, workUnread, worstFirst } from './concerns.ts';
 import { noDecisions, readDecisions } from './decisions.ts';
 import { notableLinksFirst, rowOfLink } from './fleet.ts';
 import {
@@ -62,7 +65,11 @@ class OverviewPoller {
   readonly #parts = new Map<Part, { readonly value: unknown; readonly text: string }>();
   /** The findings of the latest diagnosis, and of the one before it. */
   #found: readonly (readonly Finding[])[] = [];
+  /** What the other nodes have found about the application. */
+  #foundElsewhere: readonly Finding[] = [];
   #held = nothingHeld;
+  /** Undefined until the first attempt to read it has ended. */
+  #application: Partial<Application> | undefined;
   /** Why the latest read of the work failed. */
   #unread: string | undefined;
   /** The polls that failed the last time, by what they read. */
@@ -136,7 +143,11 @@ class OverviewPoller {
     const linksPauseMs = (): number => askMs * Math.max(1, (this.#value('links')?.length ?? 0) / linksPerAsk);
     void repeat('the links', () => this.#readLinks(signal), linksPauseMs);
     void repeat('this node', look, () => lookMs);
-    void whenSettled(asking).then(() => repeat('the agreed state', () => this.#ask(signal), pauseMs));
+    const application = new ApplicationReader(this.#mesh);
+    void whenSettled(asking).then(() => {
+      void repeat('the agreed state', () => this.#ask(signal), pauseMs);
+      void repeat('the application', () => this.#readApplication(application, signal), pauseMs);
+    });
     void repeat(
       'the diagnosis',
       () => this.#diagnose(signal),
@@ -150,6 +161,8 @@ class OverviewPoller {
     this.#first = undefined;
     // The next watcher must not see stale findings.
     this.#found = [];
+    this.#foundElsewhere = [];
+    this.#application = undefined;
     this.#failures.clear();
   }
 
@@ -168,7 +181,7 @@ class OverviewPoller {
   }
 
   #showConcerns(): void {
-    this.#set('concerns', [...this.#failures.values(), ...this.#concerns]);
+    this.#set('concerns', worstFirst([...this.#failures.values(), ...this.#concerns]));
   }
 
   #look(variables: VariableReader, calls: CallLog): void {
@@ -213,6 +226,20 @@ class OverviewPoller {
     this.#judge();
   }
 
+  async #readApplication(reader: ApplicationReader, signal: AbortSignal): Promise<void> {
+    try {
+      // The validators have just failed to answer, and a concern says so.
+      if (this.#unread !== undefined) return;
+      const application = await reader.read(this.#held.runs, signal);
+      if (signal.aborted) return;
+      this.#application = application;
+      for (const [part, value] of Object.entries(application)) this.#set(part as Part, value);
+      this.#judge();
+    } finally {
+      if (!signal.aborted) this.#application ??= {};
+    }
+  }
+
   async #readLinks(signal: AbortSignal): Promise<void> {
     const links = await this.#mesh.links.list({ signal });
     this.#set('links', notableLinksFirst(links.map(rowOfLink)));
@@ -232,10 +259,12 @@ class OverviewPoller {
   }
 
   async #diagnose(signal: AbortSignal): Promise<void> {
-    const findings = await diagnose(this.#mesh, this.#facts, signal).catch((error: unknown) => [
+    const diagnosing = diagnose(this.#mesh, this.#facts, signal).catch((error: unknown) => [
       warn('doctor', `the health checks could not run: ${messageOf(error)}`, "If this persists, check the node's log."),
     ]);
+    const [findings, { nodes }] = await Promise.all([diagnosing, surveyOf(this.#mesh).findings(signal)]);
     if (signal.aborted) return;
+    this.#foundElsewhere = nodes.flatMap((node) => node.findings).filter(({ about }) => about !== undefined);
     const latest = findings.filter(({ level }) => level !== 'ok');
     // The first diagnosis is compared with itself, except for the event loop: starting to poll delays it briefly.
     this.#found = [latest, this.#found[0] ?? latest.filter(({ check }) => check !== 'event loop')];
@@ -255,13 +284,13 @@ class OverviewPoller {
     // The `agreement` part has newer information about the validators than the diagnosis.
     const known = [...findings.map(({ check }) => check), ...(agreement.validators.length > 0 ? ['agreement'] : [])];
     const others = seenTwice.filter(({ check }) => !known.includes(check));
-    const parts = { members, agents, agreement, ...this.#held };
-    const concerns = concernsOf([...findings, ...others], parts, now);
+    const parts = { members, agents, agreement, ...this.#held, ...this.#application };
+    const concerns = concernsOf([...findings, ...others, ...this.#foundElsewhere], parts, now);
     // Other concerns usually say why the work cannot be read. Without any, it must not seem that all is well.
     const unread = this.#unread === undefined ? workAbsent(this.#value('absent') ?? []) : [workUnread(this.#unread)];
     this.#concerns = concerns.length > 0 ? concerns : concernsOf(unread, parts, now);
     this.#showConcerns();
-    this.#set('isLooking', this.#found.length === 0);
+    this.#set('isLooking', this.#found.length === 0 || this.#application === undefined);
   }
 
   #value<P extends Part>(part: P): Overview[P] | undefined {

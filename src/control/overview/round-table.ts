@@ -1,5 +1,6 @@
 /** A round as the dashboard and the command line show it. Each text has a bounded length. */
-import type { Action, RoundRow } from './overview.ts';
+import type { Action } from './actions.ts';
+import type { RoundRow } from './overview.ts';
 
 export interface RoundTable extends RoundRow {
   /** Its beginning, if it was read. */

@@ -3,8 +3,9 @@ import * as v from 'valibot';
 import { QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { preview } from '../json.ts';
+import type { Action } from './actions.ts';
 import { act } from './actions.ts';
-import type { Action, RoundRow } from './overview.ts';
+import type { RoundRow } from './overview.ts';
 import type { Grid, OutcomeRow, ParticipantRow, RoundTable } from './round-table.ts';
 
 type Rounds = Mesh['rounds'];

@@ -31,10 +31,17 @@ export async function readRuns(mesh: Mesh, waitOptions: Options): Promise<RunRow
   const more = isCrowded ? await list({ limit: maxRead, skipsAnswers: true }) : first;
   const newest = more.filter(isShown).slice(0, maxRuns);
   const open = first.length < maxRuns ? [] : await list({ open: true, skipsAnswers: true });
+  const oldest = open.length < maxRuns ? [] : await oldestOpen(mesh, waitOptions);
   const halted =
     first.length < maxRuns ? [] : await Promise.all([list({ state: 'stuck' }), list({ state: 'waiting' })]);
   const { onAbsent: _, ...ofOneRun } = waitOptions;
-  return rowsOf(mesh, [...newest, ...open, ...halted.flat()].filter(isShown), ofOneRun);
+  return rowsOf(mesh, [...newest, ...open, ...oldest, ...halted.flat()].filter(isShown), ofOneRun);
+}
+
+/** The backlog of a paused kind must not hide the questions that were open before it. */
+async function oldestOpen({ workflows }: Mesh, waitOptions: Options): Promise<readonly Status[]> {
+  const reading = workflows.select('open=true').page({ ...waitOptions, limit: maxRuns, oldestFirst: true });
+  return (await reading.catch(ignoring('WRONG_VERSION')))?.items.toReversed() ?? [];
 }
 
 /** Reports whether a run is an agent's vote, bid or answer. */
@@ -101,7 +108,7 @@ function inWords(value: unknown): string {
 }
 
 function runRow(run: Status): RunRow {
-  const { id, workflow, node, steps, startedAt, endedAt, waitsFor, parent, rerunAs } = run;
+  const { id, workflow, node, steps, startedAt, endedAt, waitsFor, parent, rerunOf, rerunAs } = run;
   const reason = delayOf(run);
   // Without a reason, it was taken while the list was read.
   const state = run.state === 'waiting' && reason === undefined ? 'running' : shownState(run);
@@ -110,5 +117,5 @@ function runRow(run: Status): RunRow {
     const isCut = omittedBytes !== undefined || (words?.length ?? 0) > maxQuestion;
     return { ...wait, question: words && preview(words, isCut ? 200 : maxQuestion), isCut };
   });
-  return { id, workflow, state, node, steps, startedAt, endedAt, reason, parent, rerunAs, waitsFor: waits };
+  return { id, workflow, state, node, steps, startedAt, endedAt, reason, parent, rerunOf, rerunAs, waitsFor: waits };
 }

@@ -2,6 +2,8 @@
 
 import { type ChannelStatus, isLate } from '../../base/reporting/channel-status.ts';
 import { duration } from '../../base/reporting/duration.ts';
+import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
+import type { FailureGroup, PauseRow } from './application-rows.ts';
 import type {
   AgentRow,
   GroupLimits,
@@ -136,3 +138,17 @@ export function holderInWords({ node, run, agent }: Hold, nameOf: (node: string)
   if (run !== undefined) return agent ?? run;
   return agent === undefined ? nameOf(node) : `${agent} on ${nameOf(node)}`;
 }
+
+/** The terms for the failed runs that the overview counts. */
+export const unrepaired: readonly string[] = ['state=failed', 'rerun=false', 'child=false', 'since=24h'];
+
+export const isBulkChange = ({ workflow }: Pick<RunRow, 'workflow'>): boolean => workflow === 'quorate.bulk';
+
+export const sourceOfFailures = ({ workflow, release }: FailureGroup): string =>
+  `${nameOfWorkflow(workflow)}${release === undefined ? '' : `, release ${release}`}`;
+
+export const pauseOfKind = ({ pauses = [] }: Pick<Overview, 'pauses'>, kind: string): PauseRow | undefined =>
+  pauses.find((pause) => pause.kind === kind && pause.id === undefined);
+
+export const pauseInWords = ({ by, reason }: Pick<PauseRow, 'by' | 'reason'>): string =>
+  `Paused by ${by}${reason ? `: ${reason}` : ''}`;

@@ -1,8 +1,10 @@
 /** The concerns about runs, queues and schedules. Pure. */
+
 import { agentOfRun, isMessageId } from '../../base/access/owned-ids.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { few, plural } from '../text.ts';
 import { act, answerTo, approvalsOf, cancellingOf } from './actions.ts';
+import { nameOfRun } from './names.ts';
 import type { Concern, Overview, QueueRow, RunRow } from './overview.ts';
 import { isTakingPart } from './runs.ts';
 import { isLeftFailed } from './words.ts';
@@ -11,7 +13,7 @@ export const maxNamed = 4;
 /** The maximum number of concerns of each kind. */
 export const maxEach = 20;
 /** How long a failed run is a concern. */
-const failedForMs = 3_600_000;
+export const failedForMs = 3_600_000;
 
 const aboutRun = (id: string): Concern['about'] => ({ sort: 'run', id });
 
@@ -20,18 +22,16 @@ export function* ofRuns({ runs }: Pick<Overview, 'runs'>): Generator<Concern> {
   for (const { id, reason: why, startedAt: since } of runs.filter(({ state }) => state === 'stuck').slice(0, maxEach)) {
     // A message goes on by itself when code that fits arrives.
     const acts = [isMessageId(id) ? cancellingOf(id) : act('Resume', 'workflows resume', { id })];
-    yield { sort: 'stuck', what: `${id} is stuck`, why, since, acts, about: aboutRun(id) };
+    yield { sort: 'stuck', isUrgent: true, what: `${id} is stuck`, why, since, acts, about: aboutRun(id) };
   }
   const waiting = runs.filter(({ state }) => state === 'waiting');
   for (const all of [...Map.groupBy(waiting, (run) => run.workflow).values()].slice(0, maxEach)) {
     const { id, reason, startedAt } = all.at(-1) as RunRow;
     const isOne = all.length === 1;
-    const ids = few(
-      all.map((run) => run.id),
-      maxNamed,
-    );
+    const ids = few(all.map(nameOfRun), maxNamed);
     yield {
       sort: 'stuck',
+      isUrgent: true,
       what: isOne ? `${id} is waiting` : `${ids} are waiting`,
       why: reason,
       advice: isOne ? undefined : "'quorate workflows list --state waiting' lists them.",
@@ -42,6 +42,7 @@ export function* ofRuns({ runs }: Pick<Overview, 'runs'>): Generator<Concern> {
   }
 }
 
+/** Reports the failures among the newest runs. It needs no count, so it also works before an upgrade has finished. */
 export function* ofFailedRuns(
   { runs, schedules }: Pick<Overview, 'runs' | 'schedules'>,
   now: number,
@@ -105,12 +106,13 @@ function* ofFailed({ queue, tasks, shown }: QueueRow): Generator<Concern> {
   const [first] = failed;
   if (first === undefined) return;
   const acts = failed.length === 1 ? [act('Try again', 'tasks retry', { queue, key: first.key })] : [];
-  const what = `${plural(tasks['failed'] ?? failed.length, 'task')} of ${queue} failed`;
+  const count = tasks['failed'] ?? failed.length;
+  const what = `${plural(count, 'task')} of ${queue} failed`;
   const advice = `Fix the cause, then try again: ${few(
     failed.map(({ key }) => key),
     maxNamed,
   )}.`;
-  yield { sort: 'broken', what, why: first.said, advice, since: first.changedAt, acts };
+  yield { sort: 'broken', what, count, why: first.said, advice, since: first.changedAt, acts };
 }
 
 function* ofPause({ queue, tasks, isPaused }: QueueRow): Generator<Concern> {

@@ -1,5 +1,6 @@
 /** `quorate top` against a running node: piped, and in a terminal. */
 
+import { execFileSync } from 'node:child_process';
 import { stripVTControlCharacters } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type ControlServer, serveControl } from '../../../src/admin.ts';
@@ -7,6 +8,7 @@ import { exitCodes } from '../../../src/cli/exit-codes.ts';
 import { runCli } from '../../../src/cli/program.ts';
 import type { Terminal } from '../../../src/control/shell/terminal.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
+import { openShop, orderKeys } from '../../process/shop.ts';
 import { type RuntimeFolder, runtimeFolder } from '../runtime-folder.ts';
 
 let runtime: RuntimeFolder;
@@ -14,7 +16,7 @@ let mesh: Mesh;
 let server: ControlServer;
 beforeAll(async () => {
   runtime = runtimeFolder('quorate-top-');
-  mesh = await createMesh({ mesh: 'lab', name: 'bench-1' });
+  mesh = await createMesh({ mesh: 'lab', name: 'bench-1', logLevel: 'silent' });
   server = await serveControl(mesh);
   await mesh.registry.register('ada', () => null, { capabilities: ['write\x1b[2J'] });
   await mesh.coordination.lock('deploy');
@@ -70,4 +72,22 @@ it('fills a terminal until q, moves with the arrows, and leaves the terminal as 
   const [, first = '', second = ''] = drawn.split('\x1b[H');
   expect(first.split('\n')).toHaveLength(10);
   expect(first.split('\n')[1]).toBe(second.split('\n')[0]);
+});
+
+it('leads with failed calls, and offers a retry that a shell passes on as it was meant', async () => {
+  const { provider, orders, pay } = openShop(mesh);
+  await orders.get('ada').refund.start();
+  provider.errorFor = () => `HTTP 503, it's "down $HOME state=done`;
+  await pay(orderKeys(0, 12));
+  const out = stripVTControlCharacters(await run({}));
+  expect(out).toMatch(/^12 calls of payment failed\.$.*12× HTTP 503.*asks: refund.*payment +calls \d+\/min/ms);
+  const [, offered] = /quorate (workflows rerun .*)/.exec(out) ?? [];
+  const words = execFileSync('sh', ['-c', `printf '%s\n' ${offered}`], { encoding: 'utf8' });
+  let told = '';
+  const write = (text: string): void => {
+    told += text;
+  };
+  const terminal = { out: write, err: write, isTty: false, columns: 80 };
+  await runCli([...words.trim().split('\n'), '--json'], terminal, new AbortController().signal);
+  expect(JSON.parse(told)).toMatchObject({ state: 'planned', done: 12 });
 });

@@ -62,6 +62,8 @@ it('puts what is broken first, then what waits for a person, with what to do', (
     'quorate workflows approve --reject release-2 q2-ab',
   ]);
   expect(found[0]?.advice).toBe('Free some room.');
+  const members = [member('a', 'unreachable'), member('b', 'alive')];
+  expect(headline(concernsOf([], { ...nothing, runs, members }, now)).text).toBe('a cannot be reached.');
 });
 
 it('reports a stuck run behind many newer ones that are done', () => {
@@ -123,8 +125,8 @@ it('says what the silence of a validator means for the others, and tells of it o
   expect(concernsOf([], others, now).map(({ what }) => what)).toEqual([found[0]?.what, 'd cannot be reached']);
   const slow = { validators: [{ id: 'id of a', ...answers, lag: 100 }], quorum: 1 };
   expect(concernsOf([], { ...nothing, members, agreement: slow }, now)).toMatchObject([
-    { what: 'a is behind the other validators' },
     { what: 'c cannot be reached' },
+    { what: 'a is behind the other validators' },
   ]);
   // The node itself says it better.
   const lost = fail('agreement', 'nothing can be decided: 1 of 3', 'Start one.');
@@ -154,7 +156,9 @@ it('says the one thing that matters in the headline, or how many there are', () 
   expect(headline([{ sort: 'broken', what: 'Nothing can be decided: 1 of 4 are there' }])).toEqual({
     text: 'Nothing can be decided.',
   });
-  expect(headline([one, one]).text).toBe('2 things are broken.');
+  expect(headline([one, { ...one, what: 'Another' }]).text).toBe('The disk is full.');
+  const question: Concern = { sort: 'decide', what: 'r asks: publish?' };
+  expect(headline([question, question]).text).toBe('2 things need your decision.');
 });
 
 it('quotes in a command what others have chosen', () => {

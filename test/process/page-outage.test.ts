@@ -1,0 +1,179 @@
+/** The person on call works in the dashboard, in a real browser. With `SHOTS=FOLDER`, each stage leaves screenshots. */
+import { join } from 'node:path';
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { serveDashboard } from '../../src/http.ts';
+import { createMesh, type Mesh } from '../../src/index.ts';
+import { chromiumProgram, startBrowser } from './pages.ts';
+import { openShop, orderKeys } from './shop.ts';
+
+const phone = { width: 375, height: 800 };
+const desktop = { width: 1280, height: 800 };
+
+describe.skipIf(chromiumProgram === undefined)('an outage on the page of a node', () => {
+  let browser: Browser;
+  let mesh: Mesh;
+  let shop: ReturnType<typeof openShop>;
+  let page: Page;
+  const errors: string[] = [];
+
+  beforeAll(async () => {
+    browser = await startBrowser();
+  });
+  afterAll(() => browser.close());
+  beforeEach(async () => {
+    mesh = await createMesh({ mesh: 'shop', name: 'web-1', release: 'v42', logLevel: 'silent' });
+    shop = openShop(mesh);
+    page = await browser.newPage({ viewport: phone, reducedMotion: 'reduce' });
+    page.on('pageerror', (error) => errors.push(String(error.stack)));
+  });
+  afterEach(async () => {
+    await page.close();
+    await mesh.stop();
+    expect(errors.splice(0)).toEqual([]);
+  });
+
+  const button = (name: string) => page.getByRole('button', { name, exact: true }).last();
+  const headline = (name: string) => page.getByRole('heading', { level: 1, name }).waitFor();
+  const dialog = () => page.getByRole('dialog').last();
+
+  async function open(changes: boolean): Promise<URL> {
+    const { url } = await serveDashboard(mesh, { changes, operator: () => 'ada' });
+    await page.goto(url);
+    return new URL(url);
+  }
+
+  async function checkLayout(stage: string): Promise<void> {
+    const overflows = await page
+      .locator('html, dialog')
+      .evaluateAll((all) => all.map((one) => one.scrollWidth - one.clientWidth));
+    expect(Math.max(...overflows), stage).toBe(0);
+    const folder = process.env['SHOTS'];
+    if (folder === undefined) return;
+    for (const [name, size] of Object.entries({ desktop, phone })) {
+      await page.setViewportSize(size);
+      for (const colorScheme of ['dark', 'light'] as const) {
+        await page.emulateMedia({ colorScheme });
+        await page.screenshot({ path: join(folder, `${stage}-${name}-${colorScheme}.png`) });
+      }
+    }
+  }
+
+  async function confirm(label: string, reason: string, outcome: string): Promise<void> {
+    expect(await dialog().getByRole('button', { name: label }).isDisabled()).toBe(true);
+    await page.getByLabel('Reason').fill(reason);
+    await button(label).click();
+    await dialog().getByText(outcome).waitFor();
+  }
+
+  it('sees the outage, pauses, retries and unpauses, and every order is paid once', async () => {
+    const { provider, payments, orders, pay } = shop;
+    await pay(orderKeys(0, 10));
+    await orders.get('order-3').refund.start();
+    provider.errorFor = (key) => `The provider answered 503 for ${key}`;
+    await pay(orderKeys(10, 180));
+    await open(true);
+    await headline('180 calls of payment failed.');
+    expect(await page.locator('#now').innerText()).toMatch(
+      /180×\s+The provider answered 503 for #\s+payment.charge, release v42.*asks: refund/s,
+    );
+    expect(await page.locator('.card').first().innerText()).toMatch(
+      /^payment.*Calls.*Failures.*peak \d+\/min\s+Mean wait.*Backlog/s,
+    );
+    await page.getByRole('button', { name: 'Approve', disabled: false }).waitFor();
+    await checkLayout('outage');
+
+    await button('Pause payment').click();
+    await confirm('Pause payment', 'the provider is down', 'Done.');
+    await button('Close').click();
+    await page.getByText('Paused by ada: the provider is down').waitFor();
+    await Promise.all(orderKeys(190, 5).map((key) => payments.get(key).charge.start()));
+
+    provider.errorFor = () => undefined;
+    await button('Retry').click();
+    await button('Retry 180 runs').waitFor();
+    expect(await mesh.workflows.select('rerun=true').count()).toMatchObject({ total: 0 });
+    await checkLayout('dry-run');
+    await confirm('Retry 180 runs', 'the provider is back', 'Done: 180 started again.');
+    await checkLayout('retried');
+    await button('Close').click();
+    await headline('payment is paused.');
+    expect(provider.charged).toHaveLength(10);
+    await page.getByText('Backlog 185').waitFor();
+    await page.getByText('asks: refund?').waitFor();
+    await checkLayout('paused');
+
+    await button('Unpause payment').click();
+    await confirm('Unpause payment', 'all is retried', 'Done.');
+    await button('Close').click();
+    await headline('order/order-3 asks: refund?');
+    for await (const { id } of mesh.workflows.select('kind=payment open=true')) await mesh.workflows.get(id).result();
+    expect(provider.charged.toSorted()).toEqual(orderKeys(0, 195).sort());
+    await page.getByRole('link', { name: 'Show all' }).click();
+    await dialog().getByText('all is retried').waitFor();
+    expect(await dialog().innerText()).toMatch(/unpause by ada.*rerun by ada.*is back.*pause by ada.*is down/s);
+    await checkLayout('log');
+  });
+
+  it('selects runs and agents, refuses a slip, and takes an error message as text', async () => {
+    const { provider, pay } = shop;
+    const message = '<img src=x> no" state=done, \\ *\u202e';
+    provider.errorFor = (key) => (key === 'odd' ? message : 'timed out');
+    await pay([...orderKeys(0, 52), 'odd']);
+    await open(true);
+    const field = page.getByRole('searchbox');
+    await page.getByRole('button', { name: 'timed out' }).click();
+    await page.getByText('52 found').waitFor();
+    await checkLayout('search');
+    await button('Next').click();
+    await expect.poll(() => page.locator('#results li').count()).toBe(2);
+    await field.fill('kind=payment key=odd');
+    await page.getByRole('link', { name: 'payment/odd', exact: true }).waitFor();
+    await field.fill('relaese=v42');
+    await page.getByRole('alert').getByText("Did you mean 'release'").waitFor();
+    expect(await page.locator('#results li').count()).toBe(0);
+    await checkLayout('slip');
+
+    await field.fill('');
+    await page.getByRole('link', { name: 'Open the kind' }).click();
+    await dialog().getByRole('link', { name: 'odd' }).waitFor();
+    await checkLayout('kind');
+    provider.errorFor = () => undefined;
+    await dialog().getByRole('listitem').filter({ hasText: '*\\u{202e}' }).getByText('Retry').click();
+    await confirm('Retry 1 run', message, 'Done: 1 started again.');
+    await expect.poll(() => provider.charged).toEqual(['odd']);
+    expect(await page.locator('img').count()).toBe(0);
+  });
+
+  it('shows the chain of a run with its failure, and stops it', async () => {
+    shop.provider.errorFor = () => 'The card has expired';
+    const run = await shop.orders.get('order-7').place.start();
+    await open(true);
+    await page.getByRole('link', { name: 'latest' }).click();
+    const chain = page.getByRole('region', { name: 'Chain' });
+    await chain.getByText('A chain of 4 runs').waitFor();
+    expect(await chain.innerText()).toMatch(/order-7 · place.*· charge failed.*has expired.*· ship.*north · collect/s);
+    await checkLayout('chain');
+    await button('Stop the chain').click();
+    await confirm('Stop it, and cancel 3 runs', 'it is not paid', 'Done:');
+    await expect(run.result()).rejects.toThrow('cancelled');
+    expect(await mesh.workflows.tree(run.id)).toMatchObject({ isStopped: true });
+  });
+
+  it('changes nothing without the option, and shows the command', async () => {
+    shop.provider.errorFor = () => 'timed out';
+    await shop.pay(['order-1']);
+    const { origin, hash } = await open(false);
+    await button('Retry').click();
+    await dialog().getByText('quorate workflows rerun --dry-run').waitFor();
+    await checkLayout('read-only');
+    const headers = { authorization: hash.replace('#token=', 'Bearer '), 'content-type': 'application/json' };
+    const ofRuns = ['cancel', 'rerun', 'pause', 'resume', 'delete'].map((verb) => `workflows ${verb}-each`);
+    const ofAgents = ['call-each', 'delete-each', 'pause', 'unpause'].map((verb) => `agents ${verb}`);
+    for (const operation of [...ofRuns, ...ofAgents]) {
+      const body = JSON.stringify({ operation, input: { where: 'kind=payment' } });
+      expect((await fetch(`${origin}/ask`, { method: 'POST', headers, body })).status, operation).toBe(403);
+    }
+    expect(await Array.fromAsync(mesh.operationsLog.list())).toEqual([]);
+  });
+});
