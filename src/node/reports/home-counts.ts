@@ -51,7 +51,7 @@ export class HomeCounts {
     if (replica !== undefined && replica.executed === this.#countedAt) return;
     const counts =
       validators.includes(store.self) && (await store.client.supports('runReports', { consistency: 'local' }));
-    this.waiting = await this.#count(counts ? ['waiting', 'inLine'] : []);
+    this.waiting = await this.#count(counts ? ['waiting', 'paused', 'inLine'] : []);
     this.open = await this.#count(counts && countsOpen ? ['open'] : []);
     this.#countedAt = replica?.executed;
   }

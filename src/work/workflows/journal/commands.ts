@@ -555,7 +555,7 @@ export const journalQueries = v.variant('kind', [
   /** How many runs each workflow has in one page of an index (`counts.ts`). */
   v.strictObject({
     kind: since(10, v.literal('journal.counts')),
-    of: v.picklist(['open', 'waiting', 'inLine']),
+    of: v.picklist(['open', 'waiting', 'paused', 'inLine']),
     after: v.optional(v.strictTuple([v.string(), whole(), whole(), whole()])),
   }),
   v.strictObject({ kind: v.literal('journal.defined') }),
