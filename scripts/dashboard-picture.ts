@@ -46,7 +46,7 @@ await editor.decide.start('Publish on Friday'); // One voter gets no answer from
 const dashboard = stack.use(await serveDashboard(mesh, { changes: true }));
 const browser = stack.use(await startBrowser());
 const page = await browser.newPage({
-  viewport: { width: 1280, height: 720 },
+  viewport: { width: 1280, height: 750 },
   colorScheme: 'dark',
   reducedMotion: 'reduce',
 });
@@ -58,4 +58,6 @@ await page.screenshot({ path: join(import.meta.dirname, '../docs/images/dashboar
 await Promise.all(hosts.slice(1).map((host) => host.stop()));
 await page.getByRole('heading', { level: 1, name: 'Nothing can be decided' }).waitFor();
 await page.getByText('1 of 3 validators answer').first().waitFor();
+await page.getByText('1 of 3 nodes').first().waitFor();
+await page.getByText('cannot be read').waitFor({ state: 'detached' });
 await page.screenshot({ path: join(import.meta.dirname, '../docs/images/page-quorum-lost.png') });

@@ -46,9 +46,10 @@ export function Application() {
   const { mesh } = useMesh();
   const owners = ownersOf(mesh);
   const others = mesh.failures?.others ?? 0;
+  const absence = absenceInWords([...new Set([...mesh.absent, ...(mesh.failures?.absent ?? [])])]);
   if (owners.length === 0) return null;
   return (
-    <Section title="Application" note={[`The last ${plotted}`, absenceInWords(mesh.absent)].filter(Boolean).join(', ')}>
+    <Section title="Application" note={[`The last ${plotted}`, absence].filter(Boolean).join(', ')}>
       <Few of={owners} most={6}>
         {(some) => some.map((owner) => <Card key={keyOf(owner)} {...owner} />)}
       </Few>

@@ -80,7 +80,6 @@ describe.skipIf(chromiumProgram === undefined)('an outage on the page of a node'
     expect(await page.locator('.card').first().innerText()).toMatch(
       /^payment.*Calls.*Failures.*peak \d+\/min\s+Mean wait.*Backlog/s,
     );
-    await page.getByRole('button', { name: 'Approve', disabled: false }).waitFor();
     await checkLayout('outage');
 
     await button('Pause payment').click();

@@ -21,6 +21,8 @@ export interface Failures {
   readonly groups: readonly FailureGroup[];
   /** How many failures are in smaller groups than these. */
   readonly others: number;
+  /** The homes that did not answer. */
+  readonly absent: readonly string[];
 }
 
 /** The failures of one action or workflow that have the same error and release. */

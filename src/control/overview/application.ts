@@ -22,6 +22,11 @@ export class ApplicationReader {
     this.#failures = new FailureCounter(mesh.workflows);
   }
 
+  async readActivity(signal: AbortSignal): Promise<Pick<Application, 'activity'>> {
+    const { kinds, silent } = await surveyOf(this.#mesh).activity(signal);
+    return { activity: { kinds, silent } };
+  }
+
   /** `runs` are those of the overview. Rejects if the validators do not answer. */
   async read(runs: readonly RunRow[], signal: AbortSignal): Promise<Application> {
     const mesh = this.#mesh;

@@ -2,6 +2,7 @@
  * Counts the failed runs that nobody has repaired, by error. A count reads every such run, so it is repeated only when
  * something that the overview reads anyway suggests a change.
  */
+
 import type { LoggedOperation } from '../../base/access/attribution.ts';
 import type { ErrorGroup } from '../../base/reporting/activity.ts';
 import { termFor } from '../../base/terms.ts';
@@ -11,6 +12,7 @@ import type { FailureGroup, Failures } from './application-rows.ts';
 import type { RunRow } from './overview.ts';
 import { isTakingPart } from './runs.ts';
 import { isBulkChange, unrepaired } from './words.ts';
+import { manyFailures } from './work-concerns.ts';
 
 type Count = ReturnType<Mesh['workflows']['select']>['count'];
 type SelectionCount = Awaited<ReturnType<Count>>;
@@ -20,8 +22,6 @@ const by = ['kind', 'workflow', 'error', 'release'];
 const trustedMs = 300_000;
 /** While failures keep coming, the pause after a count is this many times as long as the count took. */
 const restFactor = 20;
-/** A group that no node remembers counts as trouble from this size on. The value is a guess. */
-const manyFailures = 10;
 
 /** What changes when runs fail or are repaired. */
 export interface Signs {
@@ -32,6 +32,7 @@ export interface Signs {
 }
 
 interface Counted extends SelectionCount {
+  readonly absent: readonly string[];
   readonly fingerprint: string;
   readonly endedAt: number;
   readonly tookMs: number;
@@ -46,15 +47,18 @@ export class FailureCounter {
   }
 
   async read(signs: Signs, options: Parameters<Count>[0]): Promise<Failures> {
-    const fingerprint = fingerprintOf(signs);
     const now = performance.now();
-    if (this.#last === undefined || isDue(this.#last, fingerprint, now)) {
-      const count = await this.#workflows.select(unrepaired).count({ by, ...options });
-      const endedAt = performance.now();
-      this.#last = { ...count, fingerprint, endedAt, tookMs: endedAt - now };
+    if (this.#last === undefined || isDue(this.#last, fingerprintOf(signs), now)) {
+      const missed = new Set(signs.absent);
+      const onAbsent = (home: string): void => void missed.add(home);
+      const count = await this.#workflows.select(unrepaired).count({ ...options, by, onAbsent });
+      const [endedAt, absent] = [performance.now(), [...missed].sort()];
+      // A count that lacks a home is repeated as soon as that home answers.
+      const fingerprint = fingerprintOf({ ...signs, absent });
+      this.#last = { ...count, absent, fingerprint, endedAt, tookMs: endedAt - now };
     }
-    const { groups, others } = this.#last;
-    return { groups: groups.map((group) => rowOf(group, signs.errors)), others };
+    const { groups, others, absent } = this.#last;
+    return { groups: groups.map((group) => rowOf(group, signs.errors)), others, absent };
   }
 }
 

@@ -228,11 +228,12 @@ class OverviewPoller {
 
   async #readApplication(reader: ApplicationReader, signal: AbortSignal): Promise<void> {
     try {
-      // The validators have just failed to answer, and a concern says so.
-      if (this.#unread !== undefined) return;
-      const application = await reader.read(this.#held.runs, signal);
+      // If the validators have just failed to answer, a concern says so. The plots do not need them.
+      const application = await (this.#unread === undefined
+        ? reader.read(this.#held.runs, signal)
+        : reader.readActivity(signal));
       if (signal.aborted) return;
-      this.#application = application;
+      this.#application = { ...this.#application, ...application };
       for (const [part, value] of Object.entries(application)) this.#set(part as Part, value);
       this.#judge();
     } finally {

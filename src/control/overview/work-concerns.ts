@@ -14,6 +14,8 @@ export const maxNamed = 4;
 export const maxEach = 20;
 /** How long a failed run is a concern. */
 export const failedForMs = 3_600_000;
+/** So many like failures are trouble, unless a node reports them as routine. The value is a guess. */
+export const manyFailures = 10;
 
 const aboutRun = (id: string): Concern['about'] => ({ sort: 'run', id });
 
@@ -59,7 +61,8 @@ export function* ofFailedRuns(
     const [who, remedy] = isTakingPart(latest) ? [agentOfRun(id), 'delete'] : [id, 'rerun or delete'];
     const { command } = act('List', 'workflows list', {}, { flags: { state: 'failed', workflow } });
     yield {
-      sort: 'doubtful',
+      sort: all.length >= manyFailures ? 'broken' : 'doubtful',
+      count: all.length,
       what: `${plural(all.length, 'recent run')} of ${workflow} failed`,
       why: error === undefined ? who : `${who}: ${error}`,
       advice: `Fix the cause, then ${remedy} what failed. To list it: ${command}`,
