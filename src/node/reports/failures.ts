@@ -79,17 +79,17 @@ export class Failures {
     this.#log(group, example.isMistake || isOutage, text, example.attempt.run);
   }
 
-  add({ id, source, release, isAwaited, isMessage }: RunReport, thrown: Thrown): void {
+  add({ id, source, release, heardBy }: RunReport, thrown: Thrown): void {
     const now = this.#parts.clock.now();
     const group = this.#groupOf(source, thrown, release);
     const error = reviveThrown(thrown);
     const isRefusal = isDeclined(error) || (isQuorateError(error) && error.data['reason'] === 'not-approved');
-    const isExpected = isAwaited || isRefusal || isNonRetryable(error);
+    const isExpected = heardBy === 'caller' || isRefusal || isNonRetryable(error);
     const failed = bucketIn(group.failed, Math.floor(now / stepMs));
     failed.all += 1;
     if (!isRefusal) failed.errors += 1;
-    // The sender of a message gets its error, or else the finding `messages` names it.
-    if (!isExpected && !isMessage) failed.unheard += 1;
+    // Alarms and one-way messages have findings of their own, which end with the repair.
+    if (!isExpected && heardBy === undefined) failed.unheard += 1;
     group.latest = { run: id, at: now };
     group.example.run ??= id;
     if (this.#isTrouble(group)) group.troubleAt = now;

@@ -22,8 +22,8 @@ export interface RunReport {
   readonly waitMs: number;
   readonly durationMs: number;
   readonly release: string | undefined;
-  readonly isAwaited: boolean;
-  readonly isMessage: boolean;
+  /** What hears of a failure, as far as this node knows. */
+  readonly heardBy: 'caller' | 'alarm' | 'sender' | undefined;
 }
 
 /** The runs of one source that ended in one step of a series. Steps are numbered by the monotonic clock. */

@@ -28,7 +28,7 @@ export class RunReports implements RunReporter {
   /** Made when the first step is retried. */
   retries: Retries | undefined;
   readonly #parts: RunReportsParts;
-  readonly #awaited = new Map<string, true>();
+  readonly #awaited = new Map<string, RunReport['heardBy']>();
   /** How long each run has waited for the slot of its first step. */
   readonly #slotWaits = new WeakMap<ReportedRun, number>();
 
@@ -37,8 +37,8 @@ export class RunReports implements RunReporter {
     this.failures = new Failures({ ...parts, bucketsOf: ({ workflow }) => this.recent.get(workflow)?.buckets ?? [] });
   }
 
-  onAwaited(id: string): void {
-    keepNewest(this.#awaited, id, true, maxAwaited);
+  onAwaited(id: string, by: 'caller' | 'alarm'): void {
+    keepNewest(this.#awaited, id, by, maxAwaited);
   }
 
   onThrown(run: ReportedRun, thrown: unknown, step?: string): void {
@@ -81,9 +81,9 @@ export class RunReports implements RunReporter {
       // The entries of a brief call all have one date.
       durationMs: Math.max(tookMs, end.at - taken.at) - slotMs,
       release,
-      isAwaited: this.#awaited.delete(id),
-      isMessage: terms !== undefined,
+      heardBy: terms === undefined ? this.#awaited.get(id) : 'sender',
     };
+    this.#awaited.delete(id);
     this.#count(report);
     this.#parts.metrics?.add(report);
     if (report.error !== undefined) this.failures.add(report, report.error);

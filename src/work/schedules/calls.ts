@@ -5,19 +5,21 @@
 
 import * as v from 'valibot';
 import { runIdOf } from '../../base/access/owned-ids.ts';
-import { isQuorateError, messageOf } from '../../base/errors.ts';
+import { isQuorateError } from '../../base/errors.ts';
 import { fillsHeap } from '../../base/load/heap.ts';
+import { errorGroupOf } from '../../base/reporting/error-group.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import { backoffDelay } from '../../base/runtime/backoff.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
-import { isNonRetryable } from '../../base/thrown.ts';
+import { describeThrown, isNonRetryable } from '../../base/thrown.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import { maxBackoffMs, queuesPage, taskStates } from '../../protocols/coordination/primitives/tasks/commands.ts';
 import type { Task } from '../../protocols/coordination/primitives/tasks/tasks.ts';
 import type { Messaging } from '../../protocols/messaging/messaging.ts';
 import { isExpected, parseReply, type Store } from '../../protocols/store/store.ts';
+import { kindAbove } from '../host-lists.ts';
 import { failureIn } from '../workflows/failures.ts';
 import { alarmsPrefix } from './alarm-names.ts';
 import { accepted, alarmsQueue, callBackoffMs, failedAnswer, foundSchedule } from './commands.ts';
@@ -253,7 +255,10 @@ export class AgentCaller {
 
   async #failAlarm(task: Task, { lastThrow = Number.POSITIVE_INFINITY, ...call }: Call, error: unknown): Promise<void> {
     const { logger, coordination } = this.#parts;
-    const warn = (what: string): void => logger.warn(`An alarm of '${call.agent}' ${what}. ${messageOf(error)}`, call);
+    // The text names no agent, so that the log counts one error of many agents as repeats of one line.
+    const why = errorGroupOf(describeThrown(error));
+    const warn = (what: string): void =>
+      logger.warn(`An alarm of '${kindAbove(call.agent) || call.agent}' ${what}. ${why}`, { alarm: call });
     const isSpent = isQuorateError(error, 'HANDLER_FAILED') && task.failures + 1 >= lastThrow;
     const isFinal = isSpent || isNonRetryable(error);
     if (isSpent) warn('is given up');

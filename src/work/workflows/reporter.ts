@@ -11,8 +11,8 @@ export interface ReportedRun {
 }
 
 export interface RunReporter {
-  /** A caller waits for the result of this run, and so would hear of its failure. */
-  onAwaited?(id: string): void;
+  /** A caller or an alarm waits for the result of this run, and so would hear of its failure. */
+  onAwaited?(id: string, by: 'caller' | 'alarm'): void;
   /** An attempt of a step has thrown, or else the run's own code. */
   onThrown(run: ReportedRun, thrown: unknown, step?: string): void;
   /** Receives the whole journal, also in a replay. */

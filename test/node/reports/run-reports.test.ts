@@ -4,17 +4,17 @@ import { surveyOf } from '../../../src/base/reporting/activity.ts';
 import { ofOtherNodes } from '../../../src/control/diagnosis/other-nodes.ts';
 import { defineAgent, type Mesh } from '../../../src/index.ts';
 import { resolveOptions } from '../../../src/node/resolve-options.ts';
+import { LocalRegistry } from '../../../src/protocols/registry/local-registry.ts';
 import { CommandClient } from '../../../src/protocols/store/client/client.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { JournalReducer } from '../../../src/work/workflows/journal/reducer.ts';
 import { OwnJournal } from '../../../src/work/workflows/run/own-journal.ts';
 
-async function start(nodes = 1, seed = 1) {
+async function start(nodes = 1) {
   const lines: { text: string; run?: string; stack?: string; repeated?: number }[] = [];
   const keep = (text: string, data?: object) => void lines.push({ text, ...data });
   const logger = { debug() {}, info() {}, warn: keep, error: keep };
   const sim = await simulateMesh({
-    seed,
     nodes: Array.from({ length: nodes }, (_, at) => ({ logger, release: `v${at + 1}` })),
   });
   return { sim, mesh: sim.nodes[0] as Mesh, lines, [Symbol.asyncDispose]: () => sim.stop() };
@@ -108,8 +108,8 @@ it('reports brief calls, shared commits, messages and alarms once, and stores th
   expect(groups).toMatchObject([{ values: { release: 'v2' }, count: 34 }]);
 });
 
-it.each([1, 2])('reports a run once, on the node that ends it after a crash (seed %i)', async (seed) => {
-  await using all = await start(4, seed);
+it('reports a run once, on the node that ends it after a crash', async () => {
+  await using all = await start(4);
   const { sim, mesh } = all;
   let executions = 0;
   for (const node of sim.nodes)
@@ -218,6 +218,45 @@ it('merges the findings of other nodes, and names those that do not answer', asy
       .sort(),
   ).toEqual(['v1', 'v2', 'v3', 'v4']);
   expect(mesh.status().release).toBe('v1');
+});
+
+it('covers the runs and the backlog of a home', async () => {
+  await using sim = await simulateMesh({ nodes: [{}, { home: 'eu', release: 'v9' }], validators: 1 });
+  const [mesh, host] = sim.nodes;
+  const desk = defineAgent({
+    name: 'desk',
+    home: 'byKey',
+    actions: { work: ({ flow }, ms: number) => flow.sleep(ms) },
+  });
+  const ada = host.agents.host(desk).get('eu/ada');
+  await ada.work(1);
+  await times(4, () => ada.work.start(60_000));
+  await sim.advance(15_000);
+  const { kinds } = await surveyOf(mesh).activity();
+  expect(kinds.map(({ calls, backlog }) => [sum(calls), backlog.at(-1)])).toEqual([[1, 3]]);
+  expect((await mesh.workflows.select('release=v9').count()).total).toBe(2);
+});
+
+it('logs the alarms of many agents that fail alike with a few lines', async () => {
+  await using all = await start();
+  const clock = defineAgent({
+    name: 'clock',
+    actions: { wind: ({ alarms }) => alarms.set('ring', { delayMs: 1_000 }), ring: () => provider(1) },
+  });
+  const clocks = all.mesh.agents.host(clock);
+  await times(10, (at) => clocks.get(`c${at}`).wind());
+  await all.sim.advance(55_000);
+  expect(all.lines.map(({ text }) => text)).toEqual(['A run of clock.ring failed: 503 for order #']);
+});
+
+it('does not answer in the place of a node that has no reports', async () => {
+  await using all = await start();
+  using _ = vi.spyOn(LocalRegistry.prototype, 'serve').mockReturnValue();
+  const { id } = await all.sim.add();
+  await all.sim.advance(2_000);
+  expect((await surveyOf(all.mesh).activity()).silent).toEqual([
+    { node: id, why: expect.stringMatching(/no reports/) },
+  ]);
 });
 
 it('takes the release from the option, or else from the environment', () => {

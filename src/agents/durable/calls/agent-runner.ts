@@ -13,6 +13,7 @@ import { rejected, unknownOutcome } from '../../../protocols/messaging/outcome.t
 import { type Answer, maxValueBytes } from '../../../protocols/store/declare.ts';
 import { encodeInput, parseReply, type Sent } from '../../../protocols/store/store.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
+import { callOfSender } from '../../../work/schedules/ringing.ts';
 import { needsCount } from '../../../work/workflows/chains/limits.ts';
 import { notOwner, type RunEnd } from '../../../work/workflows/failures.ts';
 import type { Entry, Written } from '../../../work/workflows/journal/commands.ts';
@@ -136,7 +137,9 @@ export class AgentRunner {
     // The result would come when this node may be gone, and only a call with a key can then ask for it again.
     if (this.#closing !== undefined && call.isAwaited && call.key === undefined)
       return this.#sendBack(this.#closing.promise);
-    if (call.isAwaited) this.#parts.worker.store.services?.reports.onAwaited?.(id);
+    const reports = this.#parts.worker.store.services?.reports;
+    if (call.isAwaited) reports?.onAwaited?.(id, 'caller');
+    else if (callOfSender(call.key ?? '') !== undefined) reports?.onAwaited?.(id, 'alarm');
     const end = await this.#add({ id, input, call, isNew });
     return end ?? (call.isAwaited ? this.#expectEnd(id, isNew === true) : undefined);
   }

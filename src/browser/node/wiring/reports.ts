@@ -1,5 +1,5 @@
 /** A page keeps no reports of its runs. It logs what their code throws, and tells other nodes its health. */
-import { surveyId } from '../../../base/reporting/activity.ts';
+import { surveyIdOf } from '../../../base/reporting/activity.ts';
 import { stacksTo } from '../../../base/reporting/log.ts';
 import { defineService } from '../../../node/service.ts';
 import type { Needs } from '../../../node/service-parts.ts';
@@ -7,9 +7,12 @@ import type { Needs } from '../../../node/service-parts.ts';
 export const reportsService = defineService({
   name: 'reports',
   logsAs: 'coordination',
-  start({ options, checkHealth }, { registry }: Needs<'registry'>): Needs<'reports'> {
+  start({ options, checkHealth }, { platform, registry }: Needs<'platform' | 'registry'>): Needs<'reports'> {
     const log = stacksTo(options.logger);
-    registry.serve(surveyId, { findings: checkHealth, activity: () => ({ ended: [], backlogs: [], errors: [] }) });
+    registry.serve(surveyIdOf(platform.self), {
+      findings: checkHealth,
+      activity: () => ({ ended: [], backlogs: [], errors: [] }),
+    });
     return { reports: { onThrown: ({ id }, thrown) => log(thrown, `Run '${id}'`) } };
   },
 });

@@ -395,7 +395,7 @@ export class Execution implements Tenure {
    * may be stored already, because the id could belong to another run by now.
    */
   whenEnded(signal: AbortSignal | undefined): Promise<RunEnd | undefined> | undefined {
-    if (!this.isOver) this.run.reports?.onAwaited?.(this.id);
+    if (!this.isOver) this.run.reports?.onAwaited?.(this.id, 'caller');
     if (this.journal.hasSentEnd || this.isOver || signal?.aborted) return undefined;
     return this.over.wait(signal).then(() => {
       const { value } = this.state.entries.at(-1) ?? {};
