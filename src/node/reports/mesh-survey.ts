@@ -3,9 +3,10 @@ import * as v from 'valibot';
 import { isQuorateError } from '../../base/errors.ts';
 import type { MeshActivity, MeshFindings, SilentNode, Survey } from '../../base/reporting/activity.ts';
 import { surveyIdOf } from '../../base/reporting/activity.ts';
+import type { Finding } from '../../base/reporting/finding.ts';
 import type { Member, Members } from '../../protocols/membership/membership.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
-import { activitySchema, ownerSchema, sumOfActivities } from './node-activity.ts';
+import { activitySchema, sumOfActivities } from './node-activity.ts';
 
 interface SurveyParts {
   readonly self: string;
@@ -15,19 +16,28 @@ interface SurveyParts {
 
 const timeoutMs = 3_000;
 
-const findingsSchema = v.pipe(
-  v.array(
-    v.object({
-      check: v.string(),
-      level: v.picklist(['ok', 'warn', 'fail']),
-      found: v.string(),
-      advice: v.exactOptional(v.string()),
-      since: v.exactOptional(v.pipe(v.number(), v.finite())),
-      about: v.exactOptional(ownerSchema),
+const aboutSchema = v.object({ sort: v.picklist(['kind', 'workflow', 'chain']), name: v.string() });
+
+/** A newer node may have levels and details that this one does not know. Its findings still count. */
+const findingSchema = v.pipe(
+  v.object({
+    check: v.string(),
+    level: v.fallback(v.picklist(['ok', 'warn', 'fail']), 'warn'),
+    found: v.string(),
+    advice: v.optional(v.unknown()),
+    since: v.optional(v.unknown()),
+    about: v.optional(v.unknown()),
+  }),
+  v.transform(
+    ({ advice, since, about, ...finding }): Finding => ({
+      ...finding,
+      ...(typeof advice === 'string' && { advice }),
+      ...(typeof since === 'number' && Number.isFinite(since) && { since }),
+      ...(v.is(aboutSchema, about) && { about }),
     }),
   ),
-  v.maxLength(100),
 );
+const findingsSchema = v.pipe(v.array(findingSchema), v.maxLength(100));
 
 export class MeshSurvey implements Survey {
   readonly #parts: SurveyParts;
@@ -73,7 +83,8 @@ export class MeshSurvey implements Survey {
       const { reason = error.code } = error.data;
       return {
         node,
-        why: reason === 'agent-gone' ? `it has no reports, with quorate ${version}` : `the request failed: ${reason}`,
+        why:
+          reason === 'no-such-agent' ? `it has no reports, with quorate ${version}` : `the request failed: ${reason}`,
       };
     }
   }

@@ -14,7 +14,7 @@ import type { RunReports } from './run-reports.ts';
 const text = v.pipe(v.string(), v.maxLength(2_048));
 const amount = v.pipe(v.number(), v.finite(), v.minValue(0));
 const series = v.pipe(v.array(amount), v.length(seriesLength));
-export const ownerSchema = v.object({ sort: v.picklist(['kind', 'workflow']), name: text });
+const ownerSchema = v.object({ sort: v.picklist(['kind', 'workflow']), name: text });
 
 export const activitySchema = v.object({
   /** Here, `waitMs` is a sum. */

@@ -3,6 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { surveyOf } from '../../../src/base/reporting/activity.ts';
 import { ofOtherNodes } from '../../../src/control/diagnosis/other-nodes.ts';
 import { defineAgent, type Mesh } from '../../../src/index.ts';
+import { HealthWatch } from '../../../src/node/health/health.ts';
 import { resolveOptions } from '../../../src/node/resolve-options.ts';
 import { LocalRegistry } from '../../../src/protocols/registry/local-registry.ts';
 import { CommandClient } from '../../../src/protocols/store/client/client.ts';
@@ -257,6 +258,15 @@ it('does not answer in the place of a node that has no reports', async () => {
   expect((await surveyOf(all.mesh).activity()).silent).toEqual([
     { node: id, why: expect.stringMatching(/no reports/) },
   ]);
+});
+
+it("keeps another node's findings about chains, and those with details that it does not know", async () => {
+  await using all = await start(2);
+  const chain = { check: 'chains', level: 'warn', found: 'it grows', about: { sort: 'chain', name: 'run-1' } };
+  const newer = { check: 'tides', level: 'dire', found: 'it rises', about: { sort: 'sea' }, since: 'noon', more: 1 };
+  using _ = vi.spyOn(HealthWatch.prototype, 'once').mockResolvedValue([chain, newer] as never);
+  const { nodes } = await surveyOf(all.mesh).findings();
+  expect(nodes[0]?.findings).toEqual([chain, { check: 'tides', level: 'warn', found: 'it rises' }]);
 });
 
 it('takes the release from the option, or else from the environment', () => {
