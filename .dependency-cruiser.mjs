@@ -69,6 +69,7 @@ const orders = {
     ['run', 'deadlocks'],
     ['wait-kind.ts'],
     ['failures.ts', 'flow-services.ts'],
+    ['reporter.ts'],
     ['journal', 'workflows.ts'],
     ['mesh-flow.ts'],
     ['agent-named.ts'],
