@@ -94,7 +94,7 @@ function Measures(owner: Owner) {
   const { activity } = useMesh().mesh;
   if (activity === undefined) return null;
   const recent = activity.kinds.find((one) => keyOf(one) === keyOf(owner));
-  if (recent === undefined) return <p class="soft">No run has ended in the last {plotted}.</p>;
+  if (recent === undefined) return <p class="soft">No node reports a run that ended in the last {plotted}.</p>;
   return (
     <div class="measures">
       {measuresOf(recent).map((measure) => (
