@@ -4,7 +4,10 @@ import { ignoring } from '../../base/catching.ts';
 import { unitOf } from '../../work/homes/names.ts';
 import type { SelectedRun, WorkflowStatus } from '../../work/workflows/workflows.ts';
 import { digestOf } from './order.ts';
-import type { BulkParts, Context } from './verb.ts';
+import type { BulkParts } from './verb.ts';
+
+/** The states of runs that a change can rerun, now or once they are undone. */
+const rerunStates: readonly string[] = ['failed', 'cancelled', 'stuck', 'undoing'];
 
 const statusOf = ({ workflows }: BulkParts, id: string): Promise<WorkflowStatus | undefined> =>
   workflows.get(id).status({ largeValues: false }).catch(ignoring('NOT_FOUND'));
@@ -37,20 +40,13 @@ async function askerOf(run: WorkflowStatus, { workflows }: BulkParts): Promise<s
   return steps?.some(({ kind, child }) => kind === 'call' && child === id) ? caller : undefined;
 }
 
-/** A rerun asks anew for what has failed. So this says whether a run above this one has a rerun, or is selected too. */
-export async function isRepeatedByAsker(run: WorkflowStatus, context: Context): Promise<boolean> {
-  const { workflows, homes, order } = context;
-  const seen = new Set<string>();
-  let id = await askerOf(run, context);
-  while (id !== undefined && !seen.has(id) && homes.linkOf(id) === undefined) {
-    seen.add(id);
-    // The status comes second, because a rerun may end the match. It also fails if the home that matters is absent.
-    const { total } = await workflows.select([...order.conditions, { id }]).count({ onAbsent: () => undefined });
-    const asker = await statusOf(context, id);
-    if (asker?.rerunAs !== undefined) return true;
-    if (asker === undefined || !['failed', 'cancelled', 'stuck'].includes(asker.state)) return false;
-    if (total > 0) return true;
-    id = await askerOf(asker, context);
-  }
-  return false;
+/**
+ * Returns whether a run has failed together with the one that waited for it. A rerun of that one asks for the work anew,
+ * so rerunning both would do it twice, in whichever order.
+ */
+export async function isRepeatedByAsker(run: WorkflowStatus, parts: BulkParts): Promise<boolean> {
+  const id = await askerOf(run, parts);
+  if (id === undefined || parts.homes.linkOf(id) !== undefined) return false;
+  const asker = await statusOf(parts, id);
+  return asker !== undefined && (asker.rerunAs !== undefined || rerunStates.includes(asker.state));
 }

@@ -95,7 +95,8 @@ const rerun: Verb<SelectedRun> = {
     if (rerunAs !== undefined) return skipped(refusals['was-rerun']);
     if (open && state !== 'stuck') return skipped(refusals.open);
     if (state === 'done') return skipped('it has succeeded');
-    if (await isRepeatedByAsker(run, context)) return skipped('the rerun of its parent or caller repeats it');
+    if (await isRepeatedByAsker(run, context))
+      return skipped('its parent or caller has failed too; rerun that, which repeats this one');
     const isRepeat = !context.order.again && (await stemsFromChange(run, context));
     return isRepeat ? skipped('it is the rerun of an earlier change; for another try, add --again') : done();
   },

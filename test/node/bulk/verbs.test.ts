@@ -108,10 +108,11 @@ test.each(['state=failed', 'workflow!=checkout rerun=false'])(
     await order.start();
     await sim.advance(1_000);
     provider.isDown = false;
+    expect(await mesh.workflows.select('agent=payment/called').rerun()).toMatchObject({ done: 0, skipped: 1 });
     const failed = mesh.workflows.select(terms);
     expect(await failed.rerun({ dryRun: true })).toMatchObject({ done: 2, failed: 0 });
     expect(reasons(await failed.rerun({ perSecond: 1 }))).toMatch(
-      /^2 done\n. skipped the rerun of its parent or caller/,
+      /^2 done\n. skipped its parent or caller has failed too/,
     );
     expect(await chargesOf(['sent', 'called'])).toEqual([1, 1]);
   },
