@@ -134,7 +134,12 @@ export const figures: readonly Figure[] = [
   histogram('quorate.run.duration', 'How long they took from then on, including sleeps and retries'),
   endingAtZero(gauge('quorate.runs.open', '{run}', 'Runs that have not ended', ({ runs }) => runs?.open)),
   endingAtZero(
-    gauge('quorate.runs.waiting', '{run}', 'Runs that wait for a node or for their agent', ({ runs }) => runs?.waiting),
+    gauge(
+      'quorate.runs.waiting',
+      '{run}',
+      'Runs that are paused, or wait for a node or for their agent',
+      ({ runs }) => runs?.waiting,
+    ),
   ),
   endingAtZero(
     gauge('quorate.runs.queued', '{run}', 'Runs of this node that wait for a slot', ({ runs }) => runs?.queued),
