@@ -125,6 +125,8 @@ test('an erasure deletes the ended changes that name the user, and reports the o
   await mesh.agents.select('kind=payment').call('open');
   const ofBo = await mesh.agents.select('key=bo').call('charge');
   const open = await mesh.agents.select('key=ada,bo').call('charge', null, { perSecond: 0.1, wait: false });
-  expect((await mesh.access.erase('ada')).kept).toEqual([{ type: 'run', name: open.id, reason: 'open' }]);
+  expect((await mesh.access.erase('ada', { kinds: ['payment'] })).kept).toEqual([
+    { type: 'run', name: open.id, reason: 'open' },
+  ]);
   expect(await mesh.workflows.list({ workflow: 'quorate.bulk' })).toMatchObject([{ id: open.id }, { id: ofBo.id }]);
 });
