@@ -1,4 +1,5 @@
 /** Exports of the past, from the encrypted archives of real nodes. */
+import { spawnSync } from 'node:child_process';
 import { globSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
@@ -28,6 +29,7 @@ it('gives an earlier point of all homes, without the users who were erased since
     encryptionKey,
   });
   mkdirSync(path('tmp'));
+  vi.stubEnv('QUORATE_RUNTIME_DIR', path('run'));
   vi.stubEnv('TMPDIR', path('tmp'));
   const orders = office.agents.host(order);
   const note = crypto.getRandomValues(Buffer.alloc(50_000)).toString('hex');
@@ -76,10 +78,17 @@ it('gives an earlier point of all homes, without the users who were erased since
   const untouched = files();
   const command = ['agents', 'export', 'all', '--from', url, '--at', new Date(before).toISOString(), '--fields', 'id'];
   expect((await run(...command)).err).toContain('--encryption-key-file');
-  expect(await run(...command, '--encryption-key-file', path('key'))).toMatchObject({
-    out: '{"id":"order/1"}\n',
-    err: expect.stringContaining("MISSING: the home 'eu'"),
-    code: exitCodes.failure,
+  // Nothing but the export keeps this process alive.
+  const main = join(import.meta.dirname, '../../src/cli/main.ts');
+  expect(
+    spawnSync(process.execPath, [main, ...command, '--encryption-key-file', path('key')], {
+      encoding: 'utf8',
+      timeout: 60_000,
+    }),
+  ).toMatchObject({
+    stdout: '{"id":"order/1"}\n',
+    stderr: expect.stringContaining("MISSING: the home 'eu'"),
+    status: exitCodes.failure,
   });
   for await (const _ of exportArchive(url, { encryptionKey })) {
     expect(readdirSync(path('tmp'))).toHaveLength(1);

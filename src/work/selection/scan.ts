@@ -60,7 +60,7 @@ export class Pace {
     this.#unpaced = unpaced;
   }
 
-  async read<T>({ clock, client, load }: Pick<Store, 'clock' | 'client' | 'load'>, read: () => Promise<T>): Promise<T> {
+  async read<T>({ clock, client, load }: Store, read: () => Promise<T>): Promise<T> {
     const { answered } = client;
     // A single process answers at once, so without a timer nothing else would get a turn.
     if (this.#restMs !== undefined) await pause(clock, this.#restMs, this.#signal);

@@ -1,9 +1,12 @@
 import { setImmediate } from 'node:timers/promises';
+import fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import * as Y from 'yjs';
 import { type ExportedLine, type ExportOptions, exportData, importData, serveControl } from '../../../src/admin.ts';
 import { exitCodes } from '../../../src/cli/exit-codes.ts';
 import { runCli } from '../../../src/cli/program.ts';
+import { AgentReader } from '../../../src/features/transfer/export/agents.ts';
+import { exportPartsOf } from '../../../src/features/transfer/export/service.ts';
 import { httpHandler } from '../../../src/http.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
 import { CommandClient } from '../../../src/protocols/store/client/client.ts';
@@ -61,6 +64,20 @@ it('gives an agent with its lists, alarms and own documents, and neither wakes i
   }
 });
 
+it('documents follow their own agents, and come once', async () => {
+  const { mesh, orders } = await shop();
+  for (const key of 'ab') await orders.get(key).set({ cents: 1 });
+  for (const name of ['agenda', 'order/a/memo', 'order/b/memo']) await write(mesh, name, 'hi');
+  const namesOf = async (options: ExportOptions) =>
+    (await linesOf(mesh, options)).flatMap((line) => (line.type === 'document' ? line.name : idsIn([line])));
+  const owned = ['order/a', 'order/a/memo', 'order/b', 'order/b/memo'];
+  expect(await namesOf({ where: 'kind=order' })).toEqual(owned);
+  expect(await namesOf({})).toEqual([...owned, 'agenda']);
+  expect(await namesOf({ only: ['agents'] })).toEqual(['order/a', 'order/b']);
+  expect(await namesOf({ only: ['documents'] })).toEqual(['agenda', 'order/a/memo', 'order/b/memo']);
+  expect(await namesOf({ prefix: 'order/a/' })).toEqual(['order/a/memo']);
+});
+
 it('the printed lines carry everything to a new mesh, across the ends of pages', async () => {
   const { mesh, orders } = await shop();
   const odd = {
@@ -73,7 +90,7 @@ it('the printed lines carry everything to a new mesh, across the ends of pages',
   await orders.get('odd').set({ note: odd });
   await orders.get('patched').set({ note: 'p'.repeat(100_000) });
   await orders.get('patched').set({ cents: 1 });
-  await orders.get('long').write({ items: ['l'.repeat(1_100_000), 'end'] });
+  for (const item of ['l'.repeat(1_100_000), 'end']) await orders.get('long').write({ items: [item] });
   for (const name of 'abcdef') {
     await orders.get(name).set({ note: name.repeat(30_000) });
     await orders.get('odd').remind({ name, note: name.repeat(30_000) });
@@ -129,6 +146,35 @@ it.each([
     ).toBe(letters ?? '');
   },
 );
+
+it('state and list are of one moment, whatever is edited or deleted between their reads', async () => {
+  const { mesh, orders } = await shop();
+  const { client } = exportPartsOf(mesh).homes.root.store;
+  const reader = new AgentReader(client, { options: {}, withLists: true, finish: async (line) => line });
+  const edits = fc.array(fc.record({ deletes: fc.boolean(), drops: fc.nat(2), adds: fc.nat(2) }), { maxLength: 2 });
+  let list: string[] = [];
+  let written = 0;
+  const edit = async (keep: number, length: number): Promise<void> => {
+    // These are too large to come with the state.
+    const items = Array.from({ length }, () => `${written++}`.padEnd(25_000));
+    list = [...list.slice(0, keep), ...items];
+    await orders.get('1').write({ keep, items });
+  };
+  const property = fc.asyncProperty(edits, async (all) => {
+    for (const keep of [0, 1]) await edit(keep, 1);
+    const before = list;
+    const stored = (await Array.fromAsync(reader.stored(['order/1']))).flat();
+    for (const { deletes, drops, adds } of all) {
+      if (deletes) await mesh.agents.delete('order/1');
+      await edit(deletes ? 0 : Math.max(0, list.length - drops), adds);
+    }
+    const [line] = ofType(await Array.fromAsync(reader.lines(stored)), 'agent');
+    const expected = all.some(({ deletes, drops }) => deletes || drops > 0) ? list : before;
+    expect(line?.lists?.[0]?.items ?? []).toEqual(expected);
+    expect(line?.state ?? { cents: 0 }).toMatchObject({ cents: expected.length });
+  });
+  await fc.assert(property, { numRuns: 25 });
+});
 
 it('reads agents in batches, and no further than its reader', async () => {
   const { mesh, orders } = await shop();

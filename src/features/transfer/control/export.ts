@@ -1,4 +1,5 @@
 /** The operations `agents export` and `export`. Neither takes the location of an archive: only the command line does. */
+
 import * as v from 'valibot';
 import type { Need, Principal } from '../../../base/access/access.ts';
 import type { Where } from '../../../base/selection/conditions.ts';
@@ -8,14 +9,15 @@ import { notGranted } from '../../../control/access/guard.ts';
 import { checkColumns, columnOptions, pickFields } from '../../../control/columns.ts';
 import type { CommandGroup } from '../../../control/command-group.ts';
 import { argument, names, option, text } from '../../../control/field.ts';
+import { isInternal } from '../../../control/internal-names.ts';
 import { type OperationContext, operation } from '../../../control/operation.ts';
 import { needsOfAgents } from '../../../control/operations/selecting.ts';
 import * as replies from '../../../control/replies.ts';
 import { agentTerms, moment } from '../../../control/selector.ts';
 import type { Mesh } from '../../../node/mesh.ts';
 import { type ArchiveExportOptions, type DataType, dataTypes } from '../api/export.ts';
+import { onlySchema, withIds } from '../export/input.ts';
 import type { ExportLine } from '../format/lines.ts';
-import { onlySchema, withIds } from './export-input.ts';
 
 /** With `fields`, each agent comes as a row. */
 export type ExportReply = ExportLine | { readonly type: 'row'; readonly fields: Readonly<Record<string, unknown>> };
@@ -47,9 +49,10 @@ export async function* exportReplies(
   // A restore is much work, and shows what was deleted before the grant was given.
   if (client !== undefined && given.at !== undefined)
     throw notGranted("No grant allows an export of the past. Leave out 'at'.");
-  const { linesOfArchive, linesOfMesh } = await import('./export-data.ts');
+  const { linesOfArchive, linesOfMesh } = await import('../export/requests.ts');
   const options = { ...given, signal };
-  const mayRead = (type: DataType, name: string): boolean => client?.may(needOf(type, name)) ?? true;
+  const mayRead = (type: DataType, name: string): boolean =>
+    !isInternal(name) && (client?.may(needOf(type, name)) ?? true);
   const narrowing = { isTable: fields !== undefined, mayRead };
   const lines =
     typeof from === 'string' ? linesOfArchive(from, options, narrowing) : linesOfMesh(from, options, narrowing);

@@ -17,17 +17,29 @@ import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { type CommandClient, isReleased, parseReply, unwrap } from '../../../protocols/store/store.ts';
 import type { Call } from '../../../work/schedules/calls.ts';
 import type { ExportedAlarm, ExportLine, LineOf } from '../format/lines.ts';
-import { agentsPage, alarmsPage, maxAgents, type StoredAgent, type StoredAlarm } from '../validator/export-queries.ts';
+import {
+  agentsPage,
+  alarmsPage,
+  maxAgents,
+  type StoredAgent,
+  type StoredAlarm,
+  type StoredDocument,
+} from '../validator/export-queries.ts';
 import { inPortions, withoutUndefined } from './portions.ts';
+import { documentsOf, linesOfDocuments } from './shared-data.ts';
 import { missing, omitted } from './source.ts';
 
 type StoredList = StoredAgent['lists'][number];
-/** Completes the line of an agent, or resolves with undefined to leave the agent out. */
-type Finish = (line: LineOf<'agent'>) => Promise<LineOf<'agent'> | undefined>;
+/** Completes a line, or resolves with undefined to leave it out. */
+type Finish = <Line extends ExportLine>(line: Line) => Promise<Line | undefined>;
+type LoadingLine = Promise<LineOf<'agent'> | undefined>;
 
 /** The line of an agent has up to this many encoded bytes of its lists. */
 const maxListBytes = 1 << 20;
 const maxReadings = 10;
+
+const bytesOf = ({ save, lists }: StoredAgent, documents: readonly StoredDocument[]): number =>
+  documents.reduce((sum, { bytes }) => sum + bytes, sizeOf(save) + (lists.length > 0 ? maxListBytes : 0));
 
 /** Yields the lines of one agent, without its documents. There are none if it does not exist. */
 export async function* linesOfAgent(
@@ -42,6 +54,8 @@ export async function* linesOfAgent(
 interface Reading {
   readonly options: OrderingOptions;
   readonly withLists: boolean;
+  /** Chooses the documents that follow their agents. Default: none. */
+  readonly wantsDocument?: ((name: string) => boolean) | undefined;
   readonly finish: Finish;
 }
 
@@ -49,12 +63,14 @@ export class AgentReader {
   readonly #client: CommandClient;
   readonly #options: OrderingOptions;
   readonly #withLists: boolean;
+  readonly #wantsDocument: Reading['wantsDocument'];
   readonly #finish: Finish;
 
-  constructor(client: CommandClient, { options, withLists, finish }: Reading) {
+  constructor(client: CommandClient, { options, withLists, wantsDocument, finish }: Reading) {
     this.#client = client;
     this.#options = options;
     this.#withLists = withLists;
+    this.#wantsDocument = wantsDocument;
     this.#finish = finish;
   }
 
@@ -69,28 +85,44 @@ export class AgentReader {
   }
 
   async *lines(agents: readonly StoredAgent[]): AsyncGenerator<ExportLine, void> {
-    const bytesOf = ({ save, lists }: StoredAgent): number => sizeOf(save) + (lists.length > 0 ? maxListBytes : 0);
-    for (const portion of inPortions(agents, bytesOf)) {
-      const loading = portion.map((agent) => this.#lineOf(agent));
+    const listed = await Promise.all(
+      agents.map(async (agent) => ({ agent, documents: await this.#documentsOf(agent) })),
+    );
+    for (const portion of inPortions(listed, ({ agent, documents }) => bytesOf(agent, documents))) {
+      const loading = portion.map(({ agent, documents }) => {
+        const rest = linesOfDocuments(this.#client, documents, this.#options);
+        return { agent, line: this.#lineOf(agent), first: rest.next(), rest };
+      });
       // Each failure is met when its agent's turn comes.
-      for (const line of loading) ignorePromise(line);
-      for (const agent of portion) yield* this.#whole(agent, loading.shift());
+      ignorePromise(Promise.all(loading.flatMap(({ line, first }) => [line, first])));
+      for (const { agent, line, first, rest } of loading) {
+        const isExported = yield* this.#whole(agent, line);
+        if (!isExported) continue;
+        for (let page = await first; !page.done; page = await rest.next())
+          yield* (await Promise.all(page.value.map(this.#finish))).filter((one) => one !== undefined);
+      }
     }
   }
 
+  async #documentsOf({ id, hasDocuments }: StoredAgent): Promise<StoredDocument[]> {
+    const isWanted = this.#wantsDocument;
+    if (!hasDocuments || isWanted === undefined) return [];
+    return (await documentsOf(this.#client, id, this.#options)).filter(({ name }) => isWanted(name));
+  }
+
   /** A line that is followed by another of the same agent, before all its items have come, counts for nothing. */
-  async *#whole(first: StoredAgent, loading: ReturnType<Finish> | undefined): AsyncGenerator<ExportLine, void> {
+  async *#whole(first: StoredAgent, loading: LoadingLine): AsyncGenerator<ExportLine, boolean> {
     const { id } = first;
     let agent: StoredAgent | undefined = first;
     for (let readings = 0; readings < maxReadings && agent !== undefined; readings++) {
       try {
         const line = await (readings === 0 ? loading : this.#lineOf(agent));
-        if (line === undefined) return;
+        if (line === undefined) return false;
         yield line;
         for (const list of agent.lists.filter((_, at) => 'length' in (line.lists?.[at] ?? {})))
           for await (const { from, items } of this.#partsOf(id, list))
             yield { type: 'items', id, list: list.name, from, items };
-        return;
+        return true;
       } catch (error) {
         ignoring(isReleased)(error);
       }
@@ -101,9 +133,10 @@ export class AgentReader {
       : missing(
           `the agent '${id}', which changed during each of ${maxReadings} readings. Pause it, and export it again`,
         );
+    return false;
   }
 
-  async #lineOf(agent: StoredAgent): ReturnType<Finish> {
+  async #lineOf(agent: StoredAgent): LoadingLine {
     const { id, save, subject, input, revision } = agent;
     const { version, state, removed } = readVersioned((await loadState(this.#client, id, save, this.#options)).state);
     const line = withoutUndefined<LineOf<'agent'>>({

@@ -71,7 +71,7 @@ async function* matching(
 
 async function* kindsIn(homes: readonly SourceHome[]): AsyncGenerator<StoredKind, void> {
   for (const home of homes) {
-    for await (const { kinds } of home.store.client.pages({ kind: 'states.kinds' }, kindsSchema, ({ next }) => next)) {
+    for await (const { kinds } of home.client.pages({ kind: 'states.kinds' }, kindsSchema, ({ next }) => next)) {
       for (const [kind, , isIndexing, description] of kinds) {
         const shared = completeFields({ ...(description && decodeDescription(description)), kind }, defaultZone);
         yield { home, kind, shared, isIndexing };
@@ -85,7 +85,7 @@ async function* agentsOf(
   range: { readonly prefix: string; readonly ids?: readonly string[] },
   withStates: boolean,
 ): AsyncGenerator<Scanned & Record<string, unknown>, void> {
-  const { client } = home.store;
+  const { client } = home;
   const query = { kind: 'states.find', of: kind, clauses: [], limit: maxAgents, ...range };
   for await (const { agents } of client.pages(query, candidatesSchema, ({ next }) => next)) {
     const stored = storedFieldsOf(

@@ -63,7 +63,8 @@ export class ArchiveReader implements AsyncDisposable {
     const expected = new Set(widest === rootName ? [] : (running?.homes ?? groups.map(homeOf)));
     for (const name of archived.filter((one) => one === widest || isNeeded(one))) {
       const point = await this.#open(groups, name, at);
-      homes.push({ name, at: new Date(point.asOf), store: { client: clientOf(point), clock: realClock } });
+      // A point shares the processor by itself, at each query.
+      homes.push({ name, at: new Date(point.asOf), client: clientOf(point), inTurn: (read) => read() });
       omitted.push(...point.losses.map((loss) => missing(`changes in ${homesInWords([name])}: ${loss}`)));
       for (const other of point.otherHomes ?? []) expected.add(other);
     }
@@ -77,8 +78,7 @@ export class ArchiveReader implements AsyncDisposable {
     return {
       mesh: meshOf(groups[0] as FoundGroup),
       at: first.at,
-      present:
-        running?.present ?? (at === latest ? first.store.client : clientOf(await this.#open(groups, widest, latest))),
+      present: running?.present ?? (at === latest ? first.client : clientOf(await this.#open(groups, widest, latest))),
       omitted,
       homes: () => homes,
       select(conditions) {

@@ -5,14 +5,13 @@ import { withoutStop } from '../../../base/reporting/printable.ts';
 import type { Condition } from '../../../base/selection/conditions.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { isRetryable } from '../../../protocols/store/store.ts';
-import { Pace } from '../../../work/selection/scan.ts';
 import type { DataType } from '../api/export.ts';
 import { withoutErased } from '../erased.ts';
 import { type ExportLine, exportVersion } from '../format/lines.ts';
 import { idsPage } from '../validator/export-queries.ts';
 import { AgentReader } from './agents.ts';
 import { withoutUndefined } from './portions.ts';
-import { documentsOf, documentsUnder, entriesUnder, linesOfDocuments, numbersUnder } from './shared-data.ts';
+import { documentsUnder, entriesUnder, numbersUnder } from './shared-data.ts';
 import { missing, omitted, type Source, type SourceHome } from './source.ts';
 
 export interface Wanted {
@@ -42,7 +41,6 @@ export class Export {
   readonly #source: Source;
   readonly #wanted: Wanted;
   readonly #options: OrderingOptions;
-  readonly #pace: Pace;
   readonly #counts = { open: 0, conflicts: 0, unstored: 0, erased: 0 };
   /** Why each of these homes could not be read. */
   readonly #absent = new Map<string, string>();
@@ -51,7 +49,6 @@ export class Export {
     this.#source = source;
     this.#wanted = wanted;
     this.#options = options;
-    this.#pace = new Pace(options.signal);
   }
 
   async *lines(): Lines {
@@ -87,11 +84,14 @@ export class Export {
   }
 
   async *#allOf(home: SourceHome): Lines {
-    const { client } = home.store;
+    const { client } = home;
     const { only, prefix, mayRead } = this.#wanted;
     const options = this.#options;
+    const hasFollowed = (owner: string | undefined): boolean =>
+      owner !== undefined && only.includes('agents') && owner.startsWith(prefix) && mayRead('agents', owner);
     for (const type of only) {
-      const names = { prefix, isWanted: (name: string): boolean => mayRead(type, name) };
+      // The documents of an agent come directly after it, so that an import treats them as one.
+      const names = { prefix, isWanted: (name: string, owner?: string) => mayRead(type, name) && !hasFollowed(owner) };
       if (type === 'agents') {
         for await (const { ids } of client.pages({ kind: 'exports.ids', prefix }, idsPage, ({ next }) => next, options))
           yield* this.#agents(home, ids);
@@ -106,11 +106,12 @@ export class Export {
   }
 
   async *#agents(home: SourceHome, all: readonly string[]): Lines {
-    const { client } = home.store;
-    const { conditions, isTable, mayRead } = this.#wanted;
+    const { client } = home;
+    const { conditions, only, isTable, mayRead } = this.#wanted;
     const reader = new AgentReader(client, {
       options: this.#options,
       withLists: !isTable,
+      wantsDocument: only.includes('documents') && !isTable ? (name) => mayRead('documents', name) : undefined,
       finish: (line) => this.#finish(home, line),
     });
     const ids = all.filter((id) => mayRead('agents', id));
@@ -120,19 +121,13 @@ export class Export {
       this.#counts.open += agents.filter(({ hasOpenCalls }) => hasOpenCalls).length;
       this.#counts.conflicts += agents.filter(({ hasConflict }) => hasConflict).length;
       yield* reader.lines(agents);
-      if (conditions === undefined || isTable) continue;
-      const owners = agents.filter(({ hasDocuments }) => hasDocuments);
-      const owned = await Promise.all(owners.map(({ id }) => documentsOf(client, id, this.#options)));
-      const documents = owned.flat().filter(({ name }) => mayRead('documents', name));
-      if (documents.length > 0) yield* this.#finishAll(home, linesOfDocuments(client, documents, this.#options));
     }
     if (conditions !== undefined) this.#counts.unstored += unstored;
   }
 
-  /** Makes way for the node's calls between two pages. */
-  async *#paced<Page>({ store }: SourceHome, pages: AsyncIterator<Page>): AsyncGenerator<Page, void> {
+  async *#paced<Page>(home: SourceHome, pages: AsyncIterator<Page>): AsyncGenerator<Page, void> {
     for (;;) {
-      const { done, value } = await this.#pace.read(store, () => pages.next());
+      const { done, value } = await home.inTurn(() => pages.next());
       if (done) return;
       yield value;
     }

@@ -1,9 +1,10 @@
 /** A running mesh, as the source of an export. */
 
-import { maxSelected, whereOf } from '../../../base/selection/conditions.ts';
+import { maxSelected, valuesOf, whereOf } from '../../../base/selection/conditions.ts';
 import { groupsOf } from '../../../node/subjects/inventory.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import type { Home } from '../../../work/homes/homes.ts';
+import { Pace } from '../../../work/selection/scan.ts';
 import type { ExportParts } from './service.ts';
 import { omitted, type SelectedIds, type Source, type SourceHome } from './source.ts';
 
@@ -17,13 +18,26 @@ export function liveSource(parts: ExportParts, options: OrderingOptions): Source
   const { agents, homes, clock } = parts;
   // All lines get the time of the start, so that an import notices an erasure that came during the export.
   const at = new Date(clock.wallNow());
-  const sourceOf = ({ name, store }: Home): SourceHome => ({ name, store, at });
+  const pace = new Pace(options.signal);
+  const sourceOf = ({ name, store }: Home): SourceHome => ({
+    name,
+    at,
+    client: store.client,
+    inTurn: (read) => pace.read(store, read),
+  });
+  async function* named(ids: readonly string[]): AsyncGenerator<SelectedIds, void> {
+    const found = await Array.fromAsync(ids, (id) => homes.find(id, options));
+    for (const [home, some] of Map.groupBy(ids, (_, index) => found[index] as Home)) yield [sourceOf(home), some];
+  }
   return {
     mesh: parts.options.mesh,
     at,
     omitted: acrossLinks(parts),
     homes: () => homesOf(parts).map(sourceOf),
     async select(conditions, onAbsent) {
+      // A search would miss a supervised agent that has stopped, and a kind that has never had a host.
+      const ids = conditions.length === 1 ? valuesOf(conditions, 'id') : undefined;
+      if (ids !== undefined) return named([...new Set(ids.map(String))]);
       const selection = agents.select(whereOf(conditions));
       async function* from(start: string): AsyncGenerator<SelectedIds, void> {
         for (let after: string | undefined = start; after !== undefined; ) {

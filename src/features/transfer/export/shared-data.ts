@@ -1,8 +1,9 @@
 /** Turns the documents, maps, counters and sequences of one home into lines, a page at a time. */
-import * as Y from 'yjs';
+
 import { readUpdates } from '../../../agents/shared/documents/ordered-documents.ts';
 import { valueBytes } from '../../../base/encoding/value-reference.ts';
 import type { Value } from '../../../base/value.ts';
+import { wholeStateOf } from '../../../crdt/documents/whole-state.ts';
 import { MapReader } from '../../../protocols/coordination/primitives/atoms/map-reader.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import type { CommandClient } from '../../../protocols/store/store.ts';
@@ -12,7 +13,7 @@ import { inPortions } from './portions.ts';
 
 export interface Names {
   readonly prefix: string;
-  isWanted(name: string): boolean;
+  isWanted(name: string, owner?: string): boolean;
 }
 
 interface NamedPage {
@@ -45,7 +46,7 @@ export async function* documentsUnder(
   for await (const { items } of client.pages({ kind: 'exports.documents', prefix }, documentsPage, lastName, options))
     yield* linesOfDocuments(
       client,
-      items.filter(({ name }) => isWanted(name)),
+      items.filter(({ name, owner }) => isWanted(name, owner)),
       options,
     );
 }
@@ -61,22 +62,22 @@ export async function* linesOfDocuments(
   }
 }
 
-/** The updates pass through a `Y.Doc`, which drops the text that was deleted. Merging them would keep it. */
+/** Reads up to where the log ended at first, and begins again if a snapshot or a deletion has replaced that. */
 async function lineOfDocument(
   client: CommandClient,
   { name, owner, subject }: StoredDocument,
   options: OrderingOptions,
 ): Promise<LineOf<'document'> | undefined> {
-  let doc = new Y.Doc();
+  let all: Uint8Array[] = [];
   let position = 0;
   for (let end = 1; position < end; ) {
     const { after, through, last, updates } = await readUpdates(client, name, position, options);
-    if (after === 0) [doc, end] = [new Y.Doc(), last];
-    for (const update of updates) Y.applyUpdate(doc, update);
+    if (after === 0) [all, end] = [[], last];
+    all.push(...updates);
     position = through;
   }
   if (position === 0) return undefined;
-  return { type: 'document', id: owner, name, subject, update: Y.encodeStateAsUpdate(doc), revision: String(position) };
+  return { type: 'document', id: owner, name, subject, update: wholeStateOf(all), revision: String(position) };
 }
 
 export async function* entriesUnder(

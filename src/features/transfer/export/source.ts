@@ -1,14 +1,16 @@
 /** What an export reads: the homes of a running mesh, or those of a point in an archive. */
 
 import type { Condition } from '../../../base/selection/conditions.ts';
-import type { CommandClient, Store } from '../../../protocols/store/store.ts';
+import type { CommandClient } from '../../../protocols/store/store.ts';
 import type { LineOf } from '../format/lines.ts';
 
 export interface SourceHome {
   readonly name: string;
   /** The time whose data it has. */
   readonly at: Date;
-  readonly store: Pick<Store, 'client' | 'clock' | 'load'>;
+  readonly client: CommandClient;
+  /** Reads one page, when the node's other work has had its turn. */
+  inTurn<Page>(read: () => Promise<Page>): Promise<Page>;
 }
 
 export type SelectedIds = readonly [home: SourceHome, ids: readonly string[]];
