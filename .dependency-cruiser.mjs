@@ -62,7 +62,7 @@ const orders = {
     ['replication'],
   ],
   'work/workflows': [
-    ['worker', 'proxies'],
+    ['worker', 'proxies', 'chains'],
     ['flow'],
     ['waits'],
     ['handles'],
@@ -73,7 +73,7 @@ const orders = {
     ['journal', 'workflows.ts'],
     ['mesh-flow.ts'],
     ['agent-named.ts'],
-    ['agent-definition.ts', 'calls.ts', 'step.ts', 'patches.ts', 'hold-ups.ts'],
+    ['agent-definition.ts', 'calls.ts', 'chains.ts', 'step.ts', 'patches.ts', 'hold-ups.ts'],
   ],
   agents: [['teams'], ['durable', 'supervised'], ['shared'], ['api']],
   'agents/durable': [['definition', 'deploys', 'views'], ['sleep'], ['calls', 'search']],

@@ -412,7 +412,7 @@ export type {
   TopicSubscription,
 } from './work/streams/streams.ts';
 export type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './work/workflows/calls.ts';
-export type { ChainOptions, Chains, RunInTree, RunTree, RunTreeOptions } from './work/workflows/chains/chains.ts';
+export type { ChainOptions, Chains, RunInTree, RunTree, RunTreeOptions } from './work/workflows/chains.ts';
 export type {
   FlowVariable,
   MeshFlow,

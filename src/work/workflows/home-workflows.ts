@@ -19,7 +19,7 @@ import { type Home, type Homes, PerHome, widestOf } from '../homes/homes.ts';
 import { askEach, homesUnder, merged } from '../homes/listing.ts';
 import { selectRuns } from '../selection/select-runs.ts';
 import { readTree, stopEverywhere } from './chains/across-homes.ts';
-import type { ChainOptions, RunTree, RunTreeOptions } from './chains/chains.ts';
+import type { ChainOptions, RunTree, RunTreeOptions } from './chains.ts';
 import { isUnstorable } from './failures.ts';
 import type { Verb } from './flow/verb.ts';
 import { bulkId, bulkWorkflow } from './journal/commands.ts';

@@ -18,7 +18,7 @@ import {
   subjectField,
 } from '../../protocols/store/store.ts';
 import { acrossHomes } from '../homes/listing.ts';
-import type { Chains } from './chains/chains.ts';
+import type { Chains } from './chains.ts';
 import type { Verbs } from './flow/verb.ts';
 import { coreVerbs } from './flow/verbs/core-verbs.ts';
 import { cleanUp } from './handles/cleanup.ts';

@@ -16,7 +16,7 @@ import type { BulkReport, RunChanges } from '../bulk/changes.ts';
 import type { AcrossHomes } from '../homes/listing-options.ts';
 import type { RunFields, RunPageOptions, Selection } from '../selection/selection.ts';
 import type { Approval } from './calls.ts';
-import type { Chains } from './chains/chains.ts';
+import type { Chains } from './chains.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import type { StepsOptions, WorkflowStep } from './step.ts';
 

@@ -14,11 +14,11 @@ import { type Answer, maxValueBytes } from '../../../protocols/store/declare.ts'
 import { encodeInput, parseReply, type Sent } from '../../../protocols/store/store.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
 import { callOfSender } from '../../../work/schedules/ringing.ts';
-import { needsCount } from '../../../work/workflows/chains/limits.ts';
 import { notOwner, type RunEnd } from '../../../work/workflows/failures.ts';
 import type { Entry, Written } from '../../../work/workflows/journal/commands.ts';
 import { accepted } from '../../../work/workflows/journal/refusals.ts';
 import { foundSchema, type NextCall, queuedSchema, type WaitingCall } from '../../../work/workflows/journal/replies.ts';
+import { needsCount } from '../../../work/workflows/run/chain-limits.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import { traceReceiver } from '../../../work/workflows/run/spans.ts';
 import type { WaitKind } from '../../../work/workflows/wait-kind.ts';

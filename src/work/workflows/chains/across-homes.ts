@@ -9,11 +9,11 @@ import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { givenName, orderingOptions } from '../../../protocols/store/store.ts';
 import type { Home, Homes } from '../../homes/homes.ts';
 import { acrossHomes, askEach } from '../../homes/listing.ts';
+import type { ChainOptions, RunTree, RunTreeOptions } from '../chains.ts';
 import { noSuchRun } from '../handles/run-reader.ts';
 import { type ChainMember, chainPage } from '../journal/chain-queries.ts';
 import { accepted } from '../journal/refusals.ts';
 import type { WorkflowRun } from '../workflows.ts';
-import type { ChainOptions, RunTree, RunTreeOptions } from './chains.ts';
 import { arrange, type Wanted } from './tree.ts';
 
 /**

@@ -1,8 +1,8 @@
 /** Arranges the runs of a chain as a tree. Pure. */
 
+import type { RunInTree, RunTree } from '../chains.ts';
 import { failureIn } from '../failures.ts';
 import type { ChainMember } from '../journal/chain-queries.ts';
-import type { RunInTree, RunTree } from './chains.ts';
 
 export interface Wanted {
   /** This run is shown even if it is not among the oldest. */

@@ -1,6 +1,6 @@
 /**
  * The validators' side of chains (`base/chain.ts`). They store each run's place in its head, count runs, and cancel those
- * of a stopped chain. The host of a run compares its place with the limits (`chains/limits.ts`).
+ * of a stopped chain. The host of a run compares its place with the limits (`run/chain-limits.ts`).
  *
  * Only a chain that has `maxCalls` or was stopped has a row. Its key is a digest, because the id of a run may name a user
  * who is erased later.

@@ -12,7 +12,6 @@ import { HostLost } from '../../../base/forwarding.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { pause } from '../../../base/runtime/clock.ts';
-import { checkChain } from '../chains/limits.ts';
 import {
   decoded,
   encodeFailure,
@@ -28,6 +27,7 @@ import {
 import { type Entry, isLargeValue, type Written } from '../journal/commands.ts';
 import type { Head } from '../journal/replies.ts';
 import { Attempts } from './attempts.ts';
+import { checkChain } from './chain-limits.ts';
 import { Children } from './children.ts';
 import { ClientCode } from './client-control.ts';
 import { lossNote } from './core/crashes.ts';

@@ -8,10 +8,10 @@ import { forwarded } from '../../../base/forwarding.ts';
 import type { Semaphore } from '../../../base/runtime/semaphore.ts';
 import { heapLimitBytes } from '../../../base/runtimes.ts';
 import { givenName } from '../../../protocols/store/store.ts';
-import { chainOption } from '../chains/limits.ts';
 import { maxServed } from '../journal/commands.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
 import { type PatchList, patchList } from '../patches.ts';
+import { chainOption } from '../run/chain-limits.ts';
 import type { WorkflowOptions } from '../workflows.ts';
 
 export interface Definition {

@@ -1,6 +1,6 @@
 /** The public types of chains. A chain is a run with all that it has asked for, directly or through others. */
 
-import type { AcrossHomes } from '../../homes/listing-options.ts';
+import type { AcrossHomes } from '../homes/listing-options.ts';
 
 export interface Chains {
   /**

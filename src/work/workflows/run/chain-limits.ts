@@ -8,7 +8,7 @@ import { integer } from '../../../protocols/store/declare.ts';
 import { parseReply } from '../../../protocols/store/store.ts';
 import { accepted } from '../journal/refusals.ts';
 import type { Standing } from '../journal/replies.ts';
-import type { Tenure } from '../run/tenure.ts';
+import type { Tenure } from './tenure.ts';
 
 const limit = v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER));
 export const chainOption = v.optional(
