@@ -63,13 +63,13 @@ import {
   stopArguments,
 } from './arguments.ts';
 import { type DeletionParts, deleteAgent, deleteAgents } from './deletion.ts';
+import { AgentPauses } from './durable/agent-pauses.ts';
 import { invitedMethods } from './durable/calls/invited.ts';
 import { factsOf, hasMethod, kindOf } from './durable/definition/hosting.ts';
 import type { Deploys } from './durable/deploys/deploys.ts';
 import { DurableAgents, type DurableAgentsParts } from './durable/durable-agents.ts';
 import { keyedRef, keyedTarget, type RefParts, withId } from './durable/keyed-ref.ts';
 import type { AgentListings, LinkedAgents } from './durable/linked-agents.ts';
-import { AgentPauses } from './durable/pauses/agent-pauses.ts';
 import { selectAgents } from './durable/search/select-agents.ts';
 import type { SleepingKinds } from './durable/sleep/kinds.ts';
 import { isClaimOfWake } from './durable/sleep/requests.ts';

@@ -17,11 +17,11 @@ import { type LoadBulkChanges, noBulkChanges, runChanges } from '../bulk/methods
 import { Homed } from '../homes/homed.ts';
 import { type Home, type Homes, PerHome, widestOf } from '../homes/homes.ts';
 import { askEach, homesUnder, merged } from '../homes/listing.ts';
-import { selectRuns } from '../selection/select-runs.ts';
 import { readTree, stopEverywhere } from './chains/across-homes.ts';
 import type { ChainOptions, RunTree, RunTreeOptions } from './chains.ts';
 import { isUnstorable } from './failures.ts';
 import type { Verb } from './flow/verb.ts';
+import { selectRuns } from './handles/select-runs.ts';
 import { bulkId, bulkWorkflow } from './journal/commands.ts';
 import { standInWorkflow } from './journal/stand-in-commands.ts';
 import type { MeshFlow } from './mesh-flow.ts';

@@ -1,1 +1,1 @@
-export { selectRuns as selectAgents } from '../../../work/selection/select-runs.ts';
+export { selectRuns as selectAgents } from '../../../work/workflows/handles/select-runs.ts';

@@ -1,27 +1,27 @@
 /** `agents.pause`, `unpause` and `paused`. The journal enforces a pause (`work/workflows/journal/pauses`). */
 
 import * as v from 'valibot';
-import { homesInWords } from '../../../base/absent-homes.ts';
-import { unlogged } from '../../../base/access/attribution.ts';
-import { ignoring } from '../../../base/catching.ts';
-import { checkCall, invalid, text } from '../../../base/checks/arguments.ts';
-import { attributionOptions } from '../../../base/checks/attribution.ts';
-import { didYouMean } from '../../../base/checks/known-names.ts';
-import { isQuorateError, QuorateError } from '../../../base/errors.ts';
-import type { AgentId } from '../../../base/value.ts';
-import type { OrderingOptions } from '../../../protocols/store/options.ts';
-import { orderingOptions, parseReply, unwrap } from '../../../protocols/store/store.ts';
-import { acrossLink } from '../../../work/homes/across-link.ts';
-import { type Home, widestOf } from '../../../work/homes/homes.ts';
-import { merged } from '../../../work/homes/listing.ts';
-import type { AcrossHomes } from '../../../work/homes/listing-options.ts';
-import { kindAbove } from '../../../work/host-lists.ts';
-import type { OperationsLog } from '../../../work/operations-log/operations-log.ts';
-import { pausesIn, readPause, unpauseCommand } from '../../../work/workflows/handles/pauses.ts';
-import { changeSchema, type StoredPause, sortOf } from '../../../work/workflows/journal/pauses/requests.ts';
-import type { AgentPause, PauseOptions, PauseOutcome, PauseTarget } from '../../api/pauses.ts';
-import type { DurableAgents, DurableAgentsParts } from '../durable-agents.ts';
-import { copyPause } from './copies.ts';
+import { homesInWords } from '../../base/absent-homes.ts';
+import { unlogged } from '../../base/access/attribution.ts';
+import { ignoring } from '../../base/catching.ts';
+import { checkCall, invalid, text } from '../../base/checks/arguments.ts';
+import { attributionOptions } from '../../base/checks/attribution.ts';
+import { didYouMean } from '../../base/checks/known-names.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { OrderingOptions } from '../../protocols/store/options.ts';
+import { orderingOptions, parseReply, unwrap } from '../../protocols/store/store.ts';
+import { acrossLink } from '../../work/homes/across-link.ts';
+import { type Home, widestOf } from '../../work/homes/homes.ts';
+import { merged } from '../../work/homes/listing.ts';
+import type { AcrossHomes } from '../../work/homes/listing-options.ts';
+import { kindAbove } from '../../work/host-lists.ts';
+import type { OperationsLog } from '../../work/operations-log/operations-log.ts';
+import { pausesIn, readPause, unpauseCommand } from '../../work/workflows/handles/pauses.ts';
+import { changeSchema, type StoredPause, sortOf } from '../../work/workflows/journal/pauses/requests.ts';
+import type { AgentPause, PauseOptions, PauseOutcome, PauseTarget } from '../api/pauses.ts';
+import type { DurableAgents, DurableAgentsParts } from './durable-agents.ts';
+import { copyPause } from './pauses/copies.ts';
 
 interface Parts extends Pick<DurableAgentsParts, 'homes' | 'policies' | 'entries'> {
   readonly durable: Pick<DurableAgents, 'kinds' | 'countByKind'>;

@@ -1,5 +1,5 @@
 /** Selections are for operators, so a page leaves their code out. */
-import { QuorateError } from '../../../base/errors.ts';
+import { QuorateError } from '../../../../base/errors.ts';
 
 export function selectRuns(): never {
   throw new QuorateError(

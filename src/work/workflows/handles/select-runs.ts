@@ -1,9 +1,9 @@
 /** Implements `workflows.select`. The validators of each home filter their runs, and this node merges them by date. */
 
 import * as v from 'valibot';
-import { errorGroupOf } from '../../base/reporting/error-group.ts';
-import { hiddenWorkflow, nameOfWorkflow, storedRunId } from '../../base/reporting/run-names.ts';
-import type { Where } from '../../base/selection/conditions.ts';
+import { errorGroupOf } from '../../../base/reporting/error-group.ts';
+import { hiddenWorkflow, nameOfWorkflow, storedRunId } from '../../../base/reporting/run-names.ts';
+import type { Where } from '../../../base/selection/conditions.ts';
 import {
   type Condition,
   checkExcluded,
@@ -12,22 +12,22 @@ import {
   excludedOf,
   homeTest,
   valuesOf,
-} from '../../base/selection/conditions.ts';
-import { fieldTest, type Path } from '../../base/selection/criteria.ts';
-import { ofRuns } from '../../base/selection/vocabularies.ts';
-import { explainThrown, type Thrown } from '../../base/thrown.ts';
-import type { Value } from '../../base/value.ts';
-import { decodedAs } from '../../protocols/store/declare.ts';
-import { parseReply, unwrap } from '../../protocols/store/store.ts';
-import { type Home, type Homes, widestOf } from '../homes/homes.ts';
-import { askEach, distinct, homesUnder, merged, reportAbsent } from '../homes/listing.ts';
-import type { RunReader } from '../workflows/handles/run-reader.ts';
-import { headSchema } from '../workflows/journal/replies.ts';
-import { namesSchema, selectedSchema } from '../workflows/journal/selection/queries.ts';
-import type { SelectedRun } from '../workflows/workflows.ts';
+} from '../../../base/selection/conditions.ts';
+import { fieldTest, type Path } from '../../../base/selection/criteria.ts';
+import { ofRuns } from '../../../base/selection/vocabularies.ts';
+import { explainThrown, type Thrown } from '../../../base/thrown.ts';
+import type { Value } from '../../../base/value.ts';
+import { decodedAs } from '../../../protocols/store/declare.ts';
+import { parseReply, unwrap } from '../../../protocols/store/store.ts';
+import { type Home, type Homes, widestOf } from '../../homes/homes.ts';
+import { askEach, distinct, homesUnder, merged, reportAbsent } from '../../homes/listing.ts';
+import { type Pace, type Resumed, type Scanner, type ScanStep, selectionOf } from '../../selection/scan.ts';
+import type { RunPageOptions, ScanOptions, Selection } from '../../selection/selection.ts';
+import { headSchema } from '../journal/replies.ts';
+import { namesSchema, selectedSchema } from '../journal/selection/queries.ts';
+import type { SelectedRun } from '../workflows.ts';
 import { type Range, readCursor, writeCursor } from './run-cursor.ts';
-import { type Pace, type Resumed, type Scanner, type ScanStep, selectionOf } from './scan.ts';
-import type { RunPageOptions, ScanOptions, Selection } from './selection.ts';
+import type { RunReader } from './run-reader.ts';
 
 export interface RunScanParts {
   readonly homes: Homes;

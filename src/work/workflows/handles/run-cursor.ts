@@ -4,9 +4,9 @@
  */
 
 import * as v from 'valibot';
-import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
-import { QuorateError } from '../../base/errors.ts';
-import { whole } from '../../protocols/store/declare.ts';
+import { decodeValue, encodeValue } from '../../../base/encoding/codec.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import { whole } from '../../../protocols/store/declare.ts';
 
 /** Neither bound belongs to the range. */
 export type Range = readonly [above: number, below: number];
