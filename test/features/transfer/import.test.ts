@@ -27,6 +27,7 @@ it.each(seeds(3))('brings all data into a new mesh without hosts, seed %i', asyn
     await from.agents.get(cart, `k${at % 7}`).add(value);
     await from.coordination.map('notes').set(`k${at}`, [value]);
   }
+  await from.agents.get(cart, 'k0').add({ cleared: undefined, gaps: [undefined, new Map([[1, undefined]])] });
   for (const value of long) await from.agents.get(cart, 'long').add(value);
   await from.agents.get(cart, 'k1').remind(1e9);
   await from.coordination.counter('sold').add(-seed);
@@ -37,7 +38,7 @@ it.each(seeds(3))('brings all data into a new mesh without hosts, seed %i', asyn
   const dataOf = async (mesh: Mesh) =>
     (await exported(mesh))
       .filter((line) => 'revision' in line)
-      .map((line) => ({ ...line, at: 0, savedAt: 0, revision: 0 }));
+      .map((line) => ({ ...line, at: 0, savedAt: 0, revision: 0, undefinedAt: 0 }));
 
   expect(await importData(to, lines, { dryRun: true })).toMatchObject({ created: 41, problems: [] });
   expect(await dataOf(to)).toEqual([]);
@@ -168,6 +169,8 @@ it.each([
   await mesh.agents.delete(own.id);
   expect(await importData(mesh, [...after, ...before])).toMatchObject({ erased: 3, created: 1, failed: 0 });
   expect((await own.read()).added).toEqual(['back']);
+  const namesakes = [{ ...cartLine(`${user}/1`, []), subject: 'bo' }, cartLine(`${user}/2`, [])];
+  expect(await importData(mesh, namesakes)).toMatchObject({ created: 1, problems: [{ line: 2, reason: 'erased' }] });
 });
 
 it('writes into the home of each name, once the kind has a home', async () => {

@@ -25,7 +25,7 @@ export interface ImportReport {
   readonly repeated: number;
   /** They belong to users who were erased after the export, and are left out. */
   readonly erased: number;
-  /** The number of problems. The import is complete if this is 0. */
+  /** The number of problems other than `erased`. The import is complete if this is 0. */
   readonly failed: number;
   /** The imported alarms whose time has passed. Each rings once, at once. */
   readonly overdueAlarms: number;
@@ -44,7 +44,8 @@ export interface ImportProblem {
    * - `changed`: the mesh has newer data, which `force` replaces.
    * - `busy`: the agent is at work.
    * - `refused`: a grant or a limit is in the way, or the home does not answer.
+   * - `erased`: it is named after an erased user.
    */
-  readonly reason: 'invalid' | 'incomplete' | 'changed' | 'busy' | 'refused';
+  readonly reason: 'invalid' | 'incomplete' | 'changed' | 'busy' | 'refused' | 'erased';
   readonly message: string;
 }

@@ -5,6 +5,7 @@ import { jsonFault } from '../../../control/json-faults.ts';
 import { isFields, readValue } from '../../../control/json-form.ts';
 import type { ImportOptions, ImportProblem, ImportReport } from '../api/import.ts';
 import { lineSchema } from '../format/lines.ts';
+import { restoreUndefined } from '../format/undefined.ts';
 import { type Group, Grouping, linesIn, type Numbered } from '../import/grouping.ts';
 import { failure, sumOf } from '../import/report.ts';
 import { type NumberedText, ObjectSplitter } from '../import/splitter.ts';
@@ -86,7 +87,9 @@ function parse({ number, text }: NumberedText): Numbered | ImportProblem | undef
   if (!isFields(value)) return invalid("It is not a JSON object, as 'quorate export' writes them.");
   if (value['type'] === 'heartbeat' || value['type'] === 'end') return undefined;
   const parsed = v.safeParse(lineSchema, value['type'] === 'item' ? value['item'] : value, { abortEarly: true });
-  return parsed.success ? { number, text, line: parsed.output } : invalid(describe(parsed.issues[0]));
+  if (!parsed.success) return invalid(describe(parsed.issues[0]));
+  restoreUndefined(parsed.output);
+  return { number, text, line: parsed.output };
 }
 
 function describe(issue: v.GenericIssue): string {

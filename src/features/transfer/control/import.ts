@@ -16,7 +16,7 @@ const lines: Kind<readonly (string | object)[]> = { schema: v.array(v.any(), 'mu
 const problem = v.object({
   line: replies.whole,
   name: v.optional(replies.text),
-  reason: v.picklist(['invalid', 'incomplete', 'changed', 'busy', 'refused']),
+  reason: v.picklist(['invalid', 'incomplete', 'changed', 'busy', 'refused', 'erased']),
   message: replies.text,
 });
 const report = v.object({ ...v.entriesFromList(counts, replies.whole), problems: replies.list(problem) });

@@ -14,6 +14,7 @@ import { type Homes, servedBy, widestOf } from '../../../work/homes/homes.ts';
 import { kindAbove } from '../../../work/host-lists.ts';
 import { type ArchiveExportOptions, dataTypes, type ExportOptions } from '../api/export.ts';
 import type { ExportLine } from '../format/lines.ts';
+import { withUndefinedListed } from '../format/undefined.ts';
 import { ArchiveReader } from './archived-source.ts';
 import { Export, type Wanted } from './export.ts';
 import { onlySchema, withIds } from './input.ts';
@@ -47,7 +48,8 @@ export async function* linesOfMesh(
   const { homes, options, clock } = parts;
   const wanted = wantedOf(given, narrowing, clock.wallNow());
   const at = timeOf(given, clock.wallNow());
-  if (at === undefined) return yield* new Export(liveSource(parts, { signal }), wanted, { signal }).lines();
+  if (at === undefined)
+    return yield* withUndefinedListed(new Export(liveSource(parts, { signal }), wanted, { signal }).lines());
   const urls = [options.homeArchive, options.archive].flatMap((archive) => archive?.url ?? []);
   if (urls.length === 0) {
     const message =
@@ -69,7 +71,7 @@ export async function* linesOfMesh(
       omitted: acrossLinks(parts),
     },
   });
-  yield* new Export(await reader.source(), wanted, { signal }).lines();
+  yield* withUndefinedListed(new Export(await reader.source(), wanted, { signal }).lines());
 }
 
 export async function* linesOfArchive(
@@ -89,7 +91,7 @@ export async function* linesOfArchive(
     signal,
     isNeeded: homeTest(wanted.conditions ?? []),
   });
-  yield* new Export(await reader.source(), wanted, { signal }).lines();
+  yield* withUndefinedListed(new Export(await reader.source(), wanted, { signal }).lines());
 }
 
 function wantedOf({ where, only, prefix }: ExportOptions, narrowing: Narrowing, now: number): Wanted {

@@ -19,6 +19,11 @@ const items = v.array(value, 'must be a list');
 /** The user who pays for the data. */
 const subject = v.optional(name);
 
+/** See `undefined.ts`. */
+const undefinedAt = v.optional(
+  v.array(v.pipe(v.array(v.union([text, count])), v.minLength(2, 'must lead into a value'))),
+);
+
 const provenance = {
   /** The home that had the data, unless that is the root. */
   home: v.optional(name),
@@ -64,6 +69,7 @@ const agent = v.strictObject({
   input: v.optional(value),
   lists: v.optional(v.array(list)),
   alarms: v.optional(v.array(alarm)),
+  undefinedAt,
   ...provenance,
 });
 
@@ -76,7 +82,7 @@ export const lineSchema = v.variant(
     v.object({ type: v.literal('export'), ...mark }),
     agent,
     /** `from` is the index of the first of these items. */
-    v.strictObject({ type: v.literal('items'), id: name, list: name, from: count, items }),
+    v.strictObject({ type: v.literal('items'), id: name, list: name, from: count, items, undefinedAt }),
     /** `id` is the agent that owns the document. `update` is its whole content, as a Yjs update. */
     v.strictObject({
       type: v.literal('document'),
@@ -92,6 +98,7 @@ export const lineSchema = v.variant(
       key: text,
       subject,
       value: v.optional(value),
+      undefinedAt,
       ...provenance,
     }),
     v.strictObject({ type: v.literal('counter'), name, subject, value: integer, ...provenance }),

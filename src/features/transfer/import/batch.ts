@@ -50,6 +50,12 @@ const supervised: Obstacle = {
   message: "The mesh keeps this agent running. End it with 'quorate agents stop', import it, and start it again.",
 };
 
+function leftOut({ number, line }: Numbered<DataLine>): Partial<ImportReport> {
+  const message =
+    "It is named after a user who was erased since, and is left out. If it is not theirs, set its 'at' to now.";
+  return { erased: 1, problems: [{ line: number, name: nameOf(line), reason: 'erased', message }] };
+}
+
 export class ImportBatch {
   readonly #destination: Destination;
   readonly #options: BatchOptions;
@@ -79,7 +85,9 @@ export class ImportBatch {
     for (const { line, ...document } of documents) {
       // If the agent has gone on since this import, then its documents must not go back either.
       const revision = line.revision ?? (result.repeated ? '' : undefined);
-      yield result.erased ? result : this.#import({ ...document, line: { ...line, revision } }, []);
+      yield result.erased
+        ? leftOut({ ...document, line })
+        : this.#import({ ...document, line: { ...line, revision } }, []);
     }
   }
 
@@ -89,11 +97,12 @@ export class ImportBatch {
     try {
       admit(given.line);
       const line = await this.#destination.withoutErased(given.line, this.#wait);
-      if (line === undefined) return { erased: 1 };
+      if (line === undefined) return leftOut(given);
       const store = await this.#destination.storeOf(line, dryRun ? 'find' : 'settle', this.#wait);
       const content = await contentOf(line, parts, store);
       const outcome = await store.client.retry(() => this.#decide(line, content, store), this.#wait);
       if (typeof outcome !== 'string') return failed(outcome);
+      if (outcome === 'erased') return leftOut(given);
       const isWritten = outcome === 'created' || outcome === 'replaced';
       return { [outcome]: 1, overdueAlarms: isWritten ? overdueIn(line, store.clock.wallNow()) : 0 };
     } catch (error) {
@@ -109,8 +118,7 @@ export class ImportBatch {
     const place = placeOf(content);
     if (place.owner !== undefined && this.#destination.isSupervised(place.owner)) return supervised;
     const { revision, action, imported } = await look(store, place, this.#wait);
-    if (await isStored(content, { at: line.at, revision }, store, this.#wait).catch(ignoring(isReleased)))
-      return 'unchanged';
+    if (await isStored(content, revision, store, this.#wait).catch(ignoring(isReleased))) return 'unchanged';
     if (!force && content.type === 'agent' && content.digest === imported?.[1]) return 'repeated';
     const expected = force || line.type === 'sequence' ? undefined : line.revision;
     if (revision !== undefined && revision !== (expected ?? revision)) return changed;

@@ -1,4 +1,5 @@
 /** Turns a line into what the validators store, and compares that with what they have. */
+import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
 import * as Y from 'yjs';
 import { updatesPage } from '../../../agents/shared/documents/commands.ts';
@@ -11,7 +12,7 @@ import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { decodeStored, parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
 import { linesOfAgent } from '../export/agents.ts';
 import type { LineOf } from '../format/lines.ts';
-import type { Content } from '../validator/import-commands.ts';
+import type { AgentContent, Content } from '../validator/import-commands.ts';
 import { contentOfAgent } from './agents.ts';
 import type { DataLine } from './grouping.ts';
 
@@ -41,10 +42,19 @@ function checkDocument({ id, name, update }: LineOf<'document'>, { onError }: St
   throw new QuorateError('INVALID_ARGUMENT', `Its update is not a whole Yjs document: ${why}. Export it again.`);
 }
 
-/** Resolves with true if writing this would change nothing. `at` is that of its line. */
+/** Tools reorder the fields of objects, so agents are compared by their values, and not by their bytes. */
+const valuesOf = ({ of, state, input, lists, alarms }: AgentContent) => ({
+  of,
+  state: state && decodeStored(state),
+  input: input && decodeStored(input),
+  lists: lists.map(([name, , , items]) => [name, decodeStored(items)]),
+  alarms: alarms.map((alarm) => ({ ...alarm, input: decodeStored(alarm.input) })),
+});
+
+/** Resolves with true if writing this would change nothing. `revision` is the present one. */
 export async function isStored(
   content: Content,
-  { at, revision }: { readonly at: Date | undefined; readonly revision: string | undefined },
+  revision: string | undefined,
   { client, clock }: Store,
   options: OrderingOptions,
 ): Promise<boolean> {
@@ -54,12 +64,14 @@ export async function isStored(
     const [line] = lines;
     const parts = lines.filter((one) => one.type === 'items');
     if (line?.type !== 'agent' || parts.length < lines.length - 1) return false;
-    return (await contentOfAgent({ ...line, at }, parts, clock.wallNow())).digest === content.digest;
+    return isDeepStrictEqual(valuesOf(await contentOfAgent(line, parts, clock.wallNow())), valuesOf(content));
   }
   if (content.type === 'entry') {
     const answer = await client.query({ kind: 'map.get', name, key: content.key }, options);
     const [stored] = parseReply(v.optional(storedSchema), unwrap(answer)) ?? [];
-    return stored !== undefined && Buffer.compare(await client.load(stored, options), content.value) === 0;
+    return (
+      stored !== undefined && isDeepStrictEqual(await client.loadValue(stored, options), decodeStored(content.value))
+    );
   }
   if (content.type === 'document') {
     const wanted = new Y.Doc();

@@ -70,10 +70,13 @@ export class ImportsReducer implements RowReducer<Command, Query> {
 }
 
 function erasureOf(rows: RowReader, { path, subject }: Checked, at: number): Erased {
-  if (isNamedAfterErased(rows, path, at)) return 'own';
+  // Names can match by chance, as `order/7` does the user `7`. No erasure deletes what another user pays for.
+  const user = userIn(subject);
+  const isOfAnother = user !== undefined && !isErasedSince(rows, user, at);
+  if (!isOfAnother && isNamedAfterErased(rows, path, at)) return 'own';
   if (subject === undefined || !isErasedSince(rows, subject, at)) return undefined;
   // The data of a peer's user is named after that user, and not after the whole subject.
-  return isNamedAfter(path, userIn(subject) ?? subject) ? 'own' : 'shared';
+  return isNamedAfter(path, user ?? subject) ? 'own' : 'shared';
 }
 
 const look = (rows: RowReader, place: Place): Present => ({
