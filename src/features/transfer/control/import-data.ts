@@ -8,8 +8,6 @@ import { demand, notGranted } from '../../../control/access/guard.ts';
 import { isInternal } from '../../../control/internal-names.ts';
 import { writeWithHints } from '../../../control/json-form.ts';
 import type { Mesh } from '../../../node/mesh.ts';
-import { maxNameLength } from '../../../protocols/store/declare.ts';
-import { signalArguments } from '../../../protocols/store/store.ts';
 import type { ImportOptions, ImportReport } from '../api/import.ts';
 import { type BatchOptions, ImportBatch } from '../import/batch.ts';
 import { Destination } from '../import/destination.ts';
@@ -25,7 +23,7 @@ const importArguments = v.object({
   waitMs: v.optional(wholeFrom(0, 86_400_000)),
   onProblem: v.optional(v.function('must be a function')),
   ...attributionOptions,
-  ...signalArguments.entries,
+  signal: v.optional(v.instance(AbortSignal, 'must be an AbortSignal')),
 });
 
 /**
@@ -56,7 +54,7 @@ export function importFor(
   options: ImportOptions,
   { client, log }: Importer,
 ): Promise<ImportReport> {
-  const { by, reason, signal } = options;
+  const { by, reason } = options;
   const batchOptions: BatchOptions = {
     ...options,
     admit: (line) => admit(line, client),
@@ -67,7 +65,7 @@ export function importFor(
     ...options,
     async send(groups) {
       const destination = new Destination(mesh);
-      await destination.requireReady({ signal });
+      await destination.requireReady({ signal: options.signal });
       return new ImportBatch(destination, batchOptions).run(groups);
     },
   });
@@ -87,10 +85,6 @@ function admit(line: DataLine, client: Principal | undefined): void {
     if (client !== undefined) demand(client, need);
     if (isInternal(need.name))
       throw new QuorateError('NOT_PERMITTED', "This name is the mesh's own, and cannot be imported. Remove the line.");
-  }
-  for (const [field, value] of Object.entries(line)) {
-    if (!['state', 'input', 'value'].includes(field) && typeof value === 'string' && value.length > maxNameLength)
-      throw new QuorateError('INVALID_ARGUMENT', `The field '${field}' has over ${maxNameLength} characters.`);
   }
 }
 

@@ -14,7 +14,7 @@ import {
   type Written,
   writtenSchema,
 } from '../validator/import-commands.ts';
-import { contentOf, isStored } from './content.ts';
+import { checkNames, contentOf, isStored } from './content.ts';
 import { type Destination, look } from './destination.ts';
 import { type DataLine, type Group, type Numbered, nameOf } from './grouping.ts';
 import { failure, sumOf } from './report.ts';
@@ -96,6 +96,7 @@ export class ImportBatch {
     const failed = (obstacle: Obstacle) => failure({ line: given.number, name: nameOf(given.line), ...obstacle });
     try {
       admit(given.line);
+      checkNames(given.line);
       const line = await this.#destination.withoutErased(given.line, this.#wait);
       if (line === undefined) return leftOut(given);
       const store = await this.#destination.storeOf(line, dryRun ? 'find' : 'settle', this.#wait);

@@ -1,13 +1,12 @@
 /** Turns a line into what the validators store, and compares that with what they have. */
 import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
-import * as Y from 'yjs';
 import { updatesPage } from '../../../agents/shared/documents/commands.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import { GuardedDocument } from '../../../crdt/documents/guarded-document.ts';
-import { defaultMaxBytes } from '../../../crdt/documents/limits.ts';
+import { faultOfWholeState, wholeStateOf } from '../../../crdt/documents/whole-state.ts';
 import { storedSchema } from '../../../protocols/coordination/primitives/atoms/map-reducer.ts';
+import { maxNameLength } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { decodeStored, parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
 import { linesOfAgent } from '../export/agents.ts';
@@ -15,6 +14,14 @@ import type { LineOf } from '../format/lines.ts';
 import type { AgentContent, Content } from '../validator/import-commands.ts';
 import { contentOfAgent } from './agents.ts';
 import type { DataLine } from './grouping.ts';
+
+/** Throws `INVALID_ARGUMENT` for a name that the validators would only call malformed. */
+export function checkNames(line: DataLine): void {
+  for (const [field, value] of Object.entries(line)) {
+    if (!['state', 'input', 'value'].includes(field) && typeof value === 'string' && value.length > maxNameLength)
+      throw new QuorateError('INVALID_ARGUMENT', `The field '${field}' has over ${maxNameLength} characters.`);
+  }
+}
 
 /** Rejects with `INVALID_ARGUMENT`, or with an error of encoding. */
 export async function contentOf(line: DataLine, parts: readonly LineOf<'items'>[], store: Store): Promise<Content> {
@@ -35,10 +42,8 @@ export async function contentOf(line: DataLine, parts: readonly LineOf<'items'>[
 function checkDocument({ id, name, update }: LineOf<'document'>, { onError }: Store): void {
   if (id !== undefined && !`${name}/`.startsWith(`${id}/`))
     throw new QuorateError('INVALID_ARGUMENT', `Its name does not begin with its id '${id}'. Change both or neither.`);
-  const trial = new GuardedDocument(new Y.Doc(), defaultMaxBytes, (error) => onError(error, 'importing a document'));
-  const outcome = trial.apply(update, undefined);
-  if (outcome.status === 'applied') return;
-  const why = outcome.status === 'waiting' ? 'it builds on changes that it lacks' : outcome.reason;
+  const why = faultOfWholeState(update, (error) => onError(error, 'importing a document'));
+  if (why === undefined) return;
   throw new QuorateError('INVALID_ARGUMENT', `Its update is not a whole Yjs document: ${why}. Export it again.`);
 }
 
@@ -74,9 +79,8 @@ export async function isStored(
     );
   }
   if (content.type === 'document') {
-    const wanted = new Y.Doc();
-    Y.applyUpdate(wanted, decodeStored<Uint8Array>(content.update));
-    const present = new Y.Doc();
+    const wanted = wholeStateOf([decodeStored<Uint8Array>(content.update)]);
+    const present: Uint8Array[] = [];
     const query = { kind: 'documents.read', name, after: 0 };
     const pages = client.pages(
       query,
@@ -85,8 +89,8 @@ export async function isStored(
       options,
     );
     for await (const { updates } of pages)
-      for (const stored of updates) Y.applyUpdate(present, await client.loadValue<Uint8Array>(stored, options));
-    return Buffer.compare(Y.encodeStateAsUpdate(present), Y.encodeStateAsUpdate(wanted)) === 0;
+      for (const stored of updates) present.push(await client.loadValue<Uint8Array>(stored, options));
+    return Buffer.compare(wholeStateOf(present), wanted) === 0;
   }
   // The revision of a number is that number, and a sequence never goes back.
   return content.type === 'sequence' ? Number(revision ?? 0) >= content.value : Number(revision) === content.value;
