@@ -30,10 +30,11 @@ export async function setFlags(
   const options = { by: order.by, reason: order.reason, ...(signal && { signal }) };
   let groups: BulkGroup[] = [];
   const notes = new Set<string>();
+  const absent = new Set<string>();
   if (pauses) await checkKinds(context);
   for (const target of targets) {
     const result = isDry
-      ? { hasChanged: pauses !== (await isPaused(context, target)), notes: [] }
+      ? { hasChanged: pauses !== (await isPaused(context, target)), notes: [], absent: [] }
       : await agents[pauses ? 'pause' : 'unpause'](target, options);
     // A kind that is gone may still have a pause to lift.
     if (!pauses && !result.hasChanged && 'kind' in target) await checkKinds(context, [target.kind]);
@@ -41,6 +42,7 @@ export async function setFlags(
     const outcome = result.hasChanged ? changed : skipped(pauses ? 'it is paused already' : 'it is not paused');
     groups = counting(groups, 'kind' in target ? target.kind : target.id, outcome);
     for (const note of result.notes) notes.add(note);
+    for (const home of result.absent) absent.add(home);
   }
-  return { groups, total: targets.length, notes: [...notes] };
+  return { groups, total: targets.length, notes: [...notes], absent: [...absent] };
 }
