@@ -2,10 +2,12 @@
 import type { Deployment } from '../deployment.ts';
 import { type Business, longestDelayMs, shopOf } from './business.ts';
 import { isOwed, type Operator, on } from './operator.ts';
+import type { Stock } from './stock.ts';
 
 export interface Books {
   readonly d: Deployment;
   readonly business: Business;
+  readonly stock: Stock;
   readonly operator: Operator;
 }
 

@@ -4,6 +4,7 @@
  */
 import { defineAgent, type Mesh } from '../../../../src/index.ts';
 import { pick } from '../draws.ts';
+import type { Record as RunRecord } from '../record.ts';
 import type { Workload } from '../workloads/workload.ts';
 
 export const sites = ['north', 'south'];
@@ -21,7 +22,14 @@ export class Business {
   readonly charges = new Map<string, string>();
   /** How many rounds each scout has begun. */
   readonly rounds = new Map<string, number>();
+  /** No agent whose id begins with one of these may begin a step, because its pause is confirmed. */
+  readonly paused = new Set<string>();
+  readonly #record: RunRecord;
   #names = 0;
+
+  constructor(record: RunRecord) {
+    this.#record = record;
+  }
 
   readonly ledger = defineAgent({
     name: 'ledger',
@@ -38,10 +46,8 @@ export class Business {
     name: 'clerk',
     idleMs: 1_000,
     actions: {
-      check: async ({ flow, send }, sale: string) => {
-        await flow.step('ask the provider', () => {
-          if (this.isProviderDown) throw new Error('503');
-        });
+      check: async ({ flow, send, key }, sale: string) => {
+        await flow.step('ask the provider', () => this.askProvider(`clerk/${key}`));
         await flow.sleep(1_500);
         send(this.ledger, 'all').book(sale);
       },
@@ -73,6 +79,13 @@ export class Business {
       },
     },
   });
+
+  /** The work of a step. */
+  askProvider(agent: string): void {
+    if (this.paused.values().some((prefix) => agent.startsWith(prefix)))
+      this.#record.violated('paused', `${agent} begins a step after its pause was confirmed`);
+    if (this.isProviderDown) throw new Error('503');
+  }
 
   newName(prefix: string): string {
     return `${prefix}-${++this.#names}`;

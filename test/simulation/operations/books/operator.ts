@@ -1,12 +1,13 @@
-/** What an operator does at the hub, with the operations behind the command line, and what those report. */
+/** What an operator does with the operations behind the command line, and what those report. */
 import { isQuorateError, type Mesh, type WorkflowStatus } from '../../../../src/index.ts';
 import type { Deployment, Host } from '../deployment.ts';
 import { pick } from '../draws.ts';
 
 let operations: typeof import('../../../../src/control/operations.ts');
 
-/** The functions that load the code of links: today's, and those of 0.4.0. */
-const linkLoaders = [
+/** The functions that load code on demand: today's, and those of 0.4.0. */
+const loaders = [
+  ['src/node/wiring/bulk.ts', 'loadBulkChanges'],
   ['src/features/links/node/lazy-code.ts', 'loadLinks'],
   ['src/node/links/load-side.ts', 'loadLinks'],
   ['src/node/wiring/link-calls.ts', 'loadLinkCalls'],
@@ -18,7 +19,7 @@ const linkLoaders = [
 export async function loadLazyParts(has: (file: string) => boolean): Promise<void> {
   operations = await import('../../../../src/control/operations.ts');
   await import('../../../../src/node/access/authority.ts');
-  for (const [file, load] of linkLoaders) if (has(file)) await (await import(`../../../../${file}`))[load]();
+  for (const [file, load] of loaders) if (has(file)) await (await import(`../../../../${file}`))[load]();
 }
 
 export function on<T>({ programs: [program] }: Host, work: (mesh: Mesh) => Promise<T>): Promise<T> {
@@ -50,10 +51,10 @@ export class Operator {
     this.#hub = hub;
   }
 
-  async command<Reply>(name: string, input: object): Promise<Reply> {
-    this.#deployment.does(`quorate ${name} ${JSON.stringify(input)}`);
+  async command<Reply>(name: string, input: object, desk = this.#hub): Promise<Reply> {
+    this.#deployment.does(`quorate ${name} ${JSON.stringify(input)} on ${desk.name}`);
     const context = { signal: new AbortController().signal } as never;
-    const [reply] = await on(this.#hub, (mesh) => Array.fromAsync(operations.ask(mesh, name, input, context)));
+    const [reply] = await on(desk, (mesh) => Array.fromAsync(operations.ask(mesh, name, input, context)));
     this.#deployment.record.count(name);
     return reply as Reply;
   }

@@ -1,4 +1,4 @@
-/** A hub with a home and two linked sites, whose operator bans, cancels, deletes, cleans up and reruns at random. */
+/** A hub with a home and two linked sites, whose operator stops, deletes and repairs work at random. */
 import { isQuorateError } from '../../../../src/index.ts';
 import * as act from '../actions.ts';
 import { lasting, untilWhole } from '../calm.ts';
@@ -8,29 +8,13 @@ import { work } from '../homes-plan.ts';
 import { crash, cut } from '../payments-plan.ts';
 import type { Scenario } from '../scenarios.ts';
 import { audit, type Books } from './audit.ts';
-import { Business, longestDelayMs, shopOf, sites, users } from './business.ts';
+import { bulkActs } from './bulk-acts.ts';
+import { Business, longestDelayMs, sites, users } from './business.ts';
+import { type Act, outage, rush } from './events.ts';
+import { importActs } from './import-acts.ts';
 import { Operator, on } from './operator.ts';
-
-type Act = (books: Books) => Promise<void>;
-
-/** Lets each till sell a few, so that an act meets messages that are delayed, on their way, queued and running. */
-async function rush({ d, business }: Books, subject?: string): Promise<void> {
-  const sell = (host: Host, count: number, delayMs: number) =>
-    on(host, (mesh) => business.sell(mesh, shopOf[host.name]!, count, { delayMs, subject })).catch((error) => {
-      // A site that was away may not know yet that a ban is lifted.
-      if (!isQuorateError(error, 'NOT_PERMITTED')) throw error;
-    });
-  await Promise.all(d.hosts.slice(1).flatMap((host) => [sell(host, 1, longestDelayMs), sell(host, 2, 0)]));
-  await d.sleep(pick(d.rng, [0, 200, 2_000]));
-}
-
-async function outage(books: Books): Promise<void> {
-  books.d.does('the provider fails');
-  books.business.isProviderDown = true;
-  await rush(books);
-  await work(books.d, 2_000);
-  books.business.isProviderDown = false;
-}
+import { pauseActs } from './pause-acts.ts';
+import { Stock } from './stock.ts';
 
 async function ban({ d, operator }: Books, subject: string, flags: object = {}): Promise<void> {
   // The ban is stored for a site that is away.
@@ -116,6 +100,9 @@ const acts: Record<string, Act> = {
     await d.sleep(7_000);
     if (business.rounds.get(key) !== rounds) d.record.violated('revived', `${key} goes on after its deletion`);
   },
+  ...pauseActs,
+  ...bulkActs,
+  ...importActs,
   crash: ({ d }) => crash(d, pick(d.rng, d.hosts)),
   cut: ({ d }) => cut(d, pick(d.rng, d.hosts)),
 };
@@ -133,8 +120,11 @@ async function open(d: Deployment, hub: Host): Promise<void> {
 
 function scenarioWith(chosen: readonly Act[]): Scenario {
   async function run(d: Deployment, hub: Host): Promise<void> {
-    const books = { d, business: new Business(), operator: new Operator(d, hub) };
-    d.load.add('books', books.business.workload);
+    const business = new Business(d.record);
+    const stock = new Stock(d, business);
+    const books = { d, business, stock, operator: new Operator(d, hub) };
+    d.load.add('books', business.workload);
+    d.load.add('stock', stock.workload);
     await open(d, hub);
     for (const one of shuffled(d.rng, chosen)) {
       await untilWhole(d);
@@ -142,6 +132,7 @@ function scenarioWith(chosen: readonly Act[]): Scenario {
     }
     d.load.stop();
     await untilWhole(d);
+    await stock.check(stock.aisles);
     if ((await audit(books)) === 0) return;
     await books.operator.rerun();
     if ((await audit(books)) > 0) d.record.violated('lost', 'some messages are owed, and cannot be run again');
