@@ -117,3 +117,14 @@ it('a client selects only within its grant', async () => {
     for (const empty of [{}, '', undefined]) expect((await owner(route, { where: empty })).status).toBe(400);
   }
 });
+
+it('a search of errors matches neither the id of a run nor the name of its step', async () => {
+  await using own = await createMesh({ logger: quiet });
+  own.workflows.define('pay', (flow, message: string) =>
+    flow.step('ask the provider', () => Promise.reject(new Error(message)), { retries: 0 }),
+  );
+  for (const [id, message] of Object.entries({ a503f: 'declined', b: 'the provider said 503' }))
+    await expect((await own.workflows.start('pay', message, { id })).result()).rejects.toThrow(message);
+  for (const term of ['error~503', 'error~provider'])
+    expect(await Array.fromAsync(own.workflows.select(term), ({ id }) => id)).toEqual(['b']);
+});

@@ -1,7 +1,7 @@
 /** Implements `workflows.select`. The validators of each home filter their runs, and this node merges them by date. */
 
 import * as v from 'valibot';
-import { errorGroupOf } from '../../../base/reporting/error-group.ts';
+import { errorGroupOf, originOf } from '../../../base/reporting/error-group.ts';
 import { hiddenWorkflow, nameOfWorkflow, storedRunId } from '../../../base/reporting/run-names.ts';
 import type { Where } from '../../../base/selection/conditions.ts';
 import {
@@ -204,5 +204,6 @@ function testsOf([[field = ''], value, op]: Condition): Value[] {
 function errorPasses([[field], value, op]: Condition, { error, failure }: SelectedRun): boolean {
   if (field !== 'error') return true;
   const passes = fieldTest(op, value);
-  return passes(error) || (op === 'contains' && failure !== undefined && passes(explainThrown(failure)));
+  // The errors that pass a failure on quote ids, in which `error~503` would match by chance.
+  return passes(error) || (op === 'contains' && failure !== undefined && passes(explainThrown(originOf(failure))));
 }
