@@ -170,7 +170,8 @@ function ofOwedMessages(
   { id, error, count, hasMore }: NonNullable<FailedMessages>,
 ): Finding {
   const others = count > 1 ? ` and ${hasMore ? 'at least ' : ''}${count - 1} more have` : ' has';
-  const commands = `Run it again with 'quorate workflows rerun ${asWord(id)}', or dismiss it with 'quorate workflows delete ${asWord(id)}'.${count > 1 ? " 'quorate workflows list --owed' lists those that are left." : ''}`;
+  const forAll = ` To see what a rerun of all would do: 'quorate workflows rerun --where owed=true state=${state} --again --dry-run'.`;
+  const commands = `Run it again with 'quorate workflows rerun ${asWord(id)}', or dismiss it with 'quorate workflows delete ${asWord(id)}'.${count > 1 ? forAll : ''}`;
   if (state === 'cancelled') {
     const found = `message '${id}'${others} been ended by a ban or revocation`;
     return warn('bans', printable(found), printable(`${commands} A rerun is refused until the ban is lifted.`));

@@ -118,6 +118,8 @@ it('a failed message stays, and health names it, until it is run again or delete
   await expect(agent('b', ({ flow }) => flow.call(ledger, 'all').add('1')).run()).rejects.toThrow('Cannot add 1');
   const [first = ''] = await findings(120_000);
   expect(first).toMatch(/^messages: .* and 1 more have failed.*Cannot add 1/);
+  const advised = mesh.workflows.select(`${/rerun --where (.*?) --again --dry-run/.exec(first)?.[1]}`);
+  expect(await advised.rerun({ again: true, dryRun: true })).toMatchObject({ done: 2, skipped: 0 });
   broken.clear();
   await mesh.workflows.get(`${/workflows rerun (.*?)'/.exec(first)?.[1]}`).rerun();
   const [second = ''] = await findings();
