@@ -2,6 +2,7 @@
 
 import { Command, CommanderError, Help } from 'commander';
 import { currentCommit } from '../base/commit.ts';
+import { readTerm } from '../base/terms.ts';
 import { describeVersion, formats, version } from '../base/version.ts';
 import type { Operation } from '../control/operation.ts';
 import { groups, operationsByHeading } from '../control/operations.ts';
@@ -131,6 +132,17 @@ function explainMistakes(program: Command, args: readonly string[]): void {
     if (has(instead) && flags.includes(flag) && !has(flag))
       named?.showSuggestionAfterError(false).showHelpAfterError(`(${hint})`);
   }
+  for (const command of named?.commands ?? []) explainTerms(command, args);
+}
+
+/** Commands that read take bare terms. Those that also take an id need `--where` before them. */
+function explainTerms(command: Command, args: readonly string[]): void {
+  const takesBare = command.registeredArguments.some((argument) => argument.name() === 'terms');
+  const takesWhere = command.options.some(({ long }) => long === '--where');
+  const hasWhere = args.includes('--where');
+  if (takesBare && !takesWhere && hasWhere) command.showHelpAfterError('(give the terms without --where)');
+  if (takesWhere && !takesBare && !hasWhere && args.some((word) => !word.startsWith('-') && readTerm(word)))
+    command.showHelpAfterError('(put --where before the terms)');
 }
 
 /** Wraps the help even in a narrow terminal. */

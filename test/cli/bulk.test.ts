@@ -2,8 +2,9 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { serveControl } from '../../src/admin.ts';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
+import { describeReport } from '../../src/control/operations/bulk-text.ts';
 import { createMesh, defineAgent } from '../../src/index.ts';
-import { run } from './ran.ts';
+import { run, runUntil } from './ran.ts';
 import { runtimeFolder } from './runtime-folder.ts';
 
 const order = defineAgent({
@@ -66,4 +67,33 @@ test('runs', async () => {
   await says('workflows rerun --where state=cancelled --dry-run --json', '"done":1');
   await says('workflows delete --where all --no-wait', 'quorate workflows progress bulk-');
   await expect.poll(() => mesh.workflows.list({ workflow: 'w' })).toEqual([]);
+});
+
+test('terms in the wrong place get a hint', async () => {
+  await start();
+  for (const reading of ['workflows', 'workflows list', 'agents search', 'agents export'])
+    await says(`${reading} --where kind=order`, 'give the terms without --where', exitCodes.usage);
+  for (const changing of ['workflows rerun', 'workflows cancel', 'agents delete']) {
+    await says(`${changing} kind=order since=1h`, 'put --where before the terms', exitCodes.usage);
+    await says(`${changing} kind=order`, 'put --where before it', exitCodes.noMatch);
+  }
+  await says('workflows rerun r', /^(?!.*--where)/s, exitCodes.noMatch);
+  await says('agents resume kind=order', 'quorate agents unpause', exitCodes.usage);
+});
+
+test('a command that loses its node says that the change goes on', async () => {
+  const mesh = await start();
+  for (const id of ['a', 'b', 'c']) await mesh.workflows.start('w', null, { id });
+  const line = 'workflows cancel --where all --per-second 0.1';
+  const { code, err } = await runUntil(new AbortController().signal, () => void mesh.stop(), ...line.split(' '));
+  expect(err).toMatch(/✗ .* The change is stored\. .*quorate workflows progress bulk-/);
+  expect(code).not.toBe(exitCodes.ok);
+});
+
+test('a report that counts fewer items than its total says that the change has ended', async () => {
+  const mesh = await start();
+  await mesh.workflows.start('w', null);
+  const report = await mesh.workflows.select('all').cancel();
+  expect(describeReport(report)).not.toContain('The change has ended');
+  expect(describeReport({ ...report, total: 2 })).toContain('The change has ended');
 });

@@ -1,6 +1,8 @@
 /** The commands of bulk changes. They print progress to standard error, and the report to standard output. */
-import { QuorateError } from '../../base/errors.ts';
+
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { pause, realClock } from '../../base/runtime/clock.ts';
+import { readTerm } from '../../base/terms.ts';
 import { isUnderWay } from '../../base/under-way.ts';
 import { argument, type Field, option } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
@@ -24,6 +26,13 @@ const pollMs = 250;
 
 const refused = (why: string): QuorateError => new QuorateError('INVALID_ARGUMENT', why);
 
+/** A failure to read the progress must not look like the end of the change. */
+function withChange(error: unknown, id: string): unknown {
+  if (!isQuorateError(error) || error.code === 'NOT_FOUND') return error;
+  const message = `${error.message} The change is stored. ${describeControls(id)}`;
+  return new QuorateError(error.code, message, { ...error.data, id }, { cause: error.cause });
+}
+
 async function runChange({ name }: Operation, input: Input<Fields>, context: CommandContext): Promise<number> {
   const { node, terminal, json, interrupted } = context;
   using client = (await chooseNode(node)).client;
@@ -39,7 +48,9 @@ async function runChange({ name }: Operation, input: Input<Fields>, context: Com
       terminal.err(`${paint.dim(shown === undefined ? `The change has begun. ${describeControls(id)}` : counts)}\n`);
     shown = counts;
     await pause(realClock, pollMs, interrupted);
-    report = await ask('workflows progress', { id });
+    report = await ask('workflows progress', { id }).catch((error: unknown) => {
+      throw withChange(error, id);
+    });
   }
   terminal.out(json ? `${toJson(report)}\n` : describeReport(readable(report)));
   return exitCodes[outcomeOfReport(report) ?? 'ok'];
@@ -103,6 +114,12 @@ export function withWhere(single: CliCommand): CliCommand {
       if (id && !isBulk && !('id' in input)) throw refused('Give an id, or --where with terms.');
       checkInput(isBulk ? bulk : single, input);
     },
-    run: (input, context) => ('where' in input ? runChange(bulk, input, context) : single.run(input, context)),
+    run(input, context) {
+      if ('where' in input) return runChange(bulk, input, context);
+      // An id may look like a term, so this is not refused.
+      if (!context.json && readTerm(String(input['id'] ?? input['ids'])))
+        context.terminal.err(`${paint.yellow('This is taken as an id. For a term, put --where before it.')}\n`);
+      return single.run(input, context);
+    },
   };
 }

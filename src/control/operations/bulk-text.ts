@@ -52,12 +52,17 @@ export function describeReport(report: Report): string {
     absent.length > 0 && paint.yellow(`Left out: ${homesInWords(absent)} did not answer. Repeat the command later.`),
     outcomeOfReport(report) === 'noMatch' && 'Nothing matches.',
     state === 'planned' && 'This was a dry run, and nothing was changed.',
+    hasUncounted(report) &&
+      'The change has ended. The other items no longer matched at their turn, or a crash has lost their count.',
     isUnderWay(report) && describeControls(id),
     isCutShort(report) && paint.yellow(`The change ${id} is ${state}, and has left out all later items.`),
     problem,
   ];
   return `${lines.filter(Boolean).join('\n')}\n`;
 }
+
+const hasUncounted = ({ state, absent, done, skipped, failed, total = 0 }: Report): boolean =>
+  state === 'done' && absent.length === 0 && done + skipped + failed < total;
 
 const isCutShort = ({ state }: Report): boolean => state !== 'done' && state !== 'planned' && !isUnderWay({ state });
 

@@ -124,6 +124,7 @@ others, also a delayed one, creates the agent anew.`,
     name: 'agents resume',
     access: 'administration',
     summary: 'start agents that are waiting for stopped nodes, without the state that those nodes saved',
+    hint: "to end a pause, type 'quorate agents unpause'",
     input: {},
     async run({ agents }) {
       const waiting = agents.list().flatMap((agent) => (agent.state === 'waiting' ? [agent.id] : []));
