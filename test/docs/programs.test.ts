@@ -109,7 +109,16 @@ async function stop({ child }: Program): Promise<void> {
 }
 
 /** Programs that need others beside them, or arguments: each has a test of its own. */
-const withOthers = ['agent.mjs', 'support.ts', 'host.ts', 'request.ts', 'approve.ts', 'hybrid.ts', 'node.ts'];
+const withOthers = [
+  'agent.mjs',
+  'support.ts',
+  'host.ts',
+  'request.ts',
+  'approve.ts',
+  'hybrid.ts',
+  'node.ts',
+  'repair.ts',
+];
 
 test('no program hides another of the same name, and each in Python has a name', () => {
   expect(whole.map(({ name }) => name)).toEqual([...programs.keys()]);
