@@ -19,11 +19,14 @@ LEFT_OUT = {
     "They run the mesh, which the command does.": """
         status outbox members members/end homes/close homes/open homes/forget homes/unset
         channels/list channels/acknowledge channels/discard links/invite links/list links/grant links/key
-        watch storage monitors limits/resume export agents/export
+        watch storage monitors limits/resume export agents/export import
+        agents/pause agents/unpause agents/call-each agents/delete-each
+        workflows/cancel-each workflows/rerun-each workflows/pause-each workflows/resume-each workflows/delete-each
         validators/list validators/add validators/remove validators/replace
         tasks/pause tasks/resume tasks/groups tasks/limit""",
     "They show an operator what goes on.": """
-        agents/select agents/count workflows/select workflows/count
+        agents/select agents/count workflows/select workflows/count workflows/tree workflows/progress
+        agents/paused log
         agents/kinds agents/saved agents/inspect breakers/list limits/list lock/show lock/list streams/list
         streams/subscriptions tasks/list tasks/questions workflows/show workflows/steps workflows/input""",
     "They are the operator's forms of votes/ and barriers/.": "barrier propose vote proposals",

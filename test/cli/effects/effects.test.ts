@@ -27,6 +27,8 @@ const testedIn: Readonly<Record<string, string>> = {
   'agents call-each': 'cli/bulk',
   'agents pause': 'cli/bulk',
   'agents unpause': 'cli/bulk',
+  import: 'features/transfer/import-input',
+  'agents import': 'features/transfer/import-input',
   'validators follow': 'mesh/two-groups',
 };
 

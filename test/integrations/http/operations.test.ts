@@ -128,6 +128,24 @@ it('changes selected runs and agents', async () => {
   expect(await api.ok('agents/call-each', { where: 'id=upper', action: 'a', dryRun: true })).toMatchObject({ done: 0 });
 });
 
+it('selects and counts runs and agents', async () => {
+  await mesh.workflows.start('unserved', null, { id: 'selected' });
+  for (const [group, id] of [
+    ['workflows', 'selected'],
+    ['agents', 'upper'],
+  ]) {
+    expect(await api.ok(`${group}/select`, { where: { id } })).toMatchObject({ items: [{ id }] });
+    expect(await api.ok(`${group}/count`, { where: { id }, by: ['home'] })).toMatchObject({ total: 1 });
+  }
+});
+
+it('imports and exports', async () => {
+  const line = { type: 'agent', id: 'note/a', kind: 'note', state: { text: 'hi' } };
+  expect(await api.ok('import', { lines: [line] })).toMatchObject({ created: 1 });
+  expect(items(await api.ok('agents/export', { where: 'note/a' }))[1]).toMatchObject(line);
+  expect(items(await api.ok('export', { prefix: 'note/' }))[1]).toMatchObject(line);
+});
+
 it('reads and sets variables with plain JSON', async () => {
   using heat = mesh.variables.float('heat', { default: 0.5, min: 0, max: 1 });
   using size = mesh.variables.choice('size', { choices: ['1', '2'], default: '1' });
