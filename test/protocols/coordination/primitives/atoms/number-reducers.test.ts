@@ -29,8 +29,6 @@ describe('sequences', () => {
   });
 
   test('the last safe integer is given, and nothing after it', () => {
-    const m = machine();
-    const whole = 2 ** 32;
     const near = new (class extends CoordinationMachine {
       constructor() {
         const former = new MemoryNumberReducer(new SequenceReducer());
@@ -42,7 +40,9 @@ describe('sequences', () => {
     expect(run(near, { kind: 'sequence.next', name: 'a', count: 3 })).toMatchObject(['LIMIT_EXCEEDED', { name: 'a' }]);
     expect(run(near, { kind: 'sequence.next', name: 'a', count: 2 })).toEqual([Number.MAX_SAFE_INTEGER - 1]);
     expect(run(near, { kind: 'sequence.next', name: 'a', count: 1 })).toMatchObject(['LIMIT_EXCEEDED', { name: 'a' }]);
-    expect(run(m, { kind: 'sequence.next', name: 'a', count: whole + 1 })).toMatchObject(['INVALID_ARGUMENT', {}]);
+    const asAnImport = { kind: 'sequence.next', name: 'b', count: 2 ** 32 + 1 };
+    expect(run(near, asAnImport), 'before format 10').toMatchObject(['INVALID_ARGUMENT', {}]);
+    expect(run(machine(), asAnImport)).toEqual([1]);
   });
 });
 
