@@ -57,11 +57,8 @@ export interface Survey {
   findings(signal?: AbortSignal): Promise<MeshFindings>;
 }
 
-/**
- * Returns the id under which a node answers the methods of `Survey` for itself. With one id for all, a call that a node
- * rejects would go on to the asker's own handler.
- */
-export const surveyIdOf = (node: string): string => `quorate\tsurvey\t${node}`;
+/** The id under which each node answers the methods of `Survey` for itself. */
+export const surveyId = 'quorate\tsurvey';
 
 /** A mesh has its `Survey` under this key. */
 export const survey: unique symbol = Symbol.for('quorate.survey');

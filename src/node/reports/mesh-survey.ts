@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { isQuorateError } from '../../base/errors.ts';
 import type { MeshActivity, MeshFindings, SilentNode, Survey } from '../../base/reporting/activity.ts';
-import { surveyIdOf } from '../../base/reporting/activity.ts';
+import { surveyId } from '../../base/reporting/activity.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
 import type { Member, Members } from '../../protocols/membership/membership.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
@@ -72,10 +72,7 @@ export class MeshSurvey implements Survey {
     if (state === 'unreachable') return { node, why: 'it is unreachable' };
     try {
       const options = { method, timeoutMs, ...(signal && { signal }) };
-      const parsed = v.safeParse(
-        schema,
-        await this.#parts.messaging.callAt(node, surveyIdOf(node), undefined, options),
-      );
+      const parsed = v.safeParse(schema, await this.#parts.messaging.callAt(node, surveyId, undefined, options));
       return parsed.success ? { node, answer: parsed.output } : { node, why: 'its answer is malformed' };
     } catch (error) {
       signal?.throwIfAborted();

@@ -1,6 +1,6 @@
 /** The service that reports on runs, and tells other nodes of those and of this node's health. */
 
-import { stepMs, surveyIdOf } from '../../base/reporting/activity.ts';
+import { stepMs, surveyId } from '../../base/reporting/activity.ts';
 import { every } from '../../base/runtime/clock.ts';
 import type { Home } from '../../work/homes/homes.ts';
 import { Backlog } from '../reports/backlog.ts';
@@ -42,7 +42,7 @@ export const reportsService = defineService({
       for (const counts of inHomes) void counts.look();
     });
     lifecycle.add('counts of runs', stopCounting);
-    registry.serve(surveyIdOf(platform.self), {
+    registry.serve(surveyId, {
       findings: checkHealth,
       activity: () => activityOf(reports, backlogs(), clock.now()),
     });

@@ -10,7 +10,7 @@ import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { CallPolicy } from './call-policy.ts';
-import type { Outgoing } from './outgoing.ts';
+import { isLibraryId, type Outgoing } from './outgoing.ts';
 import { readTicket } from './receipts.ts';
 
 /** Maximum number of fallback agents tried for one open breaker. */
@@ -46,7 +46,7 @@ export function admit(
  */
 export function isPersonal(outgoing: Outgoing): boolean {
   const { idempotencyKey, callerAgent, method } = outgoing;
-  if (readTicket(idempotencyKey) !== undefined || callerAgent?.startsWith('quorate\t')) return true;
+  if (readTicket(idempotencyKey) !== undefined || isLibraryId(callerAgent)) return true;
   return method.startsWith('$') && calledMethod(outgoing) !== method;
 }
 

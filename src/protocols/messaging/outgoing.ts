@@ -189,6 +189,9 @@ export function checkMessageOptions(sort: keyof typeof optionNames, options: Cal
   if (Object.keys(wrong).length > 0) throw invalid('Invalid arguments', wrong);
 }
 
+/** Whether the id names a part of the library, and not an agent. */
+export const isLibraryId = (id: string | undefined): boolean => id?.startsWith('quorate\t') === true;
+
 /** Throws `INVALID_ARGUMENT` if `id` is not a valid agent id. */
 export function checkAgentId(id: unknown): void {
   if (typeof id === 'string' && id.length > 0 && (id.length <= 64 || Buffer.byteLength(id) <= maxAgentIdBytes)) return;

@@ -10,7 +10,7 @@ import { encodeRequest, frameType, type ReplyHead } from './frames.ts';
 import type { MessagingLimits } from './limits.ts';
 import { castHere, LocalCall } from './local-calls.ts';
 import { noAnswer, notDelivered, rejected, unknownOutcome } from './outcome.ts';
-import { linkCancellation, type Outgoing } from './outgoing.ts';
+import { isLibraryId, linkCancellation, type Outgoing } from './outgoing.ts';
 import type { LinkedCall, PeerLink } from './peer-link.ts';
 
 interface PendingCounter {
@@ -213,6 +213,7 @@ export class RemoteCall implements LinkedCall {
     if (this.#settled || this.#moves >= this.#host.limits.maxMoves) return false;
     const { agent, claim } = this.outgoing;
     if (claim !== undefined) return false; // The agent's send queue sends the call again, in order.
+    if (isLibraryId(agent)) return false; // Each node has its own service, which cannot answer for another.
     if (this.#host.dispatcher.has(agent)) {
       this.#runHere();
       return true;

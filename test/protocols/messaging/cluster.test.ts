@@ -67,6 +67,12 @@ describe('the outcomes of a call', () => {
     await failure(collect(a.messaging.stream('agent', 1)), 'NOT_DELIVERED', 'unreachable');
   });
 
+  test("a service that the asked node lacks: rejected, and the caller's own does not answer instead", async () => {
+    const { a, b } = nodes({ a: {}, b: {} });
+    a.handlers.set('quorate\tsurvey', () => 'from a');
+    await failure(a.messaging.callAt(b.self, 'quorate\tsurvey', 1, {}), 'REJECTED', 'no-such-agent');
+  });
+
   test('a connection lost after sending: unknown; the handler is told', async () => {
     const { a, b } = nodes({ a: {}, b: {} });
     const began = Promise.withResolvers<AbortSignal>();
@@ -533,6 +539,7 @@ test('a peer is told that a call comes from a run', async () => {
     over: { aborted: false },
     beforeEffect: () => undefined,
     beforeRead: () => undefined,
+    chainBelow: () => undefined,
   };
   await runScope.run({ tenure }, () => a.messaging.call('agent', 1, { subject: 'ada' }));
   b.register('asked', (_, call) => Reflect.get(call, 'hasBegun') === true);

@@ -1,5 +1,5 @@
 /** A page keeps no reports of its runs. It logs what their code throws, and tells other nodes its health. */
-import { surveyIdOf } from '../../../base/reporting/activity.ts';
+import { surveyId } from '../../../base/reporting/activity.ts';
 import { stacksTo } from '../../../base/reporting/log.ts';
 import { defineService } from '../../../node/service.ts';
 import type { Needs } from '../../../node/service-parts.ts';
@@ -7,9 +7,9 @@ import type { Needs } from '../../../node/service-parts.ts';
 export const reportsService = defineService({
   name: 'reports',
   logsAs: 'coordination',
-  start({ options, checkHealth }, { platform, registry }: Needs<'platform' | 'registry'>): Needs<'reports'> {
+  start({ options, checkHealth }, { registry }: Needs<'registry'>): Needs<'reports'> {
     const log = stacksTo(options.logger);
-    registry.serve(surveyIdOf(platform.self), {
+    registry.serve(surveyId, {
       findings: checkHealth,
       activity: () => ({ ended: [], backlogs: [], errors: [] }),
     });
