@@ -144,8 +144,6 @@ it('reaches a home that was away, a new one and a restored root, and names a lin
   sim.heal();
   const north = await sim.add({ home: 'north', logger: quiet });
   host(north);
-  await get('north/a', north).count();
-  await sim.advance(500);
   runs.push(await get('north/a', north).add.start());
   await sim.advance(15_000);
   runs.push(await get('west/a', west).add.start(), await get('site/a', site).add.start());

@@ -17,6 +17,7 @@ import { rootName } from '../../../work/homes/names.ts';
 import type { PlainContext } from '../../shared/kinds/context.ts';
 import type { HostedKind, KindConfig } from '../../shared/kinds/kind-options.ts';
 import type { HomeRecords } from '../../shared/states/home-records.ts';
+import { FirstCopies } from '../pauses/first-copies.ts';
 import { Indexer } from '../search/indexer.ts';
 import { FirstCall } from './first-call.ts';
 import { Host, type HostParts, type SleepingKind } from './host.ts';
@@ -74,6 +75,7 @@ export class Sleep {
   readonly #spreading: Spreading;
   readonly #failures: WakeFailures;
   readonly #storedIds: StoredIds;
+  readonly #firstCopies: FirstCopies;
   readonly #stopFollowingHomes: () => void;
   #stopChecking: (() => void) | undefined;
   #isDraining = false;
@@ -95,7 +97,14 @@ export class Sleep {
       this.lastErrors.note(failed.agent, '', failed.error);
       parts.onFailed(failed);
     };
-    this.host = new Host({ ...parts, onFailed, self, placer, hosted, obstacle: (id) => this.#obstacle(id) });
+    this.#firstCopies = new FirstCopies(parts.homes);
+    const records: HostParts['records'] = {
+      take: async (id, kind, options) => {
+        await this.#firstCopies.whenDone(kind, parts.homes.known(id));
+        return parts.records.take(id, kind, options);
+      },
+    };
+    this.host = new Host({ ...parts, records, onFailed, self, placer, hosted, obstacle: (id) => this.#obstacle(id) });
     const kinds = new SleepingKinds({ ...parts, reach, admits: this.host.admits, onChange: () => this.#check() });
     this.kinds = kinds;
     this.waker = new MeshWaker({ ...parts, kinds, reach, placer, failures });
@@ -256,6 +265,7 @@ export class Sleep {
         for (const keeper of keepers.get(home) ?? []) keeper.stop();
         keepers.delete(home);
       } else if (!keepers.has(home)) {
+        this.#firstCopies.begin(kind, home);
         const parts = { ...this.#parts, home: home.name, client: home.store.client, records: records.at(home) };
         const orphans = new Orphans({ ...parts, self: this.#self, kinds: this.kinds, waker: this.waker }, kind);
         keepers.set(home, [orphans, new Indexer(parts, (this.#hosted.get(kind) as SleepingKind).config)]);
