@@ -541,17 +541,36 @@ const command: fc.Arbitrary<Value> = fc.oneof(
   fc.constant({ kind: 'tick' }),
 );
 
+const imported = fc.oneof(
+  fc.record({ type: fc.constant('entry'), name, key: name, value: stored }),
+  fc.record({ type: fc.constantFrom('counter', 'sequence'), name, value: fc.integer({ min: -5, max: 60 }) }),
+  fc
+    .record({ state: stored, digest: name })
+    .map((agent) => ({ ...agent, type: 'agent', name: 'a/a', of: 'a', lists: [], alarms: [] })),
+);
+const target = fc.constantFrom('a', 'a/a');
+
+/** What an operator orders. Formats before 10 have none of it. */
+const operatorsCommand: fc.Arbitrary<Value> = fc.oneof(
+  make('journal.pause', { target }, maybe('reason', name)),
+  make('journal.unpause', { target }),
+  make('journal.stopChain', { origin: name }),
+  make('operations.record', { id, verb: name, target: name }, maybe('by', name), maybe('partOf', name)),
+  make('operations.redact', { number: whole(60), name }),
+  make('imports.write', { content: imported, at: whole(2) }, maybe('subject', name)),
+);
+
 const pause = fc.oneof(
   { weight: 40, arbitrary: fc.constantFrom(0, 0, 0, 10) },
   { weight: 6, arbitrary: fc.constantFrom(400, 2_000) },
   fc.constantFrom(15_000, 700_000),
 );
 
-export const steps: fc.Arbitrary<Step[]> = fc.array(fc.record({ client: fc.nat(2), afterMs: pause, command }), {
-  minLength: 1,
-  maxLength: 120,
-  size: 'max',
-});
+const stepsOf = (command: fc.Arbitrary<Value>): fc.Arbitrary<Step[]> =>
+  fc.array(fc.record({ client: fc.nat(2), afterMs: pause, command }), { minLength: 1, maxLength: 120, size: 'max' });
+
+export const steps = stepsOf(command);
+export const stepsWithOperator = stepsOf(fc.oneof({ weight: 7, arbitrary: command }, operatorsCommand));
 
 export const queries = (of: string): Value[] => [
   { kind: 'grant.inspect', name: of },
@@ -579,6 +598,10 @@ export const queries = (of: string): Value[] => [
   { kind: 'journal.list' },
   { kind: 'journal.list', state: 'waiting', details: true },
   { kind: 'journal.defined' },
+  { kind: 'journal.pauses', of: 'kind' },
+  { kind: 'operations.list', about: of },
+  { kind: 'exports.agents', ids: [`a/${of}`] },
+  { kind: 'exports.entries', prefix: of },
   { kind: 'schedules.get', name: of },
   { kind: 'schedules.list', prefix: '', stalled: false },
   { kind: 'schedules.due' },

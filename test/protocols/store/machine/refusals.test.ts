@@ -7,7 +7,7 @@ import { decodeValue, encodePayload } from '../../../../src/base/encoding/codec.
 import { refusalError } from '../../../../src/protocols/coordination/primitives/proposals/refusals.ts';
 import type { TaskRecord } from '../../../../src/protocols/coordination/primitives/tasks/commands.ts';
 import { infoOf } from '../../../../src/protocols/coordination/primitives/tasks/replies.ts';
-import { allReducers, Known, queries, Replica, steps } from './everything.ts';
+import { allReducers, Known, queries, Replica, stepsWithOperator } from './everything.ts';
 
 const textsIn = (value: unknown): string[] => {
   if (typeof value === 'string') return [value];
@@ -28,7 +28,7 @@ it('a refusal of any part holds only codes, and texts that callers gave', () => 
     refusing.add((asked as { kind: string }).kind.split('.')[0] as string);
     expect(textsIn(data).filter((text) => !given.has(text) && !/^[\w-]*$/.test(text))).toEqual([]);
   };
-  for (const [index, all] of fc.sample(steps, { seed: 1, numRuns: 30 }).entries()) {
+  for (const [index, all] of fc.sample(stepsWithOperator, { seed: 1, numRuns: 30 }).entries()) {
     // Every second replica soon has no room.
     const replica = new Replica(index % 2 === 0 ? undefined : 500);
     const known = new Known();
@@ -56,9 +56,13 @@ it('a refusal of any part holds only codes, and texts that callers gave', () => 
   ]) {
     check(command, new Replica().step({ client: 0, afterMs: 0, command }).answer);
   }
-  // This part has only queries.
-  const round = { kind: 'rounds.get', id: 'a/round-1' };
-  check(round, new Replica().machine.query(encodePayload(round, 65_536)));
+  // These parts have only queries.
+  for (const query of [
+    { kind: 'rounds.get', id: 'a/round-1' },
+    { kind: 'exports.agents', ids: [''] },
+  ]) {
+    check(query, new Replica().machine.query(encodePayload(query, 65_536)));
+  }
   expect([...refusing]).toEqual(expect.arrayContaining(allReducers().map(({ name }) => name)));
 });
 

@@ -8,7 +8,7 @@ import type { Value } from '../../../../src/base/value.ts';
 import { type CoordinationMachine, tickCommand } from '../../../../src/protocols/store/machine/machine.ts';
 import { runs } from '../../../simulation/seeds.ts';
 import { oddTexts } from '../../../values.ts';
-import { Known, queries, Replica, type Step, steps } from './everything.ts';
+import { Known, queries, Replica, type Step, stepsWithOperator } from './everything.ts';
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 const answers = (machine: CoordinationMachine): string[] =>
@@ -71,7 +71,7 @@ const restarts = fc.uniqueArray(fc.nat(120), { maxLength: 4 }).map((places) => n
 
 it('is the same at validators that restart and at those that never do', () => {
   fc.assert(
-    fc.property(steps, restarts, (all, places) => void runAlike(all, places, undefined)),
+    fc.property(stepsWithOperator, restarts, (all, places) => void runAlike(all, places, undefined)),
     { numRuns: runs(30) },
   );
 });
@@ -79,14 +79,19 @@ it('is the same at validators that restart and at those that never do', () => {
 it('is the same while the date is corrected', () => {
   const offsets = fc.array(fc.constantFrom(0, 6_000, -6_000, 864e5, -864e5, 1e12, -1e11), { minLength: 16 });
   fc.assert(
-    fc.property(steps, restarts, offsets, (all, places, dates) => void runAlike(all, places, undefined, dates)),
+    fc.property(
+      stepsWithOperator,
+      restarts,
+      offsets,
+      (all, places, dates) => void runAlike(all, places, undefined, dates),
+    ),
     { numRuns: runs(15) },
   );
 });
 
 it('is the same when there is no more room, and goes on', () => {
   fc.assert(
-    fc.property(steps, restarts, fc.constantFrom(500, 2_000, 8_000), (all, places, maxBytes) => {
+    fc.property(stepsWithOperator, restarts, fc.constantFrom(500, 2_000, 8_000), (all, places, maxBytes) => {
       const { machine } = runAlike(all, places, maxBytes);
       const state = stored(machine);
       const real = sizes(state);
