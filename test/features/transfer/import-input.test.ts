@@ -119,6 +119,7 @@ it('logs an import of several batches once, and shows it in inspect', async () =
   expect((await importFile(text, '--reason', 'a move')).out).toContain('140 created');
   const entries = await Array.fromAsync(mesh.operationsLog.list());
   expect(entries.filter(({ reason }) => reason === 'a move')).toMatchObject([{ verb: 'import' }]);
+  expect((await run('log', 'cart/many-139')).out.match(/in an import +a move/g)).toHaveLength(1);
   expect((await run('inspect', 'cart/many-139')).out).toContain('It was imported');
 });
 

@@ -60,6 +60,10 @@ export function importFor(
     admit: (line) => admit(line, client),
     beforeWrite: (name) =>
       (log.entry ??= mesh.operationsLog.record({ verb: 'import', target: `beginning with ${name}`, by, reason })),
+    async afterAgent(target) {
+      if (by === undefined && reason === undefined) return; // The agent has the date of its import anyway.
+      await mesh.operationsLog.record({ verb: 'import', target, by, reason, partOf: 'an import' });
+    },
   };
   return importLines(textOf(lines), {
     ...options,

@@ -24,6 +24,8 @@ export interface BatchOptions extends Pick<ImportOptions, 'dryRun' | 'force' | '
   admit(line: DataLine): void;
   /** Awaited before each write. */
   beforeWrite(name: string): Promise<void>;
+  /** Awaited when an agent has been written. */
+  afterAgent(id: string): Promise<void>;
 }
 
 type Obstacle = Pick<ImportProblem, 'reason' | 'message'>;
@@ -92,7 +94,7 @@ export class ImportBatch {
   }
 
   async #import(given: Numbered<DataLine>, parts: readonly LineOf<'items'>[]): Promise<Partial<ImportReport>> {
-    const { admit, dryRun, signal } = this.#options;
+    const { admit, afterAgent, dryRun, signal } = this.#options;
     const failed = (obstacle: Obstacle) => failure({ line: given.number, name: nameOf(given.line), ...obstacle });
     try {
       admit(given.line);
@@ -105,6 +107,7 @@ export class ImportBatch {
       if (typeof outcome !== 'string') return failed(outcome);
       if (outcome === 'erased') return leftOut(given);
       const isWritten = outcome === 'created' || outcome === 'replaced';
+      if (isWritten && !dryRun && line.type === 'agent') await afterAgent(line.id);
       return { [outcome]: 1, overdueAlarms: isWritten ? overdueIn(line, store.clock.wallNow()) : 0 };
     } catch (error) {
       signal?.throwIfAborted();
