@@ -111,7 +111,7 @@ export function stateOf(
 const neutral: Record<string, unknown> = {
   ...{ value: 1, input: 1, answer: 1, note: 'n', error: 'e', event: 'e', purpose: 'p', method: 'who', add: 1 },
   ...{ accept: true, amount: 1, score: 1, proposal: 1, resource: 1 },
-  ...{ requestsPerSecond: 1e6, ms: 0, action: 'who' },
+  ...{ requestsPerSecond: 1e6, ms: 0, action: 'who', force: true },
   ...{ type: 'float', options: { min: 0, max: 9, default: 7 }, call: 'c', verdict: 'failure' },
   ...{ wait: false, limit: 1, update: typed('x'), awareness: { $bytes: 'AA==' }, visit: 'v' },
 };
@@ -121,7 +121,7 @@ const unused = [
   ...['context', 'among', 'user'],
   ...['keepKeys', 'includeOwed'],
   ...['since', 'until', 'dryRun', 'perSecond', 'operator'],
-  ...['oldestFirst', 'fields'],
+  ...['oldestFirst', 'fields', 'release', 'importId', 'waitMs'],
   ...['tokens', 'burst', 'total', 'per'],
   ...['failureThreshold', 'failureRatio', 'windowMs', 'recoveryTimeMs', 'maxRecoveryTimeMs', 'slowCallMs'],
   // A step is looked up under the client's own subject (test/control/open-steps.test.ts).
@@ -175,6 +175,12 @@ export function inputsFor(route: string, { input }: Operation, things: Things): 
       ...[name, 'shared'].flatMap((one) => [[{ type: 'workflow', name: one }], [{ type: 'queue', name: one }]]),
     ],
     ...{ session: ['queue.1', 'kind.1'], messages: [[{ type: 'drain' }]] },
+    lines: [
+      [{ type: 'agent', id: agent, kind: 'chat', state: {} }],
+      [{ type: 'entry', map: name, key: 'k', value: 1 }],
+      [{ type: 'counter', name, value: 1 }],
+      [{ type: 'document', name, update: typed('x') }],
+    ],
     where: [{ id: agent }, {}],
     ...{ kind: ['chat'], capability: ['chat'], fallbackAgents: [[agent]] },
     ...{ agent: [agent], map: [name], overlapping: [name], paths: [[name]], lease: [lease], ended: [true] },

@@ -136,3 +136,24 @@ it('keeps a client within its grant', async () => {
   expect(await post(['manage', 'serve'])).toMatchObject({ created: 1, problems: [{ line: 2 }, { line: 3 }] });
   expect(await post(['manage', 'serve'], { limits: { storedBytes: 1e6 } })).toBe(403);
 });
+
+it('lets a client charge data to others only with a grant for all names', async () => {
+  const alarms = [{ name: 'daily', everyMs: 86_400_000, subject: 'bob' }];
+  const lines = [
+    { type: 'entry', map: 'of/ada', key: 'hers', value: 1, subject: 'ada' },
+    { type: 'entry', map: 'of/ada', key: 'his', value: 1, subject: 'bob' },
+    { ...cartLine('of/ada', []), alarms },
+  ];
+  const post = async (ofMaps: string, ofAgents: string) => {
+    const token = await mesh.access.grant({
+      subject: 'ada',
+      maps: [{ prefix: ofMaps, can: ['manage'] }],
+      agents: [{ prefix: ofAgents, can: ['manage', 'serve'] }],
+    });
+    const request = { method: 'POST', headers: { authorization: `Bearer ${token}` }, body: JSON.stringify({ lines }) };
+    return (await httpHandler(mesh, {})(new Request('http://api/v1/import', request))).json();
+  };
+  const problems = [2, 3].map((line) => ({ line, message: expect.stringContaining('another subject') }));
+  expect(await post('of/', 'cart/of/')).toMatchObject({ created: 1, problems });
+  expect(await post('', '')).toMatchObject({ created: 2, failed: 0 });
+});

@@ -7,6 +7,7 @@ import { QuorateError } from '../../../base/errors.ts';
 import { demand, notGranted } from '../../../control/access/guard.ts';
 import { isInternal } from '../../../control/internal-names.ts';
 import { writeWithHints } from '../../../control/json-form.ts';
+import { allNames } from '../../../control/operation.ts';
 import type { Mesh } from '../../../node/mesh.ts';
 import type { ImportOptions, ImportReport } from '../api/import.ts';
 import { type BatchOptions, ImportBatch } from '../import/batch.ts';
@@ -89,7 +90,17 @@ function admit(line: DataLine, client: Principal | undefined): void {
     if (client !== undefined) demand(client, need);
     if (isInternal(need.name))
       throw new QuorateError('NOT_PERMITTED', "This name is the mesh's own, and cannot be imported. Remove the line.");
+    const isForOthers = client !== undefined && subjectsIn(line).some((subject) => subject !== client.subject);
+    if (isForOthers && !client.may({ ...need, name: allNames })) {
+      const text = `This line charges its data to another subject, which needs '${need.verb}' on all ${need.resource}. Remove its 'subject', or ask for such a grant.`;
+      throw notGranted(text);
+    }
   }
+}
+
+function subjectsIn(line: DataLine): string[] {
+  const alarms = (line.type === 'agent' && line.alarms) || [];
+  return line.type === 'sequence' ? [] : [line, ...alarms].flatMap(({ subject }) => subject ?? []);
 }
 
 function needsOf(line: DataLine): Need[] {
