@@ -119,7 +119,7 @@ function Sections({ isLost }: { readonly isLost: boolean }) {
 }
 
 interface SearchFieldProps {
-  readonly field: RefObject<HTMLInputElement>;
+  readonly field: RefObject<HTMLInputElement | null>;
   readonly text: string;
   readonly onText: (text: string) => void;
 }

@@ -19,7 +19,8 @@ describe.each(Object.entries(transports))('over %s', (_, transport) => {
     expect(onRuns.length).toBeGreaterThan(10);
     for (const [route, { input }] of onRuns) {
       const ask = async (id: string) => {
-        const fields = Object.entries({ id, ids: [id], event: 'e', name: 'refund' }).filter(([name]) => name in input);
+        const all = { id, ids: [id], where: { id }, event: 'e', name: 'refund' };
+        const fields = Object.entries(all).filter(([name]) => name in input);
         return JSON.stringify(await ada.ask(route, Object.fromEntries(fields))).replaceAll(id, '');
       };
       const ofNone = await ask(`${agent}/buy:none`);

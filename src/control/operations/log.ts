@@ -17,7 +17,7 @@ export const log = operation({
   name: 'log',
   access: 'administration',
   isReading: true,
-  summary: 'list who has cancelled, deleted, paused, imported or banned what, and why',
+  summary: 'list who has changed what, and why',
   input: {
     about: argument('[name]', 'only entries about this id, kind or user, or by this operator', text),
     limit: option('--limit <n>', `maximum number of entries (default ${defaultLimit})`, limit),

@@ -34,7 +34,7 @@ function logOf(mesh: Mesh, key: string): Importer['log'] {
 
 const importing = operation({
   name: 'import',
-  summary: 'write exported agents, maps, counters and documents into the mesh',
+  summary: 'write the lines of an export into the mesh',
   access: {
     needs: () => [{ verb: 'manage', resource: 'agents', name: undefined }],
     help: '`manage` on some `agents`, and on what each line names. An agent also needs `serve`',
