@@ -18,7 +18,7 @@ import type { AcrossHomes } from '../../work/homes/listing-options.ts';
 import { kindAbove } from '../../work/host-lists.ts';
 import type { OperationsLog } from '../../work/operations-log/operations-log.ts';
 import { pausesIn, readPause, unpauseCommand } from '../../work/workflows/handles/pauses.ts';
-import { changeSchema, type StoredPause, sortOf } from '../../work/workflows/journal/pauses/requests.ts';
+import { changeSchema, type StoredPause, sortOf } from '../../work/workflows/journal/pause-commands.ts';
 import type { AgentPause, PauseOptions, PauseOutcome, PauseTarget } from '../api/pauses.ts';
 import type { DurableAgents, DurableAgentsParts } from './durable-agents.ts';
 import { copyPause } from './pauses/copies.ts';

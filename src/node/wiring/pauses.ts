@@ -6,7 +6,7 @@ import { ofKind } from '../../agents/shared/guard/checks.ts';
 import { guardsOf } from '../../agents/shared/guard/guard.ts';
 import type { GuardContext } from '../../protocols/store/declare.ts';
 import { kindAbove } from '../../work/host-lists.ts';
-import { type PauseCommand, sortOf } from '../../work/workflows/journal/pauses/requests.ts';
+import { type PauseCommand, sortOf } from '../../work/workflows/journal/pause-commands.ts';
 import { pauses } from '../../work/workflows/journal/rows/tables.ts';
 import { defineService } from '../service.ts';
 import type { Needs } from '../service-parts.ts';

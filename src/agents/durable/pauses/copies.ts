@@ -8,7 +8,7 @@ import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { isExpected, type Store, unwrap } from '../../../protocols/store/store.ts';
 import type { Home, Homes } from '../../../work/homes/homes.ts';
 import { pausesIn } from '../../../work/workflows/handles/pauses.ts';
-import { pausesTopic, type StoredPause } from '../../../work/workflows/journal/pauses/requests.ts';
+import { pausesTopic, type StoredPause } from '../../../work/workflows/journal/pause-commands.ts';
 
 /** Makes up for a lost event, and for the upgrade of a group, which has none. Milliseconds. */
 const compareMs = 60_000;

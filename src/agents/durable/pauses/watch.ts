@@ -6,7 +6,7 @@ import { type Finding, warn } from '../../../base/reporting/finding.ts';
 import { printable } from '../../../base/reporting/printable.ts';
 import { type Following, isExpected, type Store } from '../../../protocols/store/store.ts';
 import { pausesIn, targetInWords, unpauseCommand, whoAndWhy } from '../../../work/workflows/handles/pauses.ts';
-import { pausesTopic, type StoredPause } from '../../../work/workflows/journal/pauses/requests.ts';
+import { pausesTopic, type StoredPause } from '../../../work/workflows/journal/pause-commands.ts';
 
 const maxCounted = 100;
 /** A gap in the events causes a read too, so polling is only a last resort. Milliseconds. */

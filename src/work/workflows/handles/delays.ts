@@ -5,7 +5,7 @@ import { withReadableIds } from '../../../base/reporting/run-names.ts';
 import { explainThrown, reviveThrown, type Thrown } from '../../../base/thrown.ts';
 import { rootName } from '../../homes/names.ts';
 import type { Deadlock } from '../deadlocks/graph.ts';
-import type { StoredPause } from '../journal/pauses/requests.ts';
+import type { StoredPause } from '../journal/pause-commands.ts';
 import type { Delay, WaitKind } from '../wait-kind.ts';
 import { targetInWords, unpauseCommand, whoAndWhy } from './pauses.ts';
 

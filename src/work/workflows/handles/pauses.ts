@@ -3,7 +3,7 @@
 import type * as v from 'valibot';
 import type { ReadOptions } from '../../../protocols/store/options.ts';
 import { parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
-import { pauseOfSchema, pausesSchema, type StoredPause, sortOf } from '../journal/pauses/requests.ts';
+import { pauseOfSchema, pausesSchema, type StoredPause, sortOf } from '../journal/pause-commands.ts';
 
 /** Yields by target. The kinds include those whose pause has ended. */
 export async function* pausesIn(

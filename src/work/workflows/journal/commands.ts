@@ -16,7 +16,7 @@ import {
   trace,
   whole,
 } from '../../../protocols/store/declare.ts';
-import { pauseQueries } from './pauses/requests.ts';
+import { pauseQueries } from './pause-commands.ts';
 import {
   bytesOfMessages,
   type Committed,

@@ -29,7 +29,7 @@ import {
   type WholeEntry,
   type Written,
 } from './commands.ts';
-import type { StoredPause } from './pauses/requests.ts';
+import type { StoredPause } from './pause-commands.ts';
 import { keep } from './retention.ts';
 import type { Change } from './rows/change.ts';
 import { add, addMove, entryAt, watchTimeouts } from './rows/entries.ts';

@@ -10,10 +10,10 @@
 
 import { type Answer, done, type Payer, type RowDeadline } from '../../../../protocols/store/declare.ts';
 import { followPause, releaseHeld } from '../owners.ts';
+import { type PauseCommand, pauseCommands, pausesTopic, sortOf } from '../pause-commands.ts';
 import { type Change, type JournalPart, maxRunsAtOnce } from '../rows/change.ts';
 import { payerWith, type Run } from '../rows/run.ts';
 import { held, owned, pauseSweep, pauses } from '../rows/tables.ts';
-import { type PauseCommand, pauseCommands, pausesTopic, sortOf } from './requests.ts';
 
 const sweepPrefix = 'pausing ';
 const releasePrefix = 'unpausing ';

@@ -7,7 +7,7 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { table } from '../../../../protocols/store/declare.ts';
 import type { EntryKind } from '../commands.ts';
-import type { StoredPause } from '../pauses/requests.ts';
+import type { StoredPause } from '../pause-commands.ts';
 import type { Message, Route, Subscribed } from './message.ts';
 
 /** The parts before `result` are needed only while the run is open. The head comes last, so it is deleted last. */

@@ -1,7 +1,7 @@
 /** The requests about paused kinds and agents, and their answers. A *target* is a kind, or an id with its slash. */
 
 import * as v from 'valibot';
-import { name, since, whole } from '../../../../protocols/store/declare.ts';
+import { name, since, whole } from '../../../protocols/store/declare.ts';
 
 const text = v.optional(v.pipe(v.string(), v.maxLength(1_000)));
 /** Set in the copy of another home's change. The higher one wins. */
