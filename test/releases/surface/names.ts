@@ -6,7 +6,11 @@ import { pathToFileURL } from 'node:url';
 /** Each kind of name, the files that declare such names, and how they are written there. */
 const declarations = [
   ['variable', 'src/**/*.ts', /(?:env\.|['{ ])(QUORATE_[A-Z_]+)(?:['\]:]|\b(?<=env\.\w+))/g],
-  ['route', 'src/integrations/{web/*,mcp/http,dashboard/handler}.ts', /'(\/[a-z]+\/?)'(?:: |\) return)/g],
+  [
+    'route',
+    'src/{integrations/{web/*,mcp/http,dashboard/handler},cli/commands/up}.ts',
+    /'(\/[a-z]+\/?)'(?:: |\) return)/g,
+  ],
   ['tool', 'src/integrations/mcp/tools/*.ts', /^ {2}(\w+): tool\(/gm],
   ['exit', 'src/cli/exit-codes.ts', /^ {2}(\w+: \d+),$/gm],
   ['metric', 'src/node/telemetry/figures.ts', /\b(?:histogram|gauge|counter)\(\s*'([\w.]+)'/g],

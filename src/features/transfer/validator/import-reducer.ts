@@ -41,7 +41,7 @@ import {
 } from './import-commands.ts';
 
 /** How long an agent stays asleep for an importer that has died. Its callers wait that out. Milliseconds. */
-const reservedMs = 3_000;
+const importReservedMs = 3_000;
 
 const numbers = { counter: counters, sequence: sequences };
 
@@ -111,8 +111,8 @@ function write(command: Write, context: RowCommandContext): Answer {
 
 /** The importer now puts the agent to sleep. Without a reservation, its next caller would always wake it first. */
 function reserve(agent: string, { rows, time, client, schedule }: RowCommandContext): void {
-  rows.put(reservations, [agent], time + reservedMs, asHolder(client));
-  schedule({ at: time + reservedMs, key: agent, kind: 'timer' }, asHolder(client));
+  rows.put(reservations, [agent], time + importReservedMs, asHolder(client));
+  schedule({ at: time + importReservedMs, key: agent, kind: 'timer' }, asHolder(client));
 }
 
 function replace({ content, subject }: Write, context: RowCommandContext): Answer {
