@@ -71,7 +71,7 @@ function shownTo(client: Principal, line: ExportLine): ExportLine {
 }
 
 const at = option('--at <time>', "read this point from the archive: '2 hours ago', or an ISO time", moment);
-const reply = replies.named('ExportLine', v.looseObject({ type: replies.text }));
+const reply = replies.named('ExportLine', v.objectWithRest({ type: replies.text }, v.any()));
 
 const exportAgents = operation({
   name: 'agents export',
