@@ -54,13 +54,14 @@ async function setUp(validators: number) {
   };
 }
 
-/** Sends one node a second message after each one for which `second` returns it. */
-function doubling(to: Mesh, second: (message: Message) => Message | undefined): Disposable {
+/** Sends one node a second message after each one for which `second` returns it. It gets no prepare of `unheard`. */
+function doubling(to: Mesh, second: (message: Message) => Message | undefined, unheard?: Mesh): Disposable {
   const { send } = GroupTraffic.prototype;
   return vi.spyOn(GroupTraffic.prototype, 'send').mockImplementation(function (this: GroupTraffic, peer, packet) {
-    send.call(this, peer, packet);
     const decoded = peer === to.id ? openPacket(packet, coordinationParameters) : 'malformed';
-    const lie = typeof decoded === 'string' ? undefined : second(decoded.message);
+    const message = typeof decoded === 'string' ? undefined : decoded.message;
+    if (message?.type !== 'prepare' || message.replica !== unheard?.id) send.call(this, peer, packet);
+    const lie = message && second(message);
     if (lie !== undefined) send.call(this, peer, encodeMessage(lie));
   });
 }
@@ -71,11 +72,13 @@ it('a validator that votes twice before one witness is named by all nodes, until
   const told: string[] = [];
   member.on('equivocation', ({ node, kind }) => told.push(`${node} ${kind}`));
   {
-    using _ = doubling(t.witness, (vote) => {
+    const otherVote = (vote: Message) => {
       if (vote.type !== 'prepare' || vote.replica !== liar.id) return undefined;
       const bytes = proposalBytes(t.groupId, 'prepare', vote.epoch, vote.view, vote.seq, otherDigest);
       return { ...vote, digest: otherDigest, signature: t.sign(liar, bytes) };
-    });
+    };
+    // A surplus vote is dropped unverified, so the witness must need the liar's.
+    using _ = doubling(t.witness, otherVote, t.third);
     for (let commits = 0; commits < 3; commits++) await t.commit();
   }
   const found = `validator ${member.membership.nameOf(liar.id)} has signed two contradicting votes`;

@@ -369,7 +369,7 @@ describe('a bid', () => {
     expect(await team.get('a').act('sell')).toMatchObject({ winner: { agent: 'member/b' }, price: 899 });
     expect(team.logged).toEqual([
       expect.stringContaining('rounds each bid down'),
-      expect.stringContaining('bid must return a number of at least 0'),
+      expect.stringContaining('member.bid failed: TypeError: bid must return a number'),
     ]);
   });
 
