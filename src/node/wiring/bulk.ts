@@ -14,7 +14,7 @@ let loading: Promise<typeof import('../bulk/node-changes.ts')> | undefined;
 export const loadBulkChanges = (): NonNullable<typeof loading> => (loading ??= import('../bulk/node-changes.ts'));
 
 /** An event tells of a change that nobody serves. This reading of the validator's own state makes up for a lost one. */
-const rereadMs = 60_000;
+const rereadMs = 20_000;
 
 export const bulkService = defineService({
   name: 'bulk changes',
@@ -25,6 +25,8 @@ export const bulkService = defineService({
     let changes: NodeBulkChanges | undefined;
     let following: Following | undefined;
     let hasStopped = false;
+    /** The replica's progress when it last had no change to serve. */
+    let idleAt: number | undefined;
     const load = async (): Promise<NodeBulkChanges> => {
       const code = await loadBulkChanges();
       changes ??= new code.NodeBulkChanges(parts);
@@ -32,8 +34,11 @@ export const bulkService = defineService({
     };
     const read = async (signal: AbortSignal): Promise<void> => {
       const options = { signal, consistency: 'local' } as const;
+      const executed = coordination.status().replica?.executed;
+      if (executed !== undefined && executed === idleAt) return;
       if (!(await client.supports('bulkChanges', options))) return;
       if ((await readBulkFacts(client, undefined, options)).isUnserved) (await load()).serve();
+      else idleAt = executed;
     };
     const onError = reportUnless(store.onError, 'looking for bulk changes', isExpected);
     const update = (): void => {
