@@ -30,8 +30,14 @@ async function grownAfter(hours: number): Promise<string[]> {
 
 const lasting = ['documents.owner', 'documents.tombstone', 'journal.used', 'states.filter'];
 
-it('a day after its data has gone, a name has left only tombstones, marks of documents, and bits in filters', async () => {
-  expect(await grownAfter(25)).toEqual([...lasting, 'states.tombstone', 'due.spare'].sort());
+const afterAWeek = [...lasting, 'states.tombstone', 'due.spare'].sort();
+
+it('a day after its data has gone, a name has left only tombstones, marks, bits in filters, and its deletion in the log', async () => {
+  expect(await grownAfter(25)).toEqual([...afterAWeek, 'operations.entry', 'operations.term'].sort());
+});
+
+it('a deletion by code has left the operations log after a week', async () => {
+  expect(await grownAfter(7 * 24 + 1)).toEqual(afterAWeek);
 });
 
 it("an agent's tombstone and its deadline are gone after 90 days", async () => {

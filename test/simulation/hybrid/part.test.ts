@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import type { Mesh } from '../../../src/index.ts';
+import { connectTimeoutMs } from '../../../src/p2p/network.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
 
 const device = { mode: 'hybrid', zone: 'shop', replicate: 'zone' } as const;
@@ -73,6 +74,7 @@ it('devices of a zone that is cut off go on with each other, and are back with a
     sees(node, 'device-0', 'device-1', 'device-2') && node.status().members.alive === 9 && !sees(node, 'former');
   await until(mesh, () => nodes.every(isBack));
   expect(mesh.now - healedAt).toBeLessThan(5_000);
+  await mesh.advance(connectTimeoutMs); // A call would share the fate of a dial that began during the partition.
   expect(await devices[1].call('office', null)).toBe('office');
 });
 
