@@ -8,7 +8,7 @@ import { basename, join } from 'node:path';
  *
  * A feature imports these layers, and they get it only from the lists that lie directly in `src/features`.
  * Type imports count like any other import: a layer that uses another's types depends on that layer.
- * `test/tooling/import-rules.slow.test.ts` plants violations and checks that each of these rules reports them.
+ * `test/tooling/import-rules.release.test.ts` plants violations and checks that each of these rules reports them.
  *
  * @type {import('dependency-cruiser').IConfiguration}
  */
