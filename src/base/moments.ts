@@ -13,7 +13,7 @@ export const momentProblem =
   "must be a time ago, such as 10m, 1h, 7d or '2 hours ago', or an ISO time with its zone, such as 2026-03-01T09:00Z";
 
 /**
- * Returns milliseconds since 1970, or undefined if the text is no time. An ISO time needs its zone, because it would
+ * Returns milliseconds since 1970, or undefined if the text is not a time. An ISO time needs its zone, because it would
  * otherwise mean another moment on another machine.
  */
 export function parseMoment(typed: string, now: number): number | undefined {

@@ -36,7 +36,7 @@ export interface Shown {
   readonly csv?: boolean;
   readonly after?: string;
   readonly limit?: number;
-  /** The homes whose absence is no failure. */
+  /** The homes whose absence is not a failure. */
   readonly without?: readonly string[];
   readonly timeoutMs?: number;
 }

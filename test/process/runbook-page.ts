@@ -14,7 +14,7 @@ const fenced = (text: string, label: string): string =>
 
 export const script = fenced(page, 'ts repair.ts');
 
-/** The command lines of each section that has any, by its heading. */
+/** The command lines of the runbook, by the heading of their section. */
 export const sections: ReadonlyMap<string, readonly string[]> = new Map(
   page.split(/^##+ /m).flatMap((section) => {
     const lines = fenced(section, 'sh').match(/^[^#\n].*/gm);

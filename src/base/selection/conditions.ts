@@ -33,7 +33,7 @@ export type Where =
  */
 export const maxSelected = 1_000;
 
-/** A list has the only texts that the field can have. `data` is the application's: any value, with paths into it. */
+/** A list names the allowed values. `data` is any value of the application, and a term may name a path in it. */
 type FieldType = 'text' | 'number' | 'boolean' | 'time' | 'data' | readonly string[];
 
 /** The fields of runs, or those of agents. */

@@ -51,7 +51,7 @@ export function exportCommand(operation: Operation): CliCommand {
         }
         interrupted.throwIfAborted();
       } catch (error) {
-        // A reader that has seen enough, such as `head`, is no failure.
+        // A reader that has seen enough, such as `head`, is not a failure.
         if (error === interrupted.reason && isQuorateError(error) && error.message.includes('EPIPE'))
           return exitCodes.ok;
         throw error;

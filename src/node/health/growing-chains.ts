@@ -1,7 +1,7 @@
 /**
  * Finds the chains of calls that keep growing, from samples of the newest runs.
  *
- * Size is no sign, because a fan-out is large too. But a chain can only be deeper than it has different actions if these
+ * Size says little, since a fan-out is large too. But a chain can only be deeper than it has different actions if these
  * ask for each other again. So a chain is named if it is far deeper than that, and has been getting deeper for minutes.
  */
 

@@ -80,7 +80,7 @@ it.each([
   ['workflows list {}', 'empty'],
   ['workflows list --since yesterday', 'must be a time'],
   ['workflows list --count-by eror', "Did you mean 'error'"],
-  ['workflows list --after nonsense', 'no cursor'],
+  ['workflows list --after nonsense', 'not a cursor'],
   ['workflows list --count --fields id', 'leave out --fields'],
   ['agents search kind=', 'empty value'],
   ['agents search kind!=odrer --count', "Did you mean 'order'"],

@@ -16,7 +16,7 @@ interface Begun {
   readonly indent: number;
   readonly parts: string[];
   depth: number;
-  /** `closed`: its brackets are balanced. `broken`: it is no object, or more text has followed its end. */
+  /** `closed`: its brackets are balanced. `broken`: it is not an object, or more text has followed its end. */
   state: 'open' | 'closed' | 'broken';
 }
 

@@ -19,6 +19,6 @@ export const writeCursor = (ranges: ReadonlyMap<string, Range>): string =>
 export function readCursor(cursor: string): Map<string, Range> {
   const decoded = decodeValue(Buffer.from(cursor, 'base64url'));
   if (decoded.ok && v.is(schema, decoded.value)) return new Map(decoded.value);
-  const why = 'is no cursor of runs. Pass the one that the page before has given, unchanged';
+  const why = 'is not a cursor of runs. Pass the one from the previous page, unchanged';
   throw new QuorateError('INVALID_ARGUMENT', `after ${why}.`, { fields: { after: why } });
 }
