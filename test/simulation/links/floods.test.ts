@@ -103,7 +103,9 @@ describe('a flood over a link', () => {
       const flooding = calm.splice(0, isFleet ? 20 : 3);
       const sizes = fc.sample(fc.constantFrom(9_000, 30_000, 150_000), { seed, numRuns: flooding.length });
       await hub.agents.pause({ id: 'ledger/all' });
-      await Promise.all(flooding.map(({ mesh, till }, at) => flood(mesh, till, 'ledger/all', sizes[at], 1_000_000)));
+      // The first link to arrive may take a fifth of the room, so a smaller flood might not wait at all.
+      const total = hubQuota / (isFleet ? 5 : 2);
+      await Promise.all(flooding.map(({ mesh, till }, at) => flood(mesh, till, 'ledger/all', sizes[at], total)));
       for (const round of upTo(4)) {
         for (const { mesh, till } of calm) await agent(mesh, till).tell({ to: 'ledger/sales' });
         await sim.advance(12_000);
@@ -121,7 +123,7 @@ describe('a flood over a link', () => {
       expect(finding(hub, 'flood')).toBeUndefined();
       expect((await hub.coordination.storage()).refusedAt).toBeUndefined();
     },
-    900_000,
+    1_800_000,
   );
 
   it('does not queue another site behind it, nor count against its site once it is history', async () => {
