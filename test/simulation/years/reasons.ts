@@ -37,7 +37,9 @@ export const mayLast: Reasons = {
   ),
   'Weak references, which Node.js removes after a garbage collection': memory('AbortSignal.<symbol kDependantSignals>'),
   'The peers from which this node first heard of its validators': memory('GroupFinder.#heard'),
-  'The sums of a learning variable, for a fixed number of periods and writers': memory('Ledger.#base', 'Ledger.#view'),
+  'The sums of a learning variable, for a fixed number of periods and writers': memory(
+    ...['Ledger.#base', 'Ledger.#start', 'Ledger.#view'],
+  ),
   'The 32 accounts that were charged last': ['memory RowStore.totals', 'snapshot totals'],
   'A copy of the revocations, up to a fixed number': memory('LedgerCache.#listed'),
   'The latest changes of the validators': memory('ClientDriver.#parts', 'ClientDriver.#state', 'Anchoring.#stored'),
@@ -50,6 +52,7 @@ export const mayLast: Reasons = {
     ...['documents.tombstone', 'documents.owner', 'endings.erasure', 'channels.cursor', 'channels.cursorCount'],
   ),
   'A node that knows only earlier validators needs the proof of each later change': tables('succession.proofs'),
+  'Two counts for each channel, from the first message that it drops until it ends': tables('channels.droppedTo'),
   'A filter of fixed size': tables('journal.used', 'states.filter'),
   'The home of a key stays the same, even if its agent is deleted': tables('homes.pin', 'homes.settled', 'homes.unit'),
   'Revocations are entries of a map, which nodes remove after a year': tables('map.entry'),

@@ -33,8 +33,10 @@ const till = defineAgent({
   actions: {
     note: ({ state }) => ++state.notes,
     report({ send }, key: string) {
-      const { note } = send<{ note(): number }>('till', key);
-      for (const delayMs of [60_000, 0, 0]) note(undefined, { delayMs, replace: true, expiresInMs: 3_600_000 });
+      const { note } = send<{ note(text: string): number }>('till', key);
+      // Only a backlog of a few kilobytes is listed by its size.
+      const text = 'x'.repeat(2_000);
+      for (const delayMs of [60_000, 0, 0]) note(text, { delayMs, replace: true, expiresInMs: 3_600_000 });
     },
     ask: ({ flow }, key: string): Promise<number> => flow.call<{ note(): number }>('till', key).note(),
   },
