@@ -250,7 +250,6 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['frames that wait to be sent on lanes', 'maxWaitingBytes', 'SharedChannelHooks'],
     ['stream window', 'streamWindowBytes'],
     ['time that a stream may be without credit', 'streamStallMs'],
-    ['time that a stream may be without `open`', 'openingMs'],
     ['credit', 'maxCredit'],
   ],
   'docs/protocol/pbft.md': [

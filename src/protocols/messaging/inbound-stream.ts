@@ -2,7 +2,6 @@
 
 import type { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Timer } from '../../base/runtime/clock.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { Channel } from '../../p2p/network.ts';
 import type { Dispatcher } from './dispatcher.ts';
@@ -20,9 +19,6 @@ import { oneItem } from './local-stream.ts';
 import { handlerFailed, rejected, unknownOutcome } from './outcome.ts';
 import type { PeerQuotas, Quota } from './peer-quotas.ts';
 import { ItemPump, ItemReader, type StreamHost } from './stream-items.ts';
-
-/** How long a peer may keep a channel open without sending the `open` frame, in milliseconds. */
-const openingMs = 10_000;
 
 /** The services of the receiving node that a stream needs. */
 export interface InboundStreamHost extends StreamHost {
@@ -42,7 +38,6 @@ export class InboundStream {
   readonly #input: ItemReader;
   readonly #memory: Quota;
   readonly #onClosed: () => void;
-  readonly #opening: Timer;
   #run: StreamRun | undefined;
   /** The memory charged for the opening message. */
   #heldBytes = 0;
@@ -55,12 +50,12 @@ export class InboundStream {
     this.channel = channel;
     this.#onClosed = onClosed;
     this.#memory = host.memory.of(channel.peer);
-    const { limits, clock } = host;
+    const { limits } = host;
     this.#pump = new ItemPump(channel, host);
     this.#input = new ItemReader(limits.streamWindowBytes, this.#memory, (bytes) =>
       this.#send(encodeCredit(frameType.credit, bytes)),
     );
-    this.#opening = clock.after(openingMs, () => this.#malformed('it did not open'));
+    // The `open` frame has no deadline, since a large message may take long. A peer's channels are limited in number.
     channel.listen({ onFrame: (bytes) => this.#onFrame(bytes), onClose: () => this.#onClose() });
   }
 
@@ -118,7 +113,6 @@ export class InboundStream {
   }
 
   #onOpen(frame: RequestFrame & { readonly credit: number } & Frame): void {
-    this.#opening.cancel();
     const { dispatcher, limits } = this.#host;
     this.#run = new StreamRun(this, this.#host, frame, this.#input);
     if (!this.#pump.onCredit(frame.credit)) {
@@ -163,7 +157,6 @@ export class InboundStream {
   }
 
   #onClose(): void {
-    this.#opening.cancel();
     this.#pump.stop();
     this.#releaseQuota();
     const run = this.#run;

@@ -121,6 +121,23 @@ describe('a hostile peer', () => {
     expect(status(victim).malformed).toBe(5);
   });
 
+  test.each([
+    ['/quorate/bulk/2', encodeRequest(1, 1, 'agent', plain, 60_000, 1, limit)],
+    ['/quorate/stream/2', encodeOpen('agent', plain, 60_000, 1_000, 1, limit)],
+  ])('is not suspected on %s because a large first frame takes minutes to arrive', async (protocol, frame) => {
+    const clock = new ManualClock();
+    cluster = new MemoryCluster(clock);
+    const [callee, caller] = [cluster.node('victim'), cluster.node('caller')];
+    const handler = vi.fn(() => 'fine');
+    callee.register('agent', handler);
+    const { channel } = await open(caller, protocol);
+    await clock.advance(300_000);
+    channel.send(frame);
+    await turns();
+    expect(callee.misbehaviour).toEqual([]);
+    expect(handler).toHaveBeenCalledOnce();
+  });
+
   test('a channel that was cut off gives its calls up', async () => {
     const { victim, attacker } = victimAndAttacker();
     const signals: AbortSignal[] = [];
