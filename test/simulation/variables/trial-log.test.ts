@@ -123,8 +123,8 @@ describe('the stored sums', () => {
         await node.stop();
       }
       await sim.advance(10_000);
-      const entries = await Array.fromAsync(sumsOf(office).entries());
-      return entries.reduce((sum, { value }) => sum + value.length, 0);
+      // The other entries are the receipts of the latest ratings, whoever has written them.
+      return (await sumsOf(office).get('model/base'))!.value.length;
     }
     const early = await bytesAfter(30);
     const late = await bytesAfter(30);
