@@ -83,7 +83,9 @@ async function releasedMesh(clock: SlowClock) {
     const [dataDir, machines] = [join(folder, 'data'), [defineLedger(defineStateMachine)]];
     const { losses } = await restoreFromArchive(archive.url, dataDir, { at, encryptionKey, machines, full: true });
     expect(losses).toEqual([]);
-    return new RemoteNode({ state: join(folder, 'state'), options: { dataDir, encryptionKey } });
+    // By the real date, the first decisions of a long run would have expired.
+    const date = dateOn(clock, Date.now());
+    return new RemoteNode({ state: join(folder, 'state'), options: { dataDir, encryptionKey }, now: date });
   }
 
   return {
