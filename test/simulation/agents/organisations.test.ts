@@ -22,6 +22,8 @@ import { type Attack, attacksOn } from '../../agents/shared/guard/attacks.ts';
 import { costly, seeds, size } from '../seeds.ts';
 
 const kinds = ['acme', 'bolt', 'core'];
+/** Between two attacks. */
+const pausesMs = [0, 0, 0, 5, 5, 20, 20, 50, 50, 800];
 
 /** The forged code of a kind has the same methods, and other results. */
 const codeOf = (name: string, isForged = false) =>
@@ -228,11 +230,13 @@ async function play(seed: number, namesHosts: boolean) {
     const [{ kind, agent, payments }, caller] = [pick(orgs), pick(orgs).node];
     if (namesHosts && rng.below(12) === 0) {
       payments.push(1 + rng.below(9));
-      const paying = agent.add(payments.at(-1) as number, { subject: 'owner' });
-      traffic.push(paying, caller.agents.get(codeOf(kind), 'main').add(0));
+      // The approval can be over a minute away.
+      const timeoutMs = 60_000 + Math.max(0, approveAt - turn) * Math.max(...pausesMs);
+      const paying = agent.add(payments.at(-1) as number, { subject: 'owner', timeoutMs });
+      traffic.push(paying, caller.agents.get(codeOf(kind), 'main').add(0, { timeoutMs }));
     }
     void Promise.allSettled(traffic);
-    await sim.advance(pick([0, 0, 0, 5, 5, 20, 20, 50, 50, 800]));
+    await sim.advance(pick(pausesMs));
   }
   const wrongAnswers = (await Promise.allSettled(traffic)).filter(
     (one) => one.status === 'rejected' || one.value === -1,
