@@ -123,13 +123,15 @@ describe('the stored sums', () => {
         await node.stop();
       }
       await sim.advance(10_000);
-      // The other entries are the receipts of the latest ratings, whoever has written them.
       return (await sumsOf(office).get('model/base'))!.value.length;
     }
     const early = await bytesAfter(30);
     const late = await bytesAfter(30);
     expect(await learnt(office)).toEqual(['large', 600]);
     expect(late - early).toBeLessThan(30 * 50);
+    // The receipts of all writers share pages, so no node leaves an entry of its own.
+    const keys = await Array.fromAsync(sumsOf(office).entries(), ({ key }) => key);
+    expect(keys).toEqual(['model/0', 'model/1', 'model/base']);
   });
 
   it('stay bounded after thousands of writers, and a site that starts offline still has them all', async () => {
