@@ -124,7 +124,7 @@ describe('a hostile peer', () => {
   test.each([
     ['/quorate/bulk/2', encodeRequest(1, 1, 'agent', plain, 60_000, 1, limit)],
     ['/quorate/stream/2', encodeOpen('agent', plain, 60_000, 1_000, 1, limit)],
-  ])('is not suspected on %s because a large first frame takes minutes to arrive', async (protocol, frame) => {
+  ])('is not suspected on %s when its first frame takes minutes to arrive', async (protocol, frame) => {
     const clock = new ManualClock();
     cluster = new MemoryCluster(clock);
     const [callee, caller] = [cluster.node('victim'), cluster.node('caller')];

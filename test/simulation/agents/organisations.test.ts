@@ -22,7 +22,7 @@ import { type Attack, attacksOn } from '../../agents/shared/guard/attacks.ts';
 import { costly, seeds, size } from '../seeds.ts';
 
 const kinds = ['acme', 'bolt', 'core'];
-/** Between two attacks. */
+/** The pause between two attacks is one of these. */
 const pausesMs = [0, 0, 0, 5, 5, 20, 20, 50, 50, 800];
 
 /** The forged code of a kind has the same methods, and other results. */

@@ -52,7 +52,7 @@ export const mayLast: Reasons = {
     ...['documents.tombstone', 'documents.owner', 'endings.erasure', 'channels.cursor', 'channels.cursorCount'],
   ),
   'A node that knows only earlier validators needs the proof of each later change': tables('succession.proofs'),
-  'Two counts for each channel, from the first message that it drops until it ends': tables('channels.droppedTo'),
+  'Two counts of dropped messages for each channel, which are deleted with it': tables('channels.droppedTo'),
   'A filter of fixed size': tables('journal.used', 'states.filter'),
   'The home of a key stays the same, even if its agent is deleted': tables('homes.pin', 'homes.settled', 'homes.unit'),
   'Revocations are entries of a map, which nodes remove after a year': tables('map.entry'),
