@@ -4,7 +4,7 @@ import asyncio
 import random
 import time
 from asyncio import as_completed
-from contextlib import asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from decimal import Decimal
@@ -292,6 +292,26 @@ async def test_a_patch_stops_a_run_although_its_steps_match(node, mesh, name, fi
         assert why in status.reason
     async with release("guarded"):
         assert await run.result() == 12
+
+
+@pytest.mark.parametrize("options", [{}, {"concurrency": 2}])
+async def test_a_fix_that_starts_before_the_broken_code_ends_resumes_its_run(node, mesh, name, options):
+    def release(step):
+        async def code(flow):
+            await flow.step(step, int)
+            await flow.event("go")
+
+        return process(node, name, code, **options)
+
+    async with release("price"):
+        run = await mesh.workflows.start(name)
+        await waiting(run)
+    async with AsyncExitStack() as fixed:
+        async with release("renamed"):
+            await run.signal("go")
+            await anext(status async for status in run.watch() if status.state == "stuck")
+            await fixed.enter_async_context(release("price"))
+        await anext(status async for status in run.watch() if status.state == "done")
 
 
 class Declined(LookupError):

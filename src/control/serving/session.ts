@@ -2,7 +2,7 @@
 
 import { warnUnless } from '../../base/catching.ts';
 import { getOrInsert } from '../../base/collections/maps.ts';
-import { copies } from '../../base/copies.ts';
+import { copies, type WatchCopies } from '../../base/copies.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { forwarded, HostLost } from '../../base/forwarding.ts';
 import { fillNotesOf } from '../../base/reporting/fill-notes.ts';
@@ -49,8 +49,10 @@ function define(mesh: Mesh, manifest: Manifest, workers: Workers): Undefine | Pr
   const code = (flow: Flow, input: unknown) =>
     forwardRun(flow, workers.pick(flow.id), { of: 'workflow', start: { name, input } });
   // A chosen concurrency may protect something, so it holds for all copies together.
-  const scaling = options.concurrency === undefined && { [copies]: workers.watchCopies };
-  const workflow = mesh.workflows.define(name, Object.assign(code, { [forwarded]: true, ...scaling }), options);
+  const watchCopies: WatchCopies = (listener) =>
+    workers.watchCopies((count) => listener(options.concurrency === undefined ? count : 1));
+  const marks = { [forwarded]: true, [copies]: watchCopies };
+  const workflow = mesh.workflows.define(name, Object.assign(code, marks), options);
   // The name is free at once, so a successor need not wait for the running steps.
   return () => void workflow.dispose().catch(warnUnless(`ending the workflow '${name}'`, 'STOPPED'));
 }

@@ -15,7 +15,7 @@ import type { LocalRegistry } from '../../../protocols/registry/local-registry.t
 import { isRetryable, type Sent, type StateReader } from '../../../protocols/store/store.ts';
 import { type Home, type Homes, PerHome, servedBy } from '../../../work/homes/homes.ts';
 import { rootName } from '../../../work/homes/names.ts';
-import { type Audit, type Replayer, readerOf } from '../../../work/workflows/worker/dry-run.ts';
+import { type Audit, type OpenRun, type Replayer, readerOf } from '../../../work/workflows/worker/dry-run.ts';
 import { Rescue } from '../../../work/workflows/worker/rescue.ts';
 import type { WorkflowWorker } from '../../../work/workflows/worker/workflow-worker.ts';
 import type { AgentFeatures } from '../../shared/kinds/context.ts';
@@ -61,11 +61,12 @@ export class Deploys implements DeployControl {
   #hasStopped = false;
 
   constructor(parts: DeploysParts) {
-    const [{ store, verbs, replayer: workflows }] = parts.workers;
+    const [{ store, verbs, replayer: workflows }, { refusals }] = parts.workers;
     const agents = new AgentReplayer(store, verbs, parts.features);
     this.#parts = parts;
     this.#code = { store, agents, workflows };
-    this.#rescues = new PerHome((home) => new Rescue(home.store, agents, ({ agent }) => parts.take(agent as AgentId)));
+    const take = ({ agent }: OpenRun): Promise<void> => parts.take(agent as AgentId);
+    this.#rescues = new PerHome((home) => new Rescue(home.store, agents, refusals, take));
     parts.registry.serve(serviceId, () => {
       this.#replayingParked ??= this.#replayParked().finally(() => {
         this.#replayingParked = undefined;

@@ -260,6 +260,7 @@ export class Execution implements Tenure {
   async #giveUp(found: StuckReason): Promise<void> {
     const why: StuckReason = this.#client === undefined ? found : { ...found, isServed: true };
     if (this.run.isDry) return this.run.onVerdict?.({ differs: why });
+    this.run.onStuck?.();
     await this.journal.write(refusalEntry(this.state, why, this.run.terms !== undefined));
     this.stop(new Error('This run is stuck.'));
   }

@@ -17,6 +17,8 @@ export interface Hosted<Execution> extends ParentRun {
   readonly onFirstRest?: ((end: Written | undefined) => void) | undefined;
   /** Called when the code has returned or continues as new. If it throws, the run fails. */
   readonly beforeEnd?: ((end: Written) => Promise<void> | undefined) | undefined;
+  /** Called before the journal says that the run is stuck. */
+  readonly onStuck?: (() => void) | undefined;
   /** Called when the journal has ended, or continues as new. */
   readonly onEnded: () => void;
 }

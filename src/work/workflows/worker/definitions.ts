@@ -61,7 +61,7 @@ const definitionArguments = v.object({
 
 export interface SlotKeeper {
   newSlots(count: number, workflow: string): Semaphore;
-  onResized?(workflow: string): void;
+  onCopiesChanged?(workflow: string): void;
 }
 
 export class Definitions {
@@ -127,7 +127,7 @@ export class Definitions {
     if (copies in code) {
       (code[copies] as WatchCopies)((count) => {
         added.slots.resize(concurrency * count);
-        this.#keeper.onResized?.(name);
+        if (this.#all.has(added)) this.#keeper.onCopiesChanged?.(name);
       });
     }
     for (const former of replaced) this.#all.delete(former);

@@ -13,6 +13,7 @@ import { decoded, type StuckReason } from '../failures.ts';
 import { stuckTopic } from '../journal/commands.ts';
 import { foundSchema } from '../journal/replies.ts';
 import { dryStallMs, type OpenRun, openRuns, type Replayed, type Replayer, readerOf } from './dry-run.ts';
+import type { Refusals } from './refusals.ts';
 
 /** Events tell of stuck runs. This reading only makes up for one that was lost. Milliseconds. */
 const rereadMs = 60_000;
@@ -32,19 +33,19 @@ interface Tried {
 export class Rescue {
   readonly #store: Store;
   readonly #code: Replayer;
+  readonly #refusals: Refusals;
   readonly #take: ((run: OpenRun) => Promise<void>) | undefined;
   readonly #context = new OwnContext();
   #tried = new Map<string, Tried>();
-  /** No reading has ended since the code has changed. */
-  #isNewCode = true;
   #following: Following | undefined;
   #again: Timer | undefined;
   #hasStopped = false;
 
   /** `take` brings the agent of a run to this node. A workflow's run needs none. */
-  constructor(store: Store, code: Replayer, take?: (run: OpenRun) => Promise<void>) {
+  constructor(store: Store, code: Replayer, refusals: Refusals, take?: (run: OpenRun) => Promise<void>) {
     this.#store = store;
     this.#code = code;
+    this.#refusals = refusals;
     this.#take = take;
   }
 
@@ -53,7 +54,7 @@ export class Rescue {
     if (this.#hasStopped) return;
     const { client, onError } = this.#store;
     this.#tried = new Map();
-    this.#isNewCode = true;
+    this.#refusals.clear();
     this.#following?.read();
     this.#following ??= this.#context.run(client.follow, client, {
       topics: [stuckTopic],
@@ -72,7 +73,6 @@ export class Rescue {
   async #read(signal: AbortSignal): Promise<void> {
     const { client, clock, onError } = this.#store;
     const tried = this.#tried;
-    const isNewCode = this.#isNewCode;
     const stuck = new Set<string>();
     const runs = openRuns(client, 'stuck');
     const work = async (): Promise<void> => {
@@ -83,7 +83,7 @@ export class Rescue {
         const last = tried.get(run.id);
         const resumes = last?.settled === run.settled ? last.resumes : 0;
         if (last?.settled === run.settled && clock.now() < last.againAt) continue;
-        const isResumed = await this.#resume(run, isNewCode, signal).catch((error: unknown) => {
+        const isResumed = await this.#resume(run, signal).catch((error: unknown) => {
           if (signal.aborted || isExpected(error)) throw error;
           return reportUnless(onError, `resuming run '${run.id}'`, 'CONFLICT', 'NOT_FOUND', 'NO_MATCH')(error) ?? true;
         });
@@ -92,7 +92,7 @@ export class Rescue {
       }
     };
     await Promise.all(Array.from({ length: maxAtOnce }, work));
-    if (tried === this.#tried) this.#isNewCode = false;
+    this.#refusals.review(stuck);
     this.#lookAgain(stuck);
     // Each reading lists all stuck runs, so many events must share one.
     if (stuck.size > 0) await pause(clock, stuck.size / 2, signal);
@@ -112,7 +112,7 @@ export class Rescue {
   }
 
   /** Resolves with false if the code of this process cannot continue the run. */
-  async #resume(run: OpenRun, isNewCode: boolean, signal: AbortSignal): Promise<boolean> {
+  async #resume(run: OpenRun, signal: AbortSignal): Promise<boolean> {
     const { client } = this.#store;
     const { problem, isUnknown, ignoredPatch }: Replayed = this.#code.isForwarded(run)
       ? { isUnknown: true }
@@ -125,8 +125,9 @@ export class Rescue {
     if (cause !== undefined || losses !== undefined) return false;
     // A host without a list must not go past the patch at which another host has stopped.
     if (conflict !== undefined && ignoredPatch !== undefined) return false;
-    // Code that cannot be tried dry gets a real try if it lists that patch. For other causes it gets one, when it is new.
-    const isPromising = conflict?.is === 'unknown' ? this.#code.patchesOf(run)?.includes(conflict.name) : isNewCode;
+    // Code that cannot be tried dry gets a real try if it lists that patch. For other causes it gets one try.
+    const isPromising =
+      conflict?.is === 'unknown' ? this.#code.patchesOf(run)?.includes(conflict.name) : !this.#refusals.has(run.id);
     if (isUnknown && !isPromising) return false;
     if (this.#hasStopped) throw stopped();
     await this.#take?.(run);

@@ -24,6 +24,7 @@ import { type Definition, Definitions, type SlotKeeper } from './definitions.ts'
 import type { Audit } from './dry-run.ts';
 import { type ActiveRun, LoadSharing } from './load-sharing.ts';
 import { type Assignment, OwnedRuns, type OwnedRunsParts } from './owned-runs.ts';
+import { Refusals } from './refusals.ts';
 import { Rescue } from './rescue.ts';
 import { Room } from './room.ts';
 import { WorkerRegistration } from './worker-registration.ts';
@@ -75,6 +76,8 @@ export class WorkflowWorker {
   readonly store: RunStore;
   readonly verbs: Verbs;
   readonly replayer: WorkflowReplayer;
+  /** The worker beside this one shares them. */
+  readonly refusals: Refusals;
   /** Set in tests that replay each finished run. The worker beside this one uses it too. */
   audit: Audit | undefined;
   /** The definitions are only collected for dry runs, so this node takes no runs. */
@@ -133,7 +136,8 @@ export class WorkflowWorker {
     this.#definitions = beside === undefined ? new Definitions(this.#slotKeeper()) : beside.#definitions;
     this.#lacked = parts.outsider && new Set(parts.outsider.served());
     this.replayer = new WorkflowReplayer(store, parts.verbs, this.#definitions);
-    this.#rescue = new Rescue(store, this.replayer);
+    this.refusals = beside?.refusals ?? new Refusals(store.clock);
+    this.#rescue = new Rescue(store, this.replayer, this.refusals);
     this.#registration = new WorkerRegistration({
       store,
       stopping,
@@ -231,8 +235,12 @@ export class WorkflowWorker {
     };
     return {
       newSlots: (count, workflow) => new Semaphore(count, { now, onFirstWaiter: () => onFirstWaiter(workflow) }),
-      onResized: (workflow) => {
-        for (const worker of this.#workers) worker.#registration.offers.onTouched(workflow);
+      onCopiesChanged: (workflow) => {
+        for (const worker of this.#workers) {
+          worker.#registration.offers.onTouched(workflow);
+          // Clients with the same manifest share one definition, so its code may change whenever one comes or goes.
+          worker.#onNewCode();
+        }
       },
     };
   }
@@ -253,10 +261,14 @@ export class WorkflowWorker {
     this.onDefinitions?.();
     for (const former of replaced) this.#lacked?.delete(former);
     void this.#announce(workflows);
+    this.#onNewCode();
+    for (const former of replaced) void this.#retire(former);
+  }
+
+  #onNewCode(): void {
     // A run that is resumed earlier would go to another node.
     if (this.#owned !== undefined) void this.#announced.then(() => this.#rescue.look());
     else this.#hasNewCode = true;
-    for (const former of replaced) void this.#retire(former);
   }
 
   #onRemoved(definition: Definition): Promise<unknown> {
@@ -403,6 +415,7 @@ export class WorkflowWorker {
   ): Execution {
     const { store, startChild } = this.#parts;
     const { code, slots, optimistic, context, agreedNow, onEntry, sendEnd } = hosting;
+    const { generation } = this.refusals;
     const beforeEnd = (end: Written): Promise<void> | undefined => {
       hosting.beforeEnd?.();
       const { audit } = this.#parts.beside ?? this;
@@ -444,6 +457,7 @@ export class WorkflowWorker {
         ),
       childrenOf: (run) => this.#find(run)?.children,
       endOf: (run, signal) => this.endOf(run, signal),
+      onStuck: () => this.refusals.add(id, generation),
       onEnded: () => owned.forget(execution),
       startChild: (child, signal) =>
         startChild({ ...child, subject, chain: execution.chainBelow() }, [id, execution.token], signal),
