@@ -31,7 +31,7 @@ async function shop(nodes: number) {
   return {
     ...scene,
     async order(item: string) {
-      await agent(item, ({ send }) => send('shelf', 'all').take(item)).run();
+      await agent(item, ({ send }) => send('shelf', 'all')['take']?.(item)).run();
       await sim.advance(5_000);
     },
     async statesAfter(ms: number) {
@@ -42,11 +42,11 @@ async function shop(nodes: number) {
 }
 
 it('a message that old code refuses goes on in new code that another node has served all along', async () => {
-  await using scene = await shop(3);
-  const { sim, order, statesAfter } = scene;
-  await serve(sim.nodes[1], ['tea']);
+  await using scene = await shop(2);
+  const { sim, mesh, host, order, statesAfter } = scene;
+  await serve(host, ['tea']);
   await order('tea');
-  const fixed = await serve(sim.nodes[2], ['tea', 'rum']);
+  const fixed = await serve(mesh, ['tea', 'rum']);
   await sim.advance(5_000);
   await order('rum');
   expect(await statesAfter(5_000)).toEqual(['done', 'done']);
