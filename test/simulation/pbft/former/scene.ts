@@ -204,7 +204,8 @@ export class FormerValidators {
       world.after(30, () => victim && this.#running.has(victim) && victim.replica.start());
     });
     this.#next = next;
-    this.#until(`change ${epoch + 1}`, ({ group }) => group.epoch > epoch);
+    // The scene learns of an epoch from its event, which waits for the disk. A replica has it earlier.
+    this.#until(`change ${epoch + 1}`, ({ group }) => group.epoch > epoch && this.#group.epoch > epoch);
     for (const host of this.#running) {
       if (next.includes(host.id)) continue;
       host.replica.crash();
