@@ -2,7 +2,7 @@
 
 import type { Clock } from '../../../base/runtime/clock.ts';
 
-/** A run is not stuck while another host tries it, so its refusal is kept beyond that. Milliseconds. */
+/** A run is not stuck while another host tries it, so a refusal must outlast that try. Milliseconds. */
 const keepMs = 600_000;
 
 export class Refusals {
@@ -16,7 +16,7 @@ export class Refusals {
     this.#clock = clock;
   }
 
-  /** `generation` is that in which the execution began. A refusal by earlier code does not count. */
+  /** Pass the generation in which the execution began. A refusal by earlier code does not count. */
   add(id: string, generation: number): void {
     if (generation === this.generation) this.#stuckAt.set(id, this.#clock.now());
   }

@@ -76,7 +76,7 @@ export class WorkflowWorker {
   readonly store: RunStore;
   readonly verbs: Verbs;
   readonly replayer: WorkflowReplayer;
-  /** The worker beside this one shares them. */
+  /** The refusals are shared with the worker beside this one. */
   readonly refusals: Refusals;
   /** Set in tests that replay each finished run. The worker beside this one uses it too. */
   audit: Audit | undefined;
