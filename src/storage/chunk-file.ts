@@ -13,10 +13,9 @@ import type { ChunkStore, ChunkView } from './chunk-store.ts';
 import { ChunkWriter } from './chunk-writer.ts';
 import type { Cipher } from './encryption/cipher.ts';
 import { openFile, syncDirectory } from './file-system.ts';
-import { makeDirectory } from './log-files.ts';
 import { type Fence, fenceOf, isAt } from './ownership.ts';
 import { sqlite } from './sqlite.ts';
-import { ifThere, renameOver, replacedFile, unusable } from './whole-file.ts';
+import { ifThere, makeDirectory, renameOver, replacedFile, unusable } from './whole-file.ts';
 import { type Changes, type ChunkMedium, WriteBehindStore } from './write-behind.ts';
 
 /**
@@ -162,6 +161,7 @@ class ChunkFile implements ChunkMedium {
 /** Creates the file under another name, so that a file without its table is damaged, and never merely new. */
 export async function createChunkFile(path: string): Promise<void> {
   const next = `${path}.next`;
+  fenceOf(path)();
   await makeDirectory(dirname(path));
   for (const file of [path, next]) await removeChunkFile(file);
   await writeFile(next, '', { mode: 0o600, flag: 'wx' });

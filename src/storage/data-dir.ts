@@ -1,13 +1,13 @@
 /** Gives each data directory a single owner, by locking a file in it. */
 import { constants } from 'node:fs';
-import { access, mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
+import { access, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { codeOf, ignoring, isSystemError } from '../base/catching.ts';
 import { QuorateError } from '../base/errors.ts';
 import { sqliteResultOf } from '../base/runtimes.ts';
 import { lockFile } from './file-lock.ts';
 import { type Ownership, takeOwnership, thisProcess } from './ownership.ts';
-import { createWhole, ifThere, isTemporary, unusable } from './whole-file.ts';
+import { createWhole, ifThere, isTemporary, makeDirectory, unusable } from './whole-file.ts';
 
 export const lockName = 'node.lock';
 const ownerName = 'node.owner';
@@ -24,27 +24,6 @@ export async function prepareDataDir(path: string): Promise<void> {
     await access(path, constants.R_OK | constants.W_OK | constants.X_OK);
   } catch (cause) {
     throw unusable(path, codeOf(cause) === 'ENOENT' ? await whyNotMade(path, cause) : cause);
-  }
-}
-
-/**
- * Creates the directory and its parents. `mkdir` with `recursive` is not used because it never returns
- * when an existing parent cannot contain new directories, as in `/proc`.
- */
-async function makeDirectory(path: string): Promise<void> {
-  const make = async (): Promise<void> => {
-    try {
-      await mkdir(path, { mode: 0o700 });
-    } catch (error) {
-      if (codeOf(error) !== 'EEXIST' || !(await stat(path)).isDirectory()) throw error;
-    }
-  };
-  try {
-    await make();
-  } catch (error) {
-    if (codeOf(error) !== 'ENOENT' || dirname(path) === path) throw error;
-    await makeDirectory(dirname(path));
-    await make();
   }
 }
 

@@ -9,14 +9,14 @@ import {
   readSync,
   writeSync,
 } from 'node:fs';
-import { mkdir, rm } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { rm } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import type { Sealing } from '../base/encoding/sealing.ts';
 import { systemOf } from '../base/system.ts';
 import { openFile, syncDirectory } from './file-system.ts';
 import { type Fence, fenceOf, isAt } from './ownership.ts';
-import { ifThere, renameOver, replacedFile } from './whole-file.ts';
+import { ifThere, makeDirectory, renameOver, replacedFile } from './whole-file.ts';
 
 export interface LogFile {
   /**
@@ -59,8 +59,9 @@ const closeFd = promisify(fsClose);
 /** Opens a directory of log files, and creates it (0700) if it is missing. */
 export async function openLogFiles(directory: string, cipher?: Sealing): Promise<LogFiles> {
   const path = resolve(directory);
-  await makeDirectory(path);
   const fence = fenceOf(path);
+  fence();
+  await makeDirectory(path);
   /** The names in a lost directory may be those of another node's files. */
   const ownPath = (name: string): string => {
     fence();
@@ -86,14 +87,6 @@ export async function openLogFiles(directory: string, cipher?: Sealing): Promise
     remove: async (name) => rm(ownPath(name), { force: true }),
     sync: () => syncDirectory(path),
   };
-}
-
-/** Creates a directory (0700) and its parents, durably. */
-export async function makeDirectory(path: string): Promise<void> {
-  fenceOf(path)();
-  const first = await mkdir(path, { recursive: true, mode: 0o700 });
-  if (first === undefined) return;
-  for (let made = path; made.length >= first.length; made = dirname(made)) await syncDirectory(dirname(made));
 }
 
 /** Reads a whole file. `readFile` is not used because it rejects files of 2 GiB or more. */

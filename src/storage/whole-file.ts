@@ -1,14 +1,40 @@
-/** Writes files atomically, even across a crash, and explains file system errors. */
+/** Creates folders and writes files atomically, even across a crash, and explains file system errors. */
 import { randomBytes } from 'node:crypto';
-import { rm } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { mkdir, rm, stat } from 'node:fs/promises';
+import { dirname, resolve } from 'node:path';
 import { codeOf, ignoring } from '../base/catching.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
+import { isDeniedByDeno } from '../base/runtimes.ts';
 import { type System, systemOf } from '../base/system.ts';
 import { isSyncForbidden, lacksHardLinks, linkFile, openFile, renameFile, syncDirectory } from './file-system.ts';
 import { fenceOf } from './ownership.ts';
 
 type Content = string | Uint8Array | AsyncIterable<Uint8Array>;
+
+/**
+ * Creates a folder (0700) and its parents, unless they exist. Each is synced into its parent, or a power cut could take
+ * it away with all its synced files. `mkdir` with `recursive` never returns if a parent admits no folders, as in `/proc`.
+ */
+export async function makeDirectory(path: string): Promise<void> {
+  const parent = dirname(resolve(path));
+  const make = async (): Promise<void> => {
+    try {
+      await mkdir(path, { mode: 0o700 });
+    } catch (error) {
+      if (codeOf(error) === 'EEXIST' && (await stat(path)).isDirectory()) return;
+      throw error;
+    }
+    // A process may be allowed to create a folder in a parent that it may not open.
+    await syncDirectory(parent).catch(ignoring('EACCES', 'EPERM', 'ERR_ACCESS_DENIED', isDeniedByDeno));
+  };
+  try {
+    await make();
+  } catch (error) {
+    if (codeOf(error) !== 'ENOENT' || parent === resolve(path)) throw error;
+    await makeDirectory(parent);
+    await make();
+  }
+}
 
 /** Creates a file (0600) whose content is on disk before its name appears. Returns false if the file exists. */
 export async function createWhole(file: string, content: Content): Promise<boolean> {

@@ -13,6 +13,7 @@ import type { LogRecord } from '../../protocols/pbft/effects.ts';
 import { restore } from '../../protocols/pbft/recovery.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
 import { decodeDefinition, type GroupDefinition } from '../../protocols/store/group/definition.ts';
+import { verified } from '../../storage/checksum.ts';
 import { viewChunkFile } from '../../storage/chunk-file.ts';
 import { isDamage } from '../../storage/chunk-store.ts';
 import { checkLayout, encryptedLayout, lockName, namesInDataDir } from '../../storage/data-dir.ts';
@@ -116,7 +117,7 @@ async function checkValidator(
   await access(folder, constants.W_OK);
   const file = join(folder, logName);
   const content = await readIn(folder, logName);
-  const mark = (await readIn(folder, 'started'))?.toString('latin1') ?? '';
+  const mark = verified((await readIn(folder, 'started'))?.toString() ?? '') ?? '';
   const id = (content && groupOfLog(content)) ?? Buffer.from(mark, 'hex');
   // The log of an earlier group is kept, and not opened.
   if (group !== undefined && id.length === group.id.length && Buffer.compare(id, group.id) !== 0) return [];

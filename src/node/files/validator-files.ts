@@ -1,5 +1,5 @@
 /** A validator's files in the data directory: its log, its stores, and markers that a log existed for a group. */
-import { mkdir, readFile, rm, stat } from 'node:fs/promises';
+import { readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { wrongOptions } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -13,13 +13,14 @@ import {
 import type { GroupDefinition } from '../../protocols/store/group/definition.ts';
 import type { GroupMemory } from '../../protocols/store/group/finder.ts';
 import type { StoreFiles, StoreName } from '../../protocols/store/group/state/stores.ts';
+import { checksummed, verified } from '../../storage/checksum.ts';
 import { openChunkFile, removeChunkFile } from '../../storage/chunk-file.ts';
 import { salvageHashedChunks } from '../../storage/chunk-salvage.ts';
 import { MemoryChunkStore } from '../../storage/chunk-store.ts';
 import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { openFile } from '../../storage/file-system.ts';
 import type { PageBudget } from '../../storage/tree/page-budget.ts';
-import { createWhole, ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
+import { createWhole, ifThere, makeDirectory, replaceWhole, unusable } from '../../storage/whole-file.ts';
 
 /** The validator state that a node persists across restarts. */
 export interface ValidatorFiles extends StoreFiles {
@@ -130,8 +131,8 @@ export async function openValidatorLog(
   const mark = join(directory, volatileMark);
   let isFirst: boolean;
   try {
-    await mkdir(directory, { recursive: true, mode: 0o700 });
-    isFirst = await createWhole(mark, hexOf(definition));
+    await makeDirectory(directory);
+    isFirst = await createWhole(mark, checksummed(hexOf(definition)));
   } catch (error) {
     throw unusable(directory, error);
   }
@@ -160,7 +161,7 @@ async function openDurableLog(
   }
   const log = await openFileLog(directory, definition.id, { cipher });
   try {
-    await createWhole(mark, hexOf(definition));
+    await createWhole(mark, checksummed(hexOf(definition)));
   } catch (error) {
     await log.close();
     throw unusable(directory, error);
@@ -182,7 +183,7 @@ export function groupMemory(dataDir: string | undefined, name = memoryFile): Gro
       const definition = await read(file);
       return definition === undefined ? undefined : Buffer.from(definition, 'hex');
     },
-    save: (definition) => replaceWhole(file, Buffer.from(definition).toString('hex')),
+    save: (definition) => replaceWhole(file, checksummed(Buffer.from(definition).toString('hex'))),
   };
 }
 
@@ -203,7 +204,11 @@ async function kept<T>(path: string, reading: Promise<T>): Promise<T | undefined
   }
 }
 
-const read = (path: string): Promise<string | undefined> => kept(path, readFile(path, 'latin1'));
+/** A damaged file reads as empty. It then names no group, and the node learns its group again. */
+async function read(path: string): Promise<string | undefined> {
+  const content = await kept(path, readFile(path, 'utf8'));
+  return content && (verified(content) ?? '');
+}
 
 async function changedAt(path: string): Promise<number | undefined> {
   const found = await kept(path, stat(path));

@@ -1,6 +1,5 @@
 /** The real host of a member: its key and epoch in the data directory, the libp2p network, and its logs on disk. */
 
-import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type OpenStates, statesName } from '../../agents/supervised/saves/own-store.ts';
 import { createIdentity, type Identity } from '../../base/identity/identity.ts';
@@ -16,6 +15,7 @@ import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { loadOrCreateIdentity, nextEpoch } from '../../storage/key-file.ts';
 import { openLogFiles } from '../../storage/log-files.ts';
 import { areChunksInMemory, memoryBytes, sharedPageBudget } from '../../storage/memory-room.ts';
+import { makeDirectory } from '../../storage/whole-file.ts';
 import { documentsIn } from '../files/document-file.ts';
 import { openGatekeeperFile } from '../files/gatekeeper-file.ts';
 import { groupDirectories } from '../files/group-directories.ts';
@@ -38,7 +38,7 @@ export async function realHost<Custom>(assembly: Assembly<Custom>, open?: Open):
   // A site stays small even on a large machine, whose memory is meant for other programs.
   const pageBudget = options.mode === 'hybrid' ? undefined : sharedPageBudget();
   const filesIn = async (directory: string | undefined): Promise<ValidatorFiles> => {
-    if (directory !== undefined) await mkdir(directory, { recursive: true, mode: 0o700 });
+    if (directory !== undefined) await makeDirectory(directory);
     return validatorFiles(directory, coordination.durable, cipher, pageBudget);
   };
   const directories = dataDir === undefined ? undefined : groupDirectories(dataDir, options);

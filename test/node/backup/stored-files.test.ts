@@ -8,6 +8,7 @@ import { createMesh, defineStateMachine, type NodeId } from '../../../src/index.
 import { checkStoredFiles } from '../../../src/node/backup/stored-files.ts';
 import { groupOfLog } from '../../../src/protocols/pbft/driver/log-frames.ts';
 import { openFileLog } from '../../../src/protocols/pbft/driver/write-ahead-log.ts';
+import { checksummed } from '../../../src/storage/checksum.ts';
 
 let folder: string;
 let self: NodeId;
@@ -90,7 +91,7 @@ it('passes over the damaged log of an earlier group', async () => {
   const dataDir = await copy();
   const former = join(dataDir, `validator-${'a'.repeat(16)}`);
   await mkdir(former);
-  await writeFile(join(former, 'started'), 'a'.repeat((await readFile(join(dataDir, 'validator/started'))).length));
+  await writeFile(join(former, 'started'), checksummed('a'.repeat(64)));
   await writeFile(join(former, 'pbft.log'), 'damaged');
   expect(await checkStoredFiles(dataDir)).toMatchObject([{ level: 'ok' }]);
 });

@@ -38,6 +38,8 @@ import {
 } from './log-frames.ts';
 
 export interface LogListener {
+  /** Called when a batch begins to be written and synced. The function that it returns is called once that succeeds. */
+  onWrite?(bytes: number): () => void;
   /** Called when everything up to this position is on disk. Positions increase, and may skip numbers. */
   onDurable(position: number): void;
   /** Called once with `DATA_DIR_UNUSABLE`, as the last call. No record after `durable` will ever be acknowledged. */
@@ -265,11 +267,13 @@ class FileLog implements WriteAheadLog {
   async #writeQueue(mayBlock: boolean): Promise<readonly LogRecord[]> {
     const batch = this.#queue;
     const isSmall = this.#queuedBytes <= maxBlockingBytes;
+    const ends = this.#listeners.map((listener) => listener.onWrite?.(this.#queuedBytes));
     this.#queue = [];
     this.#queuedBytes = 0;
     const began = performance.now();
     await this.#writer.append(batch, mayBlock && isSmall);
     if (isSmall) this.#pace.note(performance.now() - began, mayBlock);
+    for (const end of ends) end?.();
     return batch;
   }
 
