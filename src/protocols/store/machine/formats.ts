@@ -172,6 +172,8 @@ export const featureFormats = {
   upgradeHooks: 10,
   /** Runs know their chain, which can be limited and stopped. */
   chains: 10,
+  /** The statement of a round can leave out the errors of some participants. */
+  withheldErrors: 11,
 } as const;
 
 export type Feature = keyof typeof featureFormats;
