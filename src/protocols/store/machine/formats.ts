@@ -174,6 +174,10 @@ export const featureFormats = {
   chains: 10,
   /** The statement of a round can leave out the errors of some participants. */
   withheldErrors: 11,
+  /** An expired agent leaves no tombstone, and frees its idempotency keys. */
+  freshAfterExpiry: 11,
+  /** An agent that an open wait names, in any home, does not expire. */
+  awaitedAgents: 11,
 } as const;
 
 export type Feature = keyof typeof featureFormats;
