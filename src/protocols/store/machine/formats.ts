@@ -178,6 +178,8 @@ export const featureFormats = {
   freshAfterExpiry: 11,
   /** An agent that an open wait names, in any home, does not expire. */
   awaitedAgents: 11,
+  /** A strict rate grants requests whole and takes tokens back, and a strict total counts lapsed reservations. */
+  exactLimits: 11,
 } as const;
 
 export type Feature = keyof typeof featureFormats;
