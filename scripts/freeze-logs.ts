@@ -11,10 +11,13 @@ import { lastRelease } from '../test/releases/releases.ts';
 import { root, sourcesOf } from '../test/releases/sources.ts';
 
 const simulations = [
-  'messages/{calls,receiving,sends,subjects}',
-  'agents/{bans,gone,subjects}',
-  'links/messages',
-  'rounds/asking',
+  'simulation/messages/{debts,retries,sends,shared-commits}',
+  'simulation/agents/{bans,beginnings,chains,erasure,expiry,gone,patched-states,pauses}',
+  'simulation/infrastructure/{held-back,large-requests,totals}',
+  'simulation/links/{enrolment,readings,reports,turns}',
+  'simulation/rounds/{asking,reruns,screening}',
+  'features/transfer/import',
+  'node/bulk/verbs',
 ];
 const store = 'test/protocols/store';
 
@@ -24,7 +27,7 @@ for (const file of ['played-log.ts', 'log-recorder.ts']) copyFileSync(join(root,
 appendFileSync(join(cwd, 'test/setup.ts'), `(await import('../${store}/log-recorder.ts')).recordLogs();\n`);
 mkdirSync(join(cwd, 'played'));
 
-const files = simulations.flatMap((names) => globSync(`test/simulation/${names}.test.ts`, { cwd }));
+const files = simulations.flatMap((names) => globSync(`test/${names}.test.ts`, { cwd }));
 const vitest = ['node_modules/vitest/vitest.mjs', 'run', '--maxWorkers=1', '--tagsFilter=!large', ...files];
 execFileSync(process.execPath, vitest, { cwd, env: { ...process.env, QUORATE_TIER: 'fast' }, stdio: 'inherit' });
 

@@ -93,6 +93,17 @@ const more: Readonly<Record<Release, readonly string[]>> = {
     'call --where capabilities=judging --all -- 1',
     'workflows delete --ended',
   ],
+  d0f56c56: [
+    'agents pause id=till/a',
+    'agents paused',
+    'agents unpause id=till/a',
+    'counters delete c',
+    'links grants',
+    'enrolment keys',
+    'enrolment pending',
+    'workflows list --owed',
+    'log',
+  ],
 };
 
 /** Returns the path of each field, with the type of its value. */

@@ -41,6 +41,7 @@ const tooLarge: Readonly<Record<Release, readonly Edit[]>> = {
   ca58568b: [],
   '9a22271f': [],
   da49738e: [],
+  d0f56c56: [],
 };
 
 /** Errors travel now, so another value takes their place among those that cannot. */
@@ -66,6 +67,7 @@ const publicNames: Readonly<Record<Release, readonly Declaration[]>> = {
   ca58568b: inLayers,
   '9a22271f': inLayers,
   da49738e: inLayers,
+  d0f56c56: inLayers,
 };
 
 /** Loads the suites of a release. The public names that they import from its other files are today's. */

@@ -40,6 +40,7 @@ const forAnySpeed: Readonly<Record<Release, readonly Edit[]>> = {
   ca58568b: [],
   '9a22271f': [],
   da49738e: [],
+  d0f56c56: [],
 };
 
 /** Returns the text of an example, and of the files that it names. */

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { type Edit, edit } from './sources.ts';
 
 /** Oldest first. Programs written against these commits keep working, and their data opens whole. */
-export const releases = ['d54ad5b0', 'bfe389bf', '40d65591', 'ca58568b', '9a22271f', 'da49738e'] as const;
+export const releases = ['d54ad5b0', 'bfe389bf', '40d65591', 'ca58568b', '9a22271f', 'da49738e', 'd0f56c56'] as const;
 export type Release = (typeof releases)[number];
 /** The only release whose running nodes can share a mesh with today's. */
 export const lastRelease = releases.at(-1) as Release;
@@ -46,6 +46,7 @@ const shortcuts: Readonly<Record<Release, Shortcuts>> = {
   ca58568b: { needs: /^(esbuild|preact)$/, withoutTypes: [['scripts/build.ts', "execSync('tsc", '// ']] },
   '9a22271f': { needs: /^(esbuild|preact)$/, withoutTypes: withoutDeclarations },
   da49738e: { needs: /^(esbuild|preact|highs)$/, withoutTypes: withoutDeclarations },
+  d0f56c56: { needs: /^(esbuild|preact|highs)$/, withoutTypes: withoutDeclarations },
 };
 
 async function build(checkout: string, { needs, withoutTypes }: Shortcuts): Promise<void> {

@@ -13,7 +13,7 @@ import { decodeState, decodeValue, encodeState, encodeValue } from '../../../src
 import { encodeReference } from '../../../src/base/encoding/value-reference.ts';
 import { inFormat } from '../../../src/migrate/reducers.ts';
 import { CoordinationMachine, rowsRootOf } from '../../../src/protocols/store/machine/machine.ts';
-import { allReducers, Known, Replica, type Step, steps } from './machine/everything.ts';
+import { allReducers, Known, Replica, type Step, stepsWithOperator } from './machine/everything.ts';
 import { digestsOf, type PlayedLog } from './played-log.ts';
 
 const replicaIn = (format: number) =>
@@ -44,7 +44,7 @@ function renew(format: number, file: string) {
       value,
     })),
   ].map((command) => ({ client: 0, afterMs: 0, command }));
-  const commands = [...first, ...fc.sample(steps, { seed: format, numRuns: 20 }).flat()].map((plan) => {
+  const commands = [...first, ...fc.sample(stepsWithOperator, { seed: format, numRuns: 50 }).flat()].map((plan) => {
     const step = { ...plan, command: known.filled(plan) };
     known.learn(step, replica.step(step).answer);
     return step;
@@ -52,7 +52,7 @@ function renew(format: number, file: string) {
   writeFileSync(file, gzipSync(encodeState([commands, outcomeOf(format, commands)])));
 }
 
-test.each([6, 7, 8, 9])('commands in format %i lead to what they led to', (format) => {
+test.each([6, 7, 8, 9, 10])('commands in format %i lead to what they led to', (format) => {
   const file = join(import.meta.dirname, `stored-log/format-${format}.gz`);
   if (process.env['RENEW_STORED_LOG'] === String(format)) renew(format, file);
   const [commands, outcome] = (decodeState(gunzipSync(readFileSync(file))) as { value: unknown }).value as [
@@ -63,7 +63,7 @@ test.each([6, 7, 8, 9])('commands in format %i lead to what they led to', (forma
   expect(outcomeOf(format, commands)).toEqual(outcome);
 });
 
-test.each(['da49738e'])('the logs of the simulations of %s lead to what they led to', (release) => {
+test.each(['da49738e', 'd0f56c56'])('the logs of the simulations of %s lead to what they led to', (release) => {
   const file = join(import.meta.dirname, `stored-log/played-${release}.br`);
   const logs: PlayedLog[] = deserialize(brotliDecompressSync(readFileSync(file)));
   const firstDifferences = logs.flatMap(({ name, entries, digests }) => {

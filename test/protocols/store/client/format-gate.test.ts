@@ -80,30 +80,30 @@ test('a local read needs no quorum, even as the first call', async () => {
 });
 
 test('the group answers a local read for which its replica is too far behind', async () => {
-  const { client, world } = setUp(10);
-  expect(await client.hasFormat(10)).toBe(true);
-  world.replicaFormat = 9;
-  expect(await client.query({ kind: 'a', format: 10 }, { consistency: 'local' })).toEqual({ ok: true, value: 'a' });
-  expect(await client.query({ kind: 'a', format: 11 }, { consistency: 'local' })).toMatchObject({ ok: false });
+  const { client, world } = setUp(11);
+  expect(await client.hasFormat(11)).toBe(true);
+  world.replicaFormat = 10;
+  expect(await client.query({ kind: 'a', format: 11 }, { consistency: 'local' })).toEqual({ ok: true, value: 'a' });
+  expect(await client.query({ kind: 'a', format: 12 }, { consistency: 'local' })).toMatchObject({ ok: false });
 });
 
 test('so it does in the middle of an upgrade', async () => {
-  const { client, world } = setUp(9);
-  expect(await client.hasFormat(9)).toBe(true);
-  world.replicaFormat = 8;
+  const { client, world } = setUp(10);
+  expect(await client.hasFormat(10)).toBe(true);
+  world.replicaFormat = 9;
   const ask = (format: number) => client.query({ kind: 'a', format }, { consistency: 'local' });
-  expect(await ask(9)).toEqual({ ok: true, value: 'a' });
-  await expect(ask(10)).rejects.toMatchObject({ code: 'WRONG_VERSION' });
+  expect(await ask(10)).toEqual({ ok: true, value: 'a' });
+  await expect(ask(11)).rejects.toMatchObject({ code: 'WRONG_VERSION' });
 });
 
-test('a command that needs the newest format fails with advice in format 9', async () => {
-  const { client, world } = setUp(9);
-  expect([await client.hasFormat(9), await client.hasFormat(10)]).toEqual([true, false]);
+test('a command that needs the newest format fails with advice in format 10', async () => {
+  const { client, world } = setUp(10);
+  expect([await client.hasFormat(10), await client.hasFormat(11)]).toEqual([true, false]);
   const refusal = { code: 'WRONG_VERSION', data: { kind: 'a', reason: 'not-upgraded' } };
-  await expect(client.submit({ kind: 'a', format: 10 })).rejects.toMatchObject(refusal);
-  world.group.format = 10;
-  expect(await client.submit({ kind: 'a', format: 10 })).toMatchObject({ ok: true });
-  expect(await client.submit({ kind: 'a', format: 11 })).toMatchObject({ code: 'INVALID_ARGUMENT' });
+  await expect(client.submit({ kind: 'a', format: 11 })).rejects.toMatchObject(refusal);
+  world.group.format = 11;
+  expect(await client.submit({ kind: 'a', format: 11 })).toMatchObject({ ok: true });
+  expect(await client.submit({ kind: 'a', format: 12 })).toMatchObject({ code: 'INVALID_ARGUMENT' });
 });
 
 test('the question for a feature waits until a new group has its format, which one answer tells', async () => {
