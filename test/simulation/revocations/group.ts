@@ -25,17 +25,15 @@ export class Group {
   isCut = false;
   readonly #clock: Clock;
   readonly #rng: Rng;
-  readonly #format: number;
   readonly #subscribers = new Set<Subscriber>();
   readonly #log: Step[] = [];
   #machine: CoordinationMachine;
   #replica: { readonly machine: CoordinationMachine; applied: number };
   #lastEventAt = 0;
 
-  constructor(clock: Clock, rng: Rng, format: number) {
+  constructor(clock: Clock, rng: Rng) {
     this.#clock = clock;
     this.#rng = rng;
-    this.#format = format;
     this.#machine = this.#replayed();
     this.#replica = { machine: this.#replayed(), applied: 0 };
     const ordering: Partial<Ordering> = {
@@ -73,7 +71,7 @@ export class Group {
 
   #replayed(): CoordinationMachine {
     const reducers = [new MeshMaps(() => undefined), new LedgerReducer()];
-    const machine = new CoordinationMachine(reducers, undefined, { format: this.#format });
+    const machine = new CoordinationMachine(reducers);
     for (const step of this.#log) step(machine);
     machine.takeEvents();
     return machine;

@@ -14,11 +14,10 @@ const until = Number.MAX_SAFE_INTEGER;
 const subjects = (count: number): string[] =>
   Array.from({ length: count }, (_, at) => `subject/${createHash('sha256').update(`${at}`).digest('base64url')}`);
 const keys = [...subjects(10), 'lead/a', 'rotation/a'];
-const cases = seeds(10).flatMap((seed) => [9, 10].map((format) => ({ seed, format })));
 
-function worldOf(seed: number, format: number) {
+function worldOf(seed: number) {
   const [clock, rng] = [new ManualClock(), seededRng(seed)];
-  const [root, home] = [new Group(clock, rng, format), new Group(clock, rng, format)];
+  const [root, home] = [new Group(clock, rng), new Group(clock, rng)];
   const ledgerOf = (group: Group, prefix = '') =>
     new CachedLedger(group.home, { clock, rng, onError: rethrow }, prefix, sizes);
   const awaited = async <T>(work: Promise<T>): Promise<T> => (await Promise.all([work, clock.advance(20_000)]))[0];
@@ -42,8 +41,8 @@ function worldOf(seed: number, format: number) {
   return { clock, rng, root, home, ledgerOf, awaited, startMirror, anyKey };
 }
 
-it.each(cases)('a cache knows nothing older than its confirmation: %j', async ({ seed, format }) => {
-  const { clock, rng, root, ledgerOf, awaited, anyKey } = worldOf(seed, format);
+it.each(seeds(10))('a cache knows nothing older than its confirmation: seed %i', async (seed) => {
+  const { clock, rng, root, ledgerOf, awaited, anyKey } = worldOf(seed);
   const ledger = ledgerOf(root);
   /** When each key last had each value. */
   const trueAt = new Map<string, number>();
@@ -76,11 +75,11 @@ it.each(cases)('a cache knows nothing older than its confirmation: %j', async ({
   await awaited(ledger.confirm());
   for (const [key] of held) expect([ledger.knows([key]), ledger.cache.get(key)]).toEqual([true, root.read(key)]);
   expect([...seen].sort()).toEqual(['hit', 'miss', 'whole']);
-  expect([caches.size > 10, 'ledger.get' in root.asked]).toEqual([true, format === 10]);
+  expect([caches.size > 10, 'ledger.get' in root.asked]).toEqual([true, true]);
 });
 
-it.each(cases)('a mirror that reports being level has all of the root: %j', async ({ seed, format }) => {
-  const { clock, rng, root, home, awaited, startMirror, anyKey } = worldOf(seed, format);
+it.each(seeds(10))('a mirror that reports being level has all of the root: seed %i', async (seed) => {
+  const { clock, rng, root, home, awaited, startMirror, anyKey } = worldOf(seed);
   let mirror = startMirror();
   for (let round = 0; round < 20; round++) {
     for (const group of [root, home]) group.lostShare = rng.below(2) * 0.3;
@@ -101,11 +100,11 @@ it.each(cases)('a mirror that reports being level has all of the root: %j', asyn
     const copied = mirror.look().then((isLevel) => isLevel && keys.map((key) => home.read(`root/${key}`)));
     expect(await awaited(copied), `round ${round}`).toEqual(keys.map((key) => root.read(key)));
   }
-  expect('ledger.changed' in root.asked).toBe(format === 10);
+  expect('ledger.changed' in root.asked).toBe(true);
 });
 
 it('a new node of a mirror reads only what has changed since the bookmark', async () => {
-  const { root, home, awaited, startMirror } = worldOf(1, 10);
+  const { root, home, awaited, startMirror } = worldOf(1);
   const [late, ...early] = subjects(500) as [string, ...string[]];
   for (const key of early) {
     root.write(key, { until });
@@ -123,7 +122,7 @@ it('a new node of a mirror reads only what has changed since the bookmark', asyn
 });
 
 it('a sweep samples a ledger whose entries last, and deletes them all when they have ended', async () => {
-  const { clock, root, ledgerOf, awaited } = worldOf(1, 10);
+  const { clock, root, ledgerOf, awaited } = worldOf(1);
   const [ledger, all, dayMs] = [ledgerOf(root), subjects(1_000), 86_400_000];
   for (const key of all) root.write(key, { until: clock.wallNow() + 3_650 * dayMs });
   const leftAfter = async (days: number): Promise<number> => {

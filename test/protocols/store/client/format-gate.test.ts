@@ -40,28 +40,28 @@ function setUp(format: number) {
 }
 
 test('all calls to a group share one read of its format, and another group is asked again', async () => {
-  const { client, world } = setUp(9);
+  const { client, world } = setUp(10);
   await Promise.all([client.submit({ kind: 'a' }), client.query({ kind: 'b' })]);
   await client.submit({ kind: 'c' });
-  world.group = { format: 9 };
+  world.group = { format: 10 };
   await client.submit({ kind: 'd' });
   expect(world.sent).toEqual(['storage.ready', 'a', 'b', 'c', 'storage.ready', 'd']);
 });
 
-test('calls wait for format 9 and keep their order, while declarations pass', async () => {
-  const { client, world, pass } = setUp(8);
+test('calls wait for format 10 and keep their order, while declarations pass', async () => {
+  const { client, world, pass } = setUp(9);
   const calls = [client.submit({ kind: 'a' })];
   await pass(900);
   calls.push(client.submit({ kind: 'b' }, { timeoutMs: 2_000 }));
   await client.submit({ kind: 'machines.declare', format: 5 });
-  world.group.format = 9;
+  world.group.format = 10;
   await pass(600);
   await Promise.all(calls);
   expect(world.sent.filter((kind) => kind !== 'storage.ready')).toEqual(['machines.declare', 'a', 'b']);
 });
 
 test('a call that waits ends with its own timeout or signal, and is not sent', async () => {
-  const { client, world, pass } = setUp(8);
+  const { client, world, pass } = setUp(9);
   const abort = new AbortController();
   const ended: unknown[] = [];
   for (const options of [{}, { timeoutMs: 1_000 }, { signal: abort.signal }]) {
@@ -74,7 +74,7 @@ test('a call that waits ends with its own timeout or signal, and is not sent', a
 });
 
 test('a local read needs no quorum, even as the first call', async () => {
-  const { client, world } = setUp(9);
+  const { client, world } = setUp(10);
   world.hasQuorum = false;
   expect(await client.query({ kind: 'a' }, { consistency: 'local' })).toEqual({ ok: true, value: 'a' });
 });
@@ -117,14 +117,14 @@ test('the question for a feature waits until a new group has its format, which o
 });
 
 test('a client that only asks its memory learns of an upgrade, with few reads', async () => {
-  const { client, world, pass } = setUp(9);
-  expect(await client.supports('debts')).toBe(false);
+  const { client, world, pass } = setUp(10);
+  expect(await client.supports('withheldErrors')).toBe(false);
   world.sent = [];
-  for (let n = 0; n < 100; n++) expect(client.isKnownToSupport('debts')).toBe(false);
+  for (let n = 0; n < 100; n++) expect(client.isKnownToSupport('withheldErrors')).toBe(false);
   await pass(600);
   expect(world.sent).toHaveLength(1);
-  world.group.format = 10;
-  client.isKnownToSupport('debts');
+  world.group.format = 11;
+  client.isKnownToSupport('withheldErrors');
   await settle();
-  expect(client.isKnownToSupport('debts')).toBe(true);
+  expect(client.isKnownToSupport('withheldErrors')).toBe(true);
 });
