@@ -17,9 +17,9 @@ const adviceOnJoining: Readonly<Record<string, string>> = {
   IDENTITY_IN_USE: 'Two processes use the same node key. Stop one of them, or give it its own data directory.',
 };
 
-/** What a healthy mesh causes while validators change, or under load. The sender tries again, or has no need to. */
+/** What a healthy mesh causes while validators or machines change, or under load. The sender tries again, or has no need to. */
 const ordinary =
-  /^agreement: (unknown-epoch|not-a-member|overloaded)$|^refused: rate$|^replication: too many exchanges$|(more than its share|looked at later)$/;
+  /^agreement: (unknown-epoch|not-a-member|overloaded)$|^refused: rate$|^replication: too many exchanges$|(more than its share|looked at later|dialler hung up\))$/;
 
 /** The advice for other reasons. The first match counts. */
 const advice: readonly (readonly [reason: RegExp, advice: string])[] = [

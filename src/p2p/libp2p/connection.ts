@@ -5,6 +5,7 @@
 import type { AbortOptions, Connection, MultiaddrConnection } from '@libp2p/interface';
 import { AbstractMultiaddrConnection, type SendResult, tryGetNetConfig } from '@libp2p/utils';
 import type { Uint8ArrayList } from 'uint8arraylist';
+import { isOneOf } from '../../base/catching.ts';
 import { asError } from '../../base/errors.ts';
 import { type Bytes, bytesOf, needsNoQueue, setReading } from './message-streams.ts';
 import { multistreamHeader, nonceBytes, type Opening, openingOf } from './opening.ts';
@@ -39,6 +40,8 @@ export class GuardedConnection extends AbstractMultiaddrConnection {
   hasWrongOpening = false;
   /** The peer did not prove the identity that the dialled address names. */
   wrongPeer = false;
+  /** The peer ended the connection while this node still wanted it. */
+  wasHungUp = false;
   bytesRead = 0;
   bytesWritten = 0;
   /** How the peer has opened the connection. Resolves with undefined if the connection ends first. */
@@ -68,6 +71,7 @@ export class GuardedConnection extends AbstractMultiaddrConnection {
       this.safeDispatchEvent('drain');
     });
     below.addEventListener('close', ({ error, local }) => {
+      this.wasHungUp = this.status === 'open' && (local !== true || isOneOf(error, 'ECONNRESET', 'EPIPE'));
       setReading(below, 'resume'); // Takes over what has not been read.
       if (error === undefined) this.onTransportClosed();
       else if (local === true) this.abort(error);

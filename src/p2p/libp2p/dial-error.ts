@@ -48,7 +48,8 @@ export function inboundFailure(error: unknown, connection: GuardedConnection | u
   if (connection === undefined) return `a connection that was not accepted (${messageOf(error)})`;
   if (keysDiffer(connection, keyed)) return 'WRONG_NETWORK_KEY: a connection with another network key, or without one';
   if (connection.hasWrongOpening) return 'a connection that does not speak libp2p';
-  return `a connection that could not be secured (${messageOf(error)})`;
+  // A dialler hangs up if it meets another node than it wanted, as at the address of a replaced machine.
+  return `a connection that could not be secured (${connection.wasHungUp ? 'its dialler hung up' : messageOf(error)})`;
 }
 
 /** Goes by what the peer has sent. The end of a connection proves nothing. */

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
+import { checkRefusals } from '../../../src/control/diagnosis/refusals.ts';
 import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
 
 const started: Libp2pNetwork[] = [];
@@ -41,6 +42,18 @@ it.each(['', '/ws'])('reports that another node answered than the address names 
   const [a, b] = [await start(), await start(`/ip4/127.0.0.1/tcp/0${ws}`)];
   const dial = a.connect(`${socketOf(b)}/p2p/${createIdentity().id}`, { timeoutMs: 10_000 });
   await expect(dial).rejects.toThrow('not the one in the address');
+});
+
+it('those who dial the former node of an address do not worry its successor', async () => {
+  const [a, successor] = [await start(), await start()];
+  const refused: Record<string, number> = {};
+  successor.on('refused', ({ reason }) => {
+    refused[reason] = 1;
+  });
+  const dial = () => a.connect(`${socketOf(successor)}/p2p/${createIdentity().id}`, { timeoutMs: 10_000 });
+  // Whether the listener notices the end before its handshake is over depends on timing.
+  for (let dials = 0; dials < 5 || Object.keys(refused).length === 0; dials++) await expect(dial()).rejects.toThrow();
+  expect(checkRefusals({ refused, lastRefused: [] })).toEqual([expect.objectContaining({ level: 'ok' })]);
 });
 
 it('does not take a listener that hangs up for another node', async () => {
