@@ -5,7 +5,7 @@
 import { type BigIntStats, statSync } from 'node:fs';
 import { rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import { attempt } from '../base/catching.ts';
+import { attempt, ignoring } from '../base/catching.ts';
 import { sqliteResultOf, sqliteResults } from '../base/runtimes.ts';
 import { systemOf } from '../base/system.ts';
 import { explain, placeOf, Reader, Snapshot } from './chunk-reader.ts';
@@ -30,8 +30,8 @@ export async function openChunkFile(file: string, cipher?: Cipher, gatherBytes =
     fenceOf(path)();
     const found = await ifThere(stat(path));
     if (found === undefined) return new WriteBehindStore(new ChunkFile(path, cipher, undefined, 0), gatherBytes);
-    // A killed process may have left a write that can be read, but would not survive a power cut.
-    const logBytes = (await ifThere(sync(`${path}-wal`))) ?? 0;
+    // A killed process or a failed sync may have left a write that can be read, but would not survive a power cut.
+    const logBytes = (await ifThere(rewrite(`${path}-wal`))) ?? 0;
     await Snapshot.untilClosed(path);
     const medium = new ChunkFile(path, cipher, new Reader(path, cipher), found.size + logBytes);
     // The log may hold deleted chunks, so it must be emptied even if nothing is written.
@@ -175,18 +175,28 @@ export async function createChunkFile(path: string): Promise<void> {
   } finally {
     database.close();
   }
-  await sync(next);
+  await rewrite(next);
   await renameOver(next, path);
   await syncDirectory(dirname(path));
 }
 
-/** Returns the file's size. */
-async function sync(file: string): Promise<number> {
-  const handle = await openFile(file, 'r+');
-  try {
-    await handle.sync();
-    return (await handle.stat()).size;
-  } finally {
-    await handle.close();
-  }
+/**
+ * Writes a file over itself, syncs it, and returns its size. A sync alone is not enough: after one has failed, the kernel
+ * keeps pages as clean that are not on disk (Rebello et al., USENIX ATC '20).
+ */
+async function rewrite(file: string): Promise<number> {
+  await using handle = await openFile(file, 'r+');
+  const { size } = await handle.stat();
+  const piece = Buffer.allocUnsafe(Math.min(size, 1 << 20));
+  const copy = async (): Promise<void> => {
+    for (let at = 0; at < size; ) {
+      const { bytesRead } = await handle.read(piece, 0, piece.length, at);
+      if (bytesRead === 0) return;
+      at += (await handle.write(piece, 0, bytesRead, at)).bytesWritten;
+    }
+  };
+  // A file system that copies on write needs room for this, and a node must also start on a full disk.
+  await copy().catch(ignoring('ENOSPC', 'EDQUOT'));
+  await handle.sync();
+  return size;
 }

@@ -177,15 +177,19 @@ export function explain(path: string, error: unknown): QuorateError {
   if (isDamageInSqlite(error)) return damaged(path, error);
   switch (sqliteResultOf(error)) {
     case sqliteResults.full:
-      return unusable(path, Object.assign(new Error(messageOf(error), { cause: error }), { code: 'ENOSPC' }));
-    case sqliteResults.readOnly:
+      return unusable(path, withCode('ENOSPC', error));
     case sqliteResults.io:
+      return unusable(path, probe(path) ?? withCode('EIO', error));
+    case sqliteResults.readOnly:
     case sqliteResults.cannotOpen:
       return unusable(path, probe(path) ?? error);
     default:
       return unusable(path, error);
   }
 }
+
+const withCode = (code: string, cause: unknown): Error =>
+  Object.assign(new Error(messageOf(cause), { cause }), { code });
 
 function damaged(path: string, cause: unknown): QuorateError {
   const message = `The file ${path} is damaged: ${messageOf(cause)}. Check the disk. If no other node has its content, restore a backup.`;

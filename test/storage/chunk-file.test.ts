@@ -44,6 +44,21 @@ async function fill(store: ChunkStore, count: number, value = 1): Promise<void> 
   await store.flush();
 }
 
+it('writes the log of a former owner again, because a failed sync may have left it only in the page cache', async () => {
+  const [former, copy] = [await openChunkFile(file), join(dir, 'copy.db')];
+  await fill(former, 200);
+  for (const end of ['', '-wal']) await writeFile(copy + end, await readFile(file + end));
+  await former.close();
+  const { size } = await stat(`${copy}-wal`);
+  await using any = await open(copy);
+  using writes = vi.spyOn(Object.getPrototypeOf(any), 'write');
+  const store = await openChunkFile(copy);
+  expect(size).toBeGreaterThan(1 << 20);
+  expect(writes.mock.calls.reduce((sum, [, , length]) => sum + Number(length), 0)).toBe(size);
+  expect(store.get('c199')).toEqual(chunk(1));
+  await store.close();
+});
+
 it('puts new chunks where those were that the same write deletes', async () => {
   const store = await openChunkFile(file);
   await fill(store, 100);

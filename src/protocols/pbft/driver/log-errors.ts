@@ -1,11 +1,12 @@
 /** The errors of a validator's log, each with what the operator should do. */
 import { codeOf } from '../../../base/catching.ts';
-import { messageOf, QuorateError } from '../../../base/errors.ts';
+import { isError, messageOf, QuorateError } from '../../../base/errors.ts';
 
 export const outOfDescriptors = ['EMFILE', 'ENFILE'] as const;
 
-/** After these errors the validator resumes without a restart. */
-const transient: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', ...outOfDescriptors]);
+/** Reports whether the system has refused a call, which may work later. A file or folder that is gone stays gone. */
+export const canPass = (error: unknown): boolean =>
+  /^E(?!NOENT$|NOTDIR$)[A-Z]+$/.test(codeOf(error) ?? '') || (isError(error) && canPass(error.cause));
 
 const reasons: Readonly<Record<string, string>> = {
   ENOSPC: 'the disk is full. Free some space',
@@ -26,7 +27,7 @@ export function unwritableLog(file: string, error: unknown): QuorateError {
   const code = codeOf(error);
   const said = messageOf(error);
   const why = (code === undefined ? undefined : reasons[code]) ?? said;
-  const message = `The log of this validator, ${file}, cannot be written: ${why}${transient.has(code ?? '') ? '' : ', then start again'}. All acknowledged records are in the file. This validator does not vote until then.`;
+  const message = `The log of this validator, ${file}, cannot be written: ${why}${canPass(error) ? '' : ', then start again'}. All acknowledged records are in the file. This validator does not vote until then.`;
   return new QuorateError('DATA_DIR_UNUSABLE', message, { file, code }, { cause: error });
 }
 

@@ -222,7 +222,7 @@ class FileLog implements WriteAheadLog {
   /** Fails the log after `append` has returned, because its caller does not have the position yet. */
   #failLater(): void {
     const text = `more than ${this.#parts.maxQueuedBytes} bytes wait to be written. Use a faster disk, or keep less state`;
-    queueMicrotask(() => this.#fail(new Error(text)));
+    queueMicrotask(() => this.#fail(Object.assign(new Error(text), { code: 'ENOBUFS' })));
   }
 
   listen(listener: LogListener): void {

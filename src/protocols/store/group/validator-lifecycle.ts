@@ -1,7 +1,7 @@
 /**
- * Manages the lifecycle of this process's validator. It starts once, and a failure is permanent, because a restart does
- * not repair a broken disk. The exceptions are a full disk and a lack of file descriptors: the validator then restarts
- * from its log, as after a crash. It also does so if a store is damaged, and then copies what it lacks from its peers.
+ * Manages the lifecycle of this process's validator. If the system refuses a read or a write, the validator restarts
+ * from its log, as after a crash, until that works. It also does so if a store is damaged, and then copies what it lacks
+ * from its peers. Any other failure is permanent.
  *
  * It announces its group to other nodes. If changes of validators are trusted, it seconds the votes of others.
  */
@@ -13,6 +13,7 @@ import type { Timer } from '../../../base/runtime/clock.ts';
 import type { ChunkExchange } from '../../../p2p/chunks/chunk-exchange.ts';
 import { RowTree } from '../../../storage/tree/row-tree.ts';
 import type { ClientDriver } from '../../pbft/driver/client-driver.ts';
+import { canPass } from '../../pbft/driver/log-errors.ts';
 import { createMemoryLog, type WriteAheadLog } from '../../pbft/driver/write-ahead-log.ts';
 import type { LogRecord, ReplicaEvent } from '../../pbft/effects.ts';
 import { decodeOutcome, decodeStable } from '../../pbft/encoding.ts';
@@ -69,9 +70,7 @@ export interface LifecycleParts {
 
 /** The system's error codes for a full disk. */
 const fullDisk: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT']);
-/** The codes of the shortages that can end while the process runs. */
-const shortages: ReadonlySet<string | undefined> = new Set([...fullDisk, 'EMFILE', 'ENFILE']);
-/** The interval between restarts during a shortage, in milliseconds. */
+/** The interval between restarts while the disk fails, in milliseconds. */
 const retryMs = 5_000;
 /** Votes for different validators within this time count as simultaneous. Milliseconds; a guess. */
 const contestMs = 5_000;
@@ -293,7 +292,7 @@ export class ValidatorLifecycle {
     if (this.#isStopped) return;
     this.#parts.announcements.withdraw();
     if (isNews) this.#parts.onEvent({ kind: 'failed', error });
-    if (!hasCode(error, shortages) && this.#repairable(error) === undefined) return;
+    if (!canPass(error) && this.#repairable(error) === undefined) return;
     this.#retry = this.#parts.tools.clock.after(retryMs, () => {
       this.#starting = this.#start(definition);
     });
@@ -384,10 +383,8 @@ function validatorsIn({ recovered }: WriteAheadLog, { founders }: GroupDefinitio
   return ((last && decodeStable(last.bytes)?.proof.head.group) ?? founders).validators;
 }
 
-const hasCode = (error: unknown, codes: ReadonlySet<string | undefined>): boolean =>
-  codes.has(codeOf(error)) || (isError(error) && hasCode(error.cause, codes));
-
-export const isFullDisk = (error: unknown): boolean => hasCode(error, fullDisk);
+export const isFullDisk = (error: unknown): boolean =>
+  fullDisk.has(codeOf(error)) || (isError(error) && isFullDisk(error.cause));
 
 function asFailure(error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;

@@ -77,6 +77,34 @@ describe('a group of validators', () => {
     expect(node.events.filter(({ kind }) => kind === 'failed')).toHaveLength(1);
   });
 
+  /** Returns a lone validator whose disk has just failed a write, and is sound again. */
+  async function afterFailedWrite(code: string) {
+    const group = new GroupWorld({ seed: 5, validators: 1, f: 0, reducers });
+    const disk = new SmallDisk();
+    const before = { disk, memory: { definition: undefined, validated: undefined } };
+    const node = await group.start(createIdentity(new Uint8Array(32).fill(1)), { founder: true, before });
+    await group.world.settled(add(node, 1));
+    disk.writeError = code;
+    await expect(group.world.settled(add(node, 10, { timeoutMs: 500 }))).rejects.toThrow();
+    disk.writeError = undefined;
+    return { node, world: group.world };
+  }
+
+  test.each(['EIO', 'EFBIG', 'EROFS', 'ETIMEDOUT'])('reopens its log after a failed write: %s', async (code) => {
+    const { node, world } = await afterFailedWrite(code);
+    expect(node.ordering.failure?.message).not.toContain('start again');
+    await world.run(6_000);
+    expect(node.ordering.failure).toBeUndefined();
+    await world.settled(add(node, 100));
+    expect([101, 111]).toContain(((await world.settled(value(node))) as { value: number }).value);
+  });
+
+  test('begins no new log if its folder is gone', async () => {
+    const { node, world } = await afterFailedWrite('ENOENT');
+    await world.run(20_000);
+    expect(node.ordering.failure?.message).toContain('start again');
+  });
+
   test('starts on a full disk, and decides when there is room', async () => {
     const group = new GroupWorld({ seed: 5, validators: 1, f: 0, reducers });
     const disk = new SmallDisk();
