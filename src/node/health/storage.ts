@@ -18,6 +18,8 @@ const hourMs = 3_600_000;
 /** How long damage is reported, also if it was repaired. */
 const dayMs = 24 * hourMs;
 const maxNamed = 3;
+/** A sound disk syncs within tens of milliseconds, even one that spins. */
+const slowSyncMs = 250;
 /** Room for a few of the largest values. */
 const fewValuesBytes = 256 << 20;
 
@@ -115,7 +117,7 @@ export function* ofStorage(status: OrderingStatus, now: number, nameOf: NameOf):
 }
 
 function* ofOwnCopy(
-  { missingValues = 0, lostValues = 0, strandedValues = 0, damagedAt }: OrderingStatus,
+  { missingValues = 0, lostValues = 0, strandedValues = 0, damagedAt, syncMs = 0 }: OrderingStatus,
   now: number,
 ): Generator<Finding> {
   if (strandedValues > 0) {
@@ -130,6 +132,12 @@ function* ofOwnCopy(
     const found = `the validator here lacks large values that the others have stored: ${missingValues.toLocaleString('en-US')}`;
     const advice = 'It fetches them by itself. Stop no other validator until then. If this lasts, check its network.';
     yield warn('values', found, advice);
+  }
+  if (syncMs > slowSyncMs) {
+    const found = `the disk of the validator here is slow: a write to its log takes ${duration(syncMs)}`;
+    const advice =
+      'Whenever a quorum needs this validator, every write waits for that disk. Stop what else keeps it busy, or move the data directory to a faster one.';
+    yield warn('syncs', found, advice);
   }
   if (damagedAt !== undefined && now - damagedAt < dayMs) {
     const found = `the validator here found damage in its files ${duration(Math.max(0, now - damagedAt))} ago`;

@@ -232,6 +232,15 @@ export const figures: readonly Figure[] = [
   gauge('quorate.validator.log', 'By', 'Size of the validator log on this node', ({ coordination }) => {
     return coordination.replica?.logBytes;
   }),
+  gauge(
+    'quorate.validator.sync',
+    's',
+    'Median time of the recent writes to the validator log on this node; with two logs, that of the slower',
+    ({ coordination }) => {
+      const times = [coordination, coordination.zone].flatMap((group) => group?.syncMs ?? []);
+      return times.length === 0 ? undefined : Math.max(...times) / 1_000;
+    },
+  ),
 
   // Homes
   gauge(

@@ -75,6 +75,8 @@ export interface OrderingStatus {
   readonly lostValues?: number | undefined;
   /** How many of those are in an archive that the validator here was started without. */
   readonly strandedValues?: number | undefined;
+  /** How long the validator here takes to write and sync its log: the median of recent writes, in milliseconds. */
+  readonly syncMs?: number | undefined;
   /** When the validator here last found damage in its rows or large values, in milliseconds since 1970. */
   readonly damagedAt?: number | undefined;
   /** At a validator whose clock differs from the agreed date by more than a minute: how far it is ahead. */

@@ -14,7 +14,14 @@ export function statusOf(ordering: GroupOrdering, needsValidators: boolean): Ord
   const { definition, group, pending, waitingMs, present, validator, failure, splitBrain, copiedBytes } = ordering;
   const replica = validator?.replica.status();
   const values = group?.validators.includes(ordering.self) === true ? validator?.values : undefined;
-  const [missingValues, lostValues, { damagedAt }] = [values?.missing ?? 0, values?.lost ?? 0, ordering];
+  // After a restart, the state goes through earlier versions again, whose large values may be long deleted.
+  const isReplaying = (replica?.executed ?? 0) < (validator?.replica.state.readFromLog ?? 0);
+  const [missingValues, lostValues, { damagedAt }] = [
+    isReplaying ? 0 : (values?.missing ?? 0),
+    values?.lost ?? 0,
+    ordering,
+  ];
+  const syncMs = validator?.syncs.typicalMs;
   const unheard = values === undefined ? [] : (validator?.replica.unheard() ?? []);
   return {
     rival: splitBrain && {
@@ -55,6 +62,7 @@ export function statusOf(ordering: GroupOrdering, needsValidators: boolean): Ord
     ...(lostValues > 0 && { lostValues }),
     ...(lostValues > 0 && values?.stranded && { strandedValues: values.stranded }),
     ...(values && validator?.clockStatus),
+    ...(syncMs !== undefined && { syncMs }),
     ...(damagedAt !== undefined && { damagedAt }),
     ...(copiedBytes !== undefined && { copying: { bytes: copiedBytes } }),
   };

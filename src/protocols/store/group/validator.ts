@@ -42,6 +42,7 @@ import { FlowControl } from './state/flow-control.ts';
 import { Reclaimer } from './state/reclaimer.ts';
 import { RowReplicator, type RowReplicatorParts } from './state/row-replicator.ts';
 import type { Stores } from './state/stores.ts';
+import { SyncTimes } from './state/sync-times.ts';
 import type { GroupTools } from './traffic.ts';
 
 export interface ValidatorParts
@@ -91,6 +92,7 @@ export class Validator {
   readonly events: EventServer;
   readonly primaryWatch: PrimaryWatch;
   readonly flow: FlowControl;
+  readonly syncs: SyncTimes;
   readonly archive: ValidatorArchive | undefined;
   readonly #parts: ValidatorParts;
   readonly #application: EventfulApplication;
@@ -113,6 +115,8 @@ export class Validator {
     const { identity, sign, clock, verifier, traffic, wouldDiverge } = parts.tools;
     this.#application = new EventfulApplication(parts.machine, traffic, identity.id);
     this.flow = new FlowControl(clock, parts.machine.values);
+    this.syncs = new SyncTimes(clock);
+    log.listen(this.syncs);
     this.#tick = new Alarm(clock, () => this.#onDue());
     this.events = new EventServer(traffic.sendFrame);
     const { name, founders, parameters } = definition;

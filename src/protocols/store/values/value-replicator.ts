@@ -306,7 +306,11 @@ export class ValueReplicator {
     const rescued = await this.cold?.rescue(value);
     if (rescued === 'whole') return 'done';
     if (!supply.isExhausted()) return 'failed';
-    return rescued === 'unavailable' ? rescued : 'lost';
+    if (rescued === 'unavailable') return rescued;
+    // A replica that has restarted, or lags, still uses values that the group has replaced and deleted since.
+    const [isNeeded] = (await this.#parts.known([{ hash: value.hash, bytes: value.bytes }], signal)) ?? [];
+    if (isNeeded === undefined) return 'failed';
+    return isNeeded ? 'lost' : 'done';
   }
 
   #sweepIn(ms: number): void {
