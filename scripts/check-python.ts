@@ -5,6 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { chooseHalf } from '../test/half.ts';
 
 type Command = readonly [string, ...string[]];
 
@@ -12,7 +13,7 @@ const cwd = join(import.meta.dirname, '../python');
 const venv = join(cwd, '.venv');
 const python = join(venv, process.platform === 'win32' ? 'Scripts/python.exe' : 'bin/python');
 const tier = process.argv.includes('--all') ? 'slow' : 'quick';
-const env = { ...process.env, PYTHONPATH: join(cwd, 'src') };
+const env = { ...process.env, PYTHONPATH: join(cwd, 'src'), QUORATE_HALF: String(chooseHalf().index) };
 
 const works = ([program, ...args]: Command): boolean => spawnSync(program, args, { cwd }).status === 0;
 const run = ([program, ...args]: Command): boolean =>

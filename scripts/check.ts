@@ -5,6 +5,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { chooseHalf, describeHalf } from '../test/half.ts';
 import { testFiles } from '../test/tiers.ts';
 import { type Check, checks, partOf, types, withNeeds } from './check/checks.ts';
 import { costliestFiles } from './check/records.ts';
@@ -59,6 +60,8 @@ async function choose(): Promise<readonly Check[]> {
   return partOf(all, n, count);
 }
 
+const isHalved = ({ name, tier }: Check): boolean => name === 'python' || (tier !== undefined && tier !== 'release');
+
 function printCostliestFiles(names: readonly string[]): void {
   const files = costliestFiles(names, tier === 'quick' ? 5 : 25);
   if (files.length === 0) return;
@@ -77,11 +80,15 @@ if (values.list) {
   for (const { name, command } of withNeeds(due)) console.log(`${name.padEnd(12)} ${command.join(' ')}`);
   if (tier !== 'release') console.log(testFiles(tier).join('\n'));
 } else {
-  console.log(`Node ${process.version}\n`);
+  const half = chooseHalf();
+  // A commit during the run must not change the half of the checks that start later.
+  process.env['QUORATE_HALF'] = String(half.index);
+  const halfLine = due.some(isHalved) ? `${describeHalf(half)}\n` : '';
+  console.log(`Node ${process.version}\n${halfLine}`);
   if (done.length > 0) console.log(`Passed before on these sources: ${done.map(({ name }) => name).join(', ')}\n`);
   const outcomes = await runAll(due, sources);
   printCostliestFiles([...outcomes.keys()]);
-  console.log(`\nIn ${process.uptime().toFixed(0)} s:`);
+  console.log(`\n${halfLine}In ${process.uptime().toFixed(0)} s:`);
   for (const [name, outcome] of outcomes) {
     console.log(`  ${describeOutcome(name, outcome)}`);
     for (const failure of outcome.failures) console.log(`      ${failure}`);

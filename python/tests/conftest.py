@@ -21,6 +21,12 @@ IS_BUILT = os.environ.get("QUORATE_TEST_BUILD") == "1"
 CLI = [NODE, ROOT / "dist/cli/main.js"] if IS_BUILT else [NODE, "--conditions=quorate-source", ROOT / "src/cli/main.ts"]
 
 
+def half(cases):
+    """Mark every other one of these tuples as slow. `scripts/check-python.ts` passes on the half of the commit."""
+    chosen = int(os.environ.get("QUORATE_HALF") or 0)
+    return [pytest.param(*case, marks=() if at % 2 == chosen else pytest.mark.slow) for at, case in enumerate(cases)]
+
+
 class Node:
     """`quorate up`. `ready` is what it has announced, and `env` leads a Python process to it."""
 

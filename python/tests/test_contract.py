@@ -5,20 +5,20 @@ import subprocess
 import sys
 
 import pytest
-from conftest import NODE, ROOT
+from conftest import NODE, ROOT, half
 
 PAIRS = [
     ("python", "restart"),
+    ("python", "crash"),
     ("python-zone", "crash"),
+    ("python-zone", "sleep"),
     ("python-spread", "sleep"),
-    pytest.param("python", "nothing", marks=pytest.mark.slow),
-    pytest.param("python", "crash", marks=pytest.mark.slow),
-    pytest.param("python-zone", "sleep", marks=pytest.mark.slow),
+    ("python", "nothing"),
 ]
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize(("placement", "interlude"), PAIRS)
+@pytest.mark.parametrize(("placement", "interlude"), half(PAIRS))
 def test_python_keeps_the_contract(placement, interlude):
     command = [NODE, ROOT / "scripts/contract.ts", f"{placement}:{interlude}"]
     subprocess.run(command, env={**os.environ, "QUORATE_TEST_PYTHON": sys.executable}, check=True)

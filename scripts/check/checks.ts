@@ -21,7 +21,7 @@ const releases: Check = { name: 'releases', command: script('build-releases') };
 const incremental = ['--incremental', '--tsBuildInfoFile', 'node_modules/.cache/types.tsbuildinfo'];
 export const types: Check = { name: 'types', command: ['tsc', '-p', 'tsconfig.source.json', ...incremental] };
 const lint: Check = { name: 'lint', command: ['biome', 'check', '--error-on-warnings', '--skip=plugin', '.'] };
-/** Biome cannot choose among plugins, but only the one against bare regular expressions applies to tests. */
+/** Biome cannot choose among plugins, but only those against bare regular expressions and lost cases apply to tests. */
 const matchers: Check = {
   name: 'matchers',
   command: ['biome', 'lint', '--error-on-warnings', '--only=plugin', 'test'],

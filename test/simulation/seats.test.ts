@@ -192,7 +192,7 @@ test('coordination.f gets four seats in three zones, and keeps them', async () =
   expect(statusOf(sim.nodes[0]!)).toMatchObject({ f: 1, quorum: 3 });
 });
 
-describe.each(half([3, 4]))('of %i validators', (count) => {
+describe.each(half([{ count: 3 }, { count: 4 }]))('of $count validators', ({ count }) => {
   const viewOf = (node: Mesh) => statusOf(node).replica?.view;
 
   test.each([150, 1_000])('a primary whose disk takes %i ms gives way', async (writeMs) => {

@@ -1,3 +1,4 @@
+import { chooseHalf } from '../half.ts';
 import { tier } from '../tiers.ts';
 
 const isFull = process.env['QUORATE_ALL_SEEDS'] === '1';
@@ -24,9 +25,23 @@ export const size = (small: number, full: number): number => (isFull || isSoak ?
 /** How many cases a costly property test tries: a fifth of `usually` in the quick and the slow tier. */
 export const runs = (usually: number): number => (isBrief ? Math.ceil(usually / 5) : usually);
 
-/** The quick and the slow tier try every other one of these similar cases. An odd `turn` chooses the other half. */
-export const half = <Case>(cases: readonly Case[], turn = 0): Case[] =>
-  cases.filter((_, index) => !isBrief || (index + turn) % 2 === 0);
+const chosenHalf = isBrief ? chooseHalf().index : undefined;
+
+const mayBeSeed = (one: unknown): boolean =>
+  typeof one === 'number' || (typeof one === 'object' && one !== null && 'seed' in one);
+
+/**
+ * The quick and the slow tier try every other one of these similar cases, and the commit chooses which
+ * (`test/half.ts`). An odd `turn` swaps the halves of this list.
+ */
+export function half<Case>(cases: readonly Case[], turn = 0): Case[] {
+  if (cases.some(mayBeSeed)) {
+    throw new Error(
+      'half() takes no seeds, because one that once failed must always run. Give them to seeds(), and name any other number, as in { count: 3 }.',
+    );
+  }
+  return cases.filter((_, index) => chosenHalf === undefined || (index + turn) % 2 === chosenHalf);
+}
 
 /**
  * Marks a number of seeds or cases that takes long: `seeds(costly(20))`. Vitest alone tries a third of it, unless

@@ -8,7 +8,7 @@
 import { expect, it } from 'vitest';
 import { type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
 import { type AgentContext, isQuorateError, type Mesh } from '../../../src/index.ts';
-import { costly, half, seeds } from '../seeds.ts';
+import { costly, seeds } from '../seeds.ts';
 import { RestartingHosts, type SimulatedHost } from './restarting-hosts.ts';
 
 const stopGapsMs = [0, 0, 0, 1, 5, 40, 300, 3_000, 20_000];
@@ -214,7 +214,7 @@ async function unlessRefused(operation: Promise<unknown> | undefined): Promise<v
   }
 }
 
-it.each(seeds(costly(20), half([3, 4, 105, 210, 250], 1)))(
+it.each(seeds(costly(20), [3, 4, 105, 210, 250]))(
   'seed %i: clean stops and starts lose no save, and run no agent twice',
   async (seed) => {
     const rng = seededRng(seed);

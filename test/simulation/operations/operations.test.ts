@@ -15,7 +15,7 @@ async function holds(job: Job): Promise<void> {
   if (scenarios[job.scenario ?? '']?.largestBytes) expect(outcome.counts['large values read']).toBeGreaterThan(0);
 }
 
-test.each(seeds(costly(20), half([361, 507, 541], 1)))('seed %i', (seed) => holds({ seed }));
+test.each(seeds(costly(20), [361, 507, 541]))('seed %i', (seed) => holds({ seed }));
 
 test.each(half(Object.keys(scenarios)).flatMap((scenario) => seeds(costly(2)).map((seed) => ({ scenario, seed }))))(
   '$scenario, seed $seed',
