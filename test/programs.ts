@@ -1,15 +1,17 @@
 /**
- * Chooses the code that tests run in other processes. `npm test` builds the package first, and the processes run that
- * build: it is what users get, and it starts sooner. In any other run they use the sources, so that a
- * test never sees a stale build.
+ * Chooses the code that tests run in other processes. The slow and the release tier build the package first, and the
+ * processes run that build: it is what users get, and it starts sooner. The slow tier also bundles its dependencies. In
+ * any other run they use the sources, so that a test never sees a stale build.
  */
 import { join } from 'node:path';
 
 const root = join(import.meta.dirname, '..');
-const isBuilt = process.env['QUORATE_TEST_BUILD'] === '1';
+export const isBuilt = process.env['QUORATE_TEST_BUILD'] === '1';
+export const isBundled = process.env['QUORATE_TEST_BUNDLE'] === '1';
+const forBuild = isBundled ? [`--import=${new URL('use-bundle.mjs', import.meta.url)}`] : [];
 
 /** The options of `node` for a program that imports `quorate`. */
-export const execArgv: string[] = isBuilt ? [] : ['--conditions=quorate-source'];
+export const execArgv: string[] = isBuilt ? forBuild : ['--conditions=quorate-source'];
 
 export const cliSource = join(root, 'src/cli/main.ts');
 /** The program `quorate`. */

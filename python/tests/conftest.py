@@ -18,7 +18,10 @@ import quorate
 ROOT = Path(__file__).parents[2]
 NODE = shutil.which("node", path=f"{ROOT / 'node_modules/.bin'}{os.pathsep}{os.environ['PATH']}")
 IS_BUILT = os.environ.get("QUORATE_TEST_BUILD") == "1"
-CLI = [NODE, ROOT / "dist/cli/main.js"] if IS_BUILT else [NODE, "--conditions=quorate-source", ROOT / "src/cli/main.ts"]
+IS_BUNDLED = os.environ.get("QUORATE_TEST_BUNDLE") == "1"
+BUNDLE = [f"--import={(ROOT / 'test/use-bundle.mjs').as_uri()}"] if IS_BUNDLED else []
+BUILT = [NODE, *BUNDLE, ROOT / "dist/cli/main.js"]
+CLI = BUILT if IS_BUILT else [NODE, "--conditions=quorate-source", ROOT / "src/cli/main.ts"]
 
 
 def half(cases):

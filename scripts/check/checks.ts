@@ -14,6 +14,8 @@ const script = (name: string, ...args: string[]) => ['node', `scripts/${name}.ts
 
 /** The processes of a check that needs the build run `dist` (see `test/programs.ts`). */
 export const build: Check = { name: 'build', command: script('build') };
+/** The processes of a check that needs this start sooner. A release does without, and so tests what users install. */
+export const bundle: Check = { name: 'bundle', command: script('bundle-dependencies'), needs: [build] };
 const lastRelease: Check = { name: 'last-release', command: script('build-releases', '--last') };
 const releases: Check = { name: 'releases', command: script('build-releases') };
 
@@ -53,9 +55,9 @@ const shard = (n: number): Check => ({
 export const checks: Readonly<Record<Tier, readonly Check[]>> = {
   quick: [{ name: 'tests', command: ['vitest', 'run'], tier: 'quick' }, types, lint, matchers],
   slow: [
-    { name: 'slow-tests', command: ['vitest', 'run'], tier: 'slow', needs: [build, lastRelease] },
+    { name: 'slow-tests', command: ['vitest', 'run'], tier: 'slow', needs: [build, lastRelease, bundle] },
     { name: 'package', command: script('check-package', '--brief'), needs: [build] },
-    { name: 'python', command: script('check-python'), needs: [build] },
+    { name: 'python', command: script('check-python'), needs: [build, bundle] },
     ...inSlowAndRelease,
   ],
   release: [

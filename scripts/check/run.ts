@@ -4,7 +4,7 @@ import { availableParallelism } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { spawn } from 'cross-spawn'; // On Windows, the tools are .cmd files, which the spawn of Node.js refuses.
 import { childSeconds } from '../../test/processor-time.ts';
-import { build, type Check, withNeeds } from './checks.ts';
+import { build, bundle, type Check, withNeeds } from './checks.ts';
 import { type Outcome, readCheck, readFiles, writeCheck, writeFiles } from './records.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -33,6 +33,7 @@ async function run({ name, command: [program, ...args], needs, tier }: Check): P
       ...process.env,
       QUORATE_STATE_DIR: '',
       QUORATE_TEST_BUILD: needs?.includes(build) ? '1' : '',
+      QUORATE_TEST_BUNDLE: needs?.includes(bundle) ? '1' : '',
       QUORATE_TIER: tier ?? '',
       QUORATE_CHECK: isVitest ? name : '',
       ...(tier === 'release' && { QUORATE_ALL_SEEDS: '1' }),

@@ -10,7 +10,7 @@ import type { Page } from 'playwright-core';
 import { expect, it, onTestFinished } from 'vitest';
 import { bundleApplication } from '../../scripts/build.ts';
 import { chromiumProgram, startBrowser } from '../process/pages.ts';
-import { cli, execArgv } from '../programs.ts';
+import { cli, execArgv, isBuilt } from '../programs.ts';
 import { Hosts, whyNoHosts } from './hosts.ts';
 
 const reason = chromiumProgram === undefined ? 'it needs Chromium' : await whyNoHosts();
@@ -50,8 +50,6 @@ it.skipIf(reason !== undefined)(
       return child;
     }
 
-    // Without a build, the example cannot bundle its page.
-    const isBuilt = execArgv.length === 0;
     async function pageOn(host: number): Promise<Page> {
       const program = join(folder, `browser-${host}`);
       writeFileSync(program, `#!/bin/sh\nexec ${hosts.command(host).join(' ')} '${chromiumProgram}' "$@"\n`, {
@@ -89,6 +87,7 @@ it.skipIf(reason !== undefined)(
       pageOn(north),
       pageOn(south),
       start(south, 'shop.ts', key, 'south'),
+      // Without a build, the example cannot bundle its page.
       isBuilt || bundleApplication('examples/shops/page.ts', join(folder, 'page')),
     ]);
     await Promise.all([page, other].map((one) => one.goto('http://127.0.0.1:8001/')));

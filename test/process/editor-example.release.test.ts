@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { expect, it, onTestFinished } from 'vitest';
 import { bundleApplication } from '../../scripts/build.ts';
-import { execArgv } from '../programs.ts';
+import { isBuilt } from '../programs.ts';
 import { chromiumProgram, startBrowser } from './pages.ts';
 import { serveExample } from './served-example.ts';
 
@@ -44,11 +44,10 @@ it.skipIf(chromiumProgram === undefined)(
   async () => {
     const folder = mkdtempSync(join(tmpdir(), 'quorate-editor-'));
     onTestFinished(() => rmSync(folder, { recursive: true, maxRetries: 5 }));
-    // Without a build, the example cannot bundle its page.
-    const isBuilt = execArgv.length === 0;
     const [url, browser] = await Promise.all([
       serveExample('editor', join(folder, 'state')),
       startBrowser(),
+      // Without a build, the example cannot bundle its page.
       isBuilt || bundleApplication('examples/editor/page.ts', join(folder, 'page')),
     ]);
     onTestFinished(() => browser.close());

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, expect, test } from 'vitest';
-import { execArgv } from '../programs.ts';
+import { execArgv, isBuilt } from '../programs.ts';
 import { half } from '../simulation/seeds.ts';
 import { lastRelease } from './releases.ts';
 import { root, sourcesOf } from './sources.ts';
@@ -33,6 +33,6 @@ test.each(half(templates))('%s', async (template) => {
     (await promisify(execFile)('npm', args, { cwd, env })).stdout;
   await npm('run', '--if-present', 'postinstall');
   // Only a build has the declarations that such a project reads.
-  if (execArgv.length === 0) await npm('run', 'types');
+  if (isBuilt) await npm('run', 'types');
   expect(await npm('test')).toMatch(/pass [1-9]/);
 });

@@ -20,6 +20,7 @@ it('a release has each check of the other tiers, or its wider form', () => {
     tests: 'tests-1',
     'slow-tests': 'tests-1',
     types: 'tool-types',
+    bundle: 'build',
     package: 'package-all',
     python: 'python-all',
     'last-release': 'releases',
