@@ -31,6 +31,8 @@ const matchers: Check = {
 
 const importedFolders = ['src', 'test', 'bench', 'examples', 'templates', 'scripts'];
 const inSlowAndRelease: readonly Check[] = [
+  // The wider form of `types`. Vitest only removes types, so without this no assertion of a type could fail.
+  { name: 'tool-types', command: ['tsc'] },
   { name: 'page-types', command: ['tsc', '-p', 'tsconfig.browser.json'] },
   // Biome interprets this one plugin, which takes about as long as all of `lint`.
   { name: 'catches', command: ['biome', 'lint', '--error-on-warnings', '--only=plugin', 'src'] },
@@ -67,8 +69,6 @@ export const checks: Readonly<Record<Tier, readonly Check[]>> = {
     { name: 'python-all', command: script('check-python', '--all'), needs: [build] },
     { name: 'examples', command: script('run-examples'), needs: [build] },
     { name: 'docs', command: ['npm', 'run', 'docs'] },
-    // The wider form of `types`. It cannot reuse what that one has found, so only a release pays for it.
-    { name: 'tool-types', command: ['tsc'] },
     lint,
     matchers,
     ...inSlowAndRelease,
