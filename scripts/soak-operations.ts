@@ -12,6 +12,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { allocationScenarios } from '../test/simulation/operations/allocations-plan.ts';
 import { bookScenarios } from '../test/simulation/operations/books/plan.ts';
+import { diskScenarios } from '../test/simulation/operations/disks-plan.ts';
 import { homeScenarios } from '../test/simulation/operations/homes-plan.ts';
 import { paymentScenarios } from '../test/simulation/operations/payments-plan.ts';
 import { restoreScenarios } from '../test/simulation/operations/restores-plan.ts';
@@ -46,6 +47,7 @@ if (!existsSync(join(values.source, 'src/index.ts')))
   refuse(`--source must be a checkout of Quorate, not '${values.source}'.`);
 const known = Object.keys({
   ...scenarios,
+  ...diskScenarios,
   ...homeScenarios,
   ...restoreScenarios,
   ...paymentScenarios,

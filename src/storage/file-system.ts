@@ -12,7 +12,10 @@ import { messageOf } from '../base/errors.ts';
 import { type System, systemOf } from '../base/system.ts';
 
 /** The part of a `FileHandle` that works everywhere. */
-export type OpenFile = Pick<FileHandle, 'read' | 'readFile' | 'write' | 'writeFile' | 'stat' | 'sync' | 'close'> &
+export type OpenFile = Pick<
+  FileHandle,
+  'fd' | 'read' | 'readFile' | 'write' | 'writeFile' | 'stat' | 'sync' | 'close'
+> &
   AsyncDisposable;
 
 /** Opens a file. Yarn's Plug'n'Play has file handles of its own, which lack `sync` and disposal, so this adds both. */

@@ -8,6 +8,7 @@ import type { GatekeeperRecord } from '../node/gatekeeper/record.ts';
 import { openLog, type WriteAheadLog } from '../protocols/pbft/driver/write-ahead-log.ts';
 import { decodeDefinition, encodeDefinition, type GroupDefinition, idOf } from '../protocols/store/group/definition.ts';
 import { recoverGroup } from '../protocols/store/group/recovery.ts';
+import type { VoteFiles } from '../protocols/store/group/votes/vote-memory.ts';
 import type { Reducers } from '../protocols/store/machine/machine.ts';
 import { RowTree } from '../storage/tree/row-tree.ts';
 import { type DiskDelay, MemoryChunks, MemoryFiles, MemoryStores } from './memory-files.ts';
@@ -17,6 +18,8 @@ interface GroupFiles {
   readonly log: MemoryFiles;
   readonly stores: MemoryStores;
   beganAt: number | undefined;
+  starts?: Uint8Array;
+  votes?: Uint8Array;
 }
 
 export class SimulatedDisk implements ValidatorFiles {
@@ -61,6 +64,22 @@ export class SimulatedDisk implements ValidatorFiles {
     return openLog(files.log, 'in memory', group.id, { reserveBytes: 1 << 18 });
   }
 
+  async openVotes(group: GroupDefinition): Promise<VoteFiles> {
+    const files = this.#filesOf(group);
+    return {
+      starts: files.starts,
+      votes: files.votes,
+      saveStarts: async (content) => {
+        files.starts = content;
+      },
+      writeVotes: (content) => {
+        files.votes = content;
+      },
+      syncVotes: async () => undefined,
+      close: async () => undefined,
+    };
+  }
+
   readonly openStore: ValidatorFiles['openStore'] = (group, name) => this.#filesOf(group).stores.openStore(group, name);
   readonly removeStore: ValidatorFiles['removeStore'] = (group, name) =>
     this.#filesOf(group).stores.removeStore(group, name);
@@ -72,8 +91,8 @@ export class SimulatedDisk implements ValidatorFiles {
   /** Returns an independent copy. */
   copy(): SimulatedDisk {
     const copy = new SimulatedDisk(this.#clock, this.#delay);
-    for (const [id, { log, stores, beganAt }] of this.#groups) {
-      copy.#groups.set(id, { log: log.copy(), stores: stores.copy(), beganAt });
+    for (const [id, files] of this.#groups) {
+      copy.#groups.set(id, { ...files, log: files.log.copy(), stores: files.stores.copy() });
     }
     copy.feeds = this.feeds.copy();
     copy.states = this.states.copy();

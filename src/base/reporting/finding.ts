@@ -20,6 +20,8 @@ export interface Finding {
    * `equivocation` names a validator that has signed two contradicting statements. Each node checks the signatures
    * itself, and stays ready. The finding ends when that validator is replaced, or all validators restart together.
    *
+   * `votes` says that the validator here has lost votes and waits for a new seat, or has writes that the others have lost.
+   *
    * `margin` says that one more failure would stop a group of validators that once survived one. `changes` names the
    * nodes that must be upgraded before the validators change for the 1,025th time. The node stays ready.
    *
@@ -87,6 +89,7 @@ export interface NodeHealth {
    *   a `home` needs a quorum only there;
    * - its own validator is far behind or copies the state, or it is a new machine that has yet to take an absent
    *   validator's seat, in the root or in its home;
+   * - its own validator has lost votes, or has writes that the others have lost;
    * - its agents wait for the nodes that stopped last;
    * - its event loop is blocked most of the time, or it cannot write to its data directory;
    * - it reaches no bootstrap address and cannot decide alone. A hybrid node needs only its zone's validators;

@@ -13,6 +13,7 @@ import {
 import type { GroupDefinition } from '../../protocols/store/group/definition.ts';
 import type { GroupMemory } from '../../protocols/store/group/finder.ts';
 import type { StoreFiles, StoreName } from '../../protocols/store/group/state/stores.ts';
+import type { StandingFiles } from '../../protocols/store/group/votes/standing.ts';
 import { checksummed, verified } from '../../storage/checksum.ts';
 import { openChunkFile, removeChunkFile } from '../../storage/chunk-file.ts';
 import { salvageHashedChunks } from '../../storage/chunk-salvage.ts';
@@ -20,15 +21,15 @@ import { MemoryChunkStore } from '../../storage/chunk-store.ts';
 import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { openFile } from '../../storage/file-system.ts';
 import type { PageBudget } from '../../storage/tree/page-budget.ts';
-import { createWhole, ifThere, makeDirectory, replaceWhole, unusable } from '../../storage/whole-file.ts';
+import { createWhole, ifThere, makeDirectory, renameOver, replaceWhole, unusable } from '../../storage/whole-file.ts';
+import { openVoteFiles } from './vote-files.ts';
 
 /** The validator state that a node persists across restarts. */
-export interface ValidatorFiles extends StoreFiles {
+export interface ValidatorFiles extends StoreFiles, StandingFiles {
   /** The group that this node follows. */
   readonly memory: GroupMemory;
   /** Its latest anchor. Omitted if the node keeps nothing. */
   readonly anchorMemory?: GroupMemory;
-  openLog(definition: GroupDefinition): Promise<WriteAheadLog>;
   /** Returns when this node created its log for the group, in milliseconds since 1970, or undefined if it has none. */
   beganAt(definition: GroupDefinition): Promise<number | undefined>;
   /** If the log is from a backup and the group has not been told so, resolves with a function that notes that it has. */
@@ -45,6 +46,14 @@ export const validatorFiles = (
   memory: groupMemory(dataDir),
   anchorMemory: groupMemory(dataDir, anchorFile),
   openLog: (definition) => openValidatorLog({ dataDir, durable }, definition, cipher),
+  openVotes: async (definition) => (durable && dataDir !== undefined ? openVoteFiles(dataDir, definition) : undefined),
+  async setLogAside(definition) {
+    if (dataDir === undefined) throw noDirectory();
+    const directory = await directoryFor(dataDir, definition);
+    const file = join(directory, logName);
+    await kept(file, renameOver(file, `${file}.damaged`));
+    await kept(directory, rm(join(directory, durableMark)));
+  },
   async openStore(definition, name) {
     if (!durable) return new MemoryChunkStore();
     // Pages need to be on disk only at a checkpoint. Encoded, they take about half of what the tree counts.

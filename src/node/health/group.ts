@@ -6,6 +6,7 @@ import { describeFounding } from '../../protocols/store/group/founding.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { ofAnchor } from './anchor.ts';
 import { ofEquivocation } from './equivocation.ts';
+import { ofLostVotes } from './lost-votes.ts';
 import { ofChanges, ofMargin } from './margin.ts';
 import { exceeds, type Measure } from './measure.ts';
 import { ofOnlyCopy } from './only-copy.ts';
@@ -22,7 +23,7 @@ const manyBatches: Measure = { begins: 64, ends: 16 };
 export function* ofGroup(group: OrderingStatus, now: number, nameOf: NameOf): Generator<Finding> {
   const lost = ofRivals(group, false, nameOf) ?? ofAgreement(group, undefined, nameOf);
   if (lost !== undefined) yield lost;
-  yield* ofValidator(group, undefined);
+  yield* ofValidator(group, undefined, nameOf);
   yield* ofMargin(group, nameOf);
   yield* ofOnlyCopy(group, nameOf);
   yield* ofState(group, now, nameOf);
@@ -105,13 +106,16 @@ export function ofAgreement(
   );
 }
 
-export function* ofValidator(status: OrderingStatus, open: Finding | undefined): Generator<Finding> {
+export function* ofValidator(status: OrderingStatus, open: Finding | undefined, nameOf: NameOf): Generator<Finding> {
   const { failure, replica, awaitsSeat, copying } = status;
   const behind = replica?.behind ?? 0;
+  const lost = ofLostVotes(status, nameOf);
   if (failure !== undefined) {
     const advice =
       'Follow the advice in that message. The other validators decide without this one while enough of them answer.';
     yield fail('validator', `the validator here does not run: ${failure}`, advice);
+  } else if (lost !== undefined) {
+    yield lost;
   } else if (copying !== undefined) {
     const found = `the validator here copies the state from the others: ${byteSize(copying.bytes)} so far`;
     const advice = 'Stop no other validator until it is done. If the number does not grow, check the network to them.';

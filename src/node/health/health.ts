@@ -117,7 +117,7 @@ type Open = (check: string) => Finding | undefined;
 function* ofNeeded(group: OrderingStatus, { isPinned = false, nameOf }: HealthFacts, open: Open): Generator<Finding> {
   const lost = ofRivals(group, isPinned, nameOf) ?? ofAgreement(group, open('agreement'), nameOf);
   if (lost !== undefined) yield lost;
-  yield* ofValidator(group, open('validator'));
+  yield* ofValidator(group, open('validator'), nameOf);
   yield* ofMargin(group, nameOf);
   yield* ofOnlyCopy(group, nameOf);
 }

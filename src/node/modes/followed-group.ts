@@ -10,6 +10,7 @@ import { declareFormats } from '../../migrate/declaration.ts';
 import { validatorsBehind } from '../../migrate/format-machine.ts';
 import { loadMachine } from '../../migrate/load.ts';
 import { wouldDiverge } from '../../migrate/machine.ts';
+import { lacksRollCall } from '../../migrate/roll-call.ts';
 import { cappedMembersOf, SuccessionsForOldMembers } from '../../migrate/whole-successions.ts';
 import { reportLocations } from '../../protocols/coordination/primitives/barrier/location-reporter.ts';
 import { NetworkZoneLink } from '../../protocols/coordination/primitives/barrier/network-zone-link.ts';
@@ -270,6 +271,9 @@ export class FollowedGroup<Custom> {
         loadMachine({ freshReducers, tree, store: this.#store, signal: this.#stopping.signal }, met),
       wouldDiverge: (validator, machine) => wouldDiverge(validator, machine, this.#parts.membership),
       openLog: (definition) => this.#hasValidatedBefore(definition).then(() => files.openLog(definition)),
+      setLogAside: files.setLogAside?.bind(files),
+      openVotes: files.openVotes?.bind(files),
+      isUnaware: (peer) => lacksRollCall(this.#parts.membership.get(peer)),
       stores: files,
       makeArchive: makeArchive && ((source) => makeArchive(source, this.tenure)),
       memory: files.memory,

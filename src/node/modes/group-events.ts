@@ -1,9 +1,11 @@
 /** Reports changes in the group of validators to the log and as mesh events. */
 import type { Logger } from '../../base/reporting/log.ts';
 import type { Evidence } from '../../protocols/pbft/effects.ts';
+import { asMessage } from '../../protocols/store/archive/role.ts';
 import type { SplitBrain } from '../../protocols/store/group/announcements.ts';
 import type { GroupEvent } from '../../protocols/store/group/ordering-parts.ts';
 import type { SwitchReason } from '../../protocols/store/group/switching.ts';
+import { ofFork } from '../health/lost-votes.ts';
 import type { Assembly } from '../parts.ts';
 import type { NameOf } from '../wiring/store.ts';
 
@@ -30,6 +32,12 @@ export function reportGroupEvent<Custom>(
     logger.warn(message, { reason: event.error.message });
   } else if (event.kind === 'damaged') {
     logger.warn('A large value is damaged on the disk of this validator. It asks the others for it. Check the disk.');
+  } else if (event.kind === 'forgotten') {
+    logger.error(
+      `This validator has lost votes. ${event.why}. It casts none until the others have given it a new seat, which they do once a quorum of them runs. Check the disk.`,
+    );
+  } else if (event.kind === 'forked') {
+    logger.error(asMessage(ofFork(event.forgetful, nameOf)));
   } else if (event.kind === 'splitBrain') {
     reportSplitBrain(assembly, event.splitBrain, name);
   } else if (event.kind === 'switched') {

@@ -204,6 +204,9 @@ export const maxEpochs = 1_024;
 /** From this epoch on, health names the nodes that are still bound to `maxEpochs`. */
 export const manyEpochs = 0.75 * maxEpochs;
 
+/** A read with a number from here on may be stale. Its answers never make a quorum. */
+export const firstLocalRead = 2 ** 52;
+
 /** The messages that carry no requests. */
 export const plainMessages = {
   prepare: proposal,

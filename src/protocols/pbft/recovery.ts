@@ -6,7 +6,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { restoreCheckpointVote } from './checkpoints.ts';
 import type { LogRecord } from './effects.ts';
 import { decodeCertificate, decodeMessage, decodeStable } from './encoding.ts';
-import { preparesNeededBy } from './group.ts';
+import { type Group, preparesNeededBy } from './group.ts';
 import { collectGarbage, slotAt } from './log.ts';
 import {
   type Batch,
@@ -164,6 +164,12 @@ export function learntBatches(state: ReplicaState, records: readonly LogRecord[]
     if (message.type === 'committed') learnt.set(record.seq, nullBatch);
   }
   return learnt;
+}
+
+/** Returns the validators at the last checkpoint of a log, if it has one. */
+export function groupOfRecords(records: readonly LogRecord[]): Group | undefined {
+  const last = records.findLast(({ kind }) => kind === 'checkpoint');
+  return last && decodeStable(last.bytes)?.proof.head.group;
 }
 
 /**

@@ -60,6 +60,8 @@ export interface ReplicaSetup {
   readonly founders: Group;
   /** What this node trusts already. A replica with an empty log starts there, and not at the founders. */
   readonly trusted?: Succession | undefined;
+  /** The replica only follows earlier epochs, because it has forgotten its votes in them (vote-history.ts). Default 0. */
+  readonly firstEpoch?: number;
   /** In its initial state, equal at every founder. */
   readonly application: Application;
   readonly parameters?: Partial<GroupParameters>;
@@ -121,6 +123,7 @@ export interface WaitingRead {
 
 export interface ReplicaState extends Timekeeping, Follower {
   readonly self: NodeId;
+  readonly firstEpoch: number;
   readonly sign: (bytes: Uint8Array) => Uint8Array;
   readonly options: ReplicaOptions;
   readonly context: ValidationContext;
@@ -223,6 +226,7 @@ export function createReplica(setup: ReplicaSetup): ReplicaState {
   const succession: Succession = { base: setup.founders, proofs: [] };
   return {
     self: setup.self,
+    firstEpoch: setup.firstEpoch ?? 0,
     sign: setup.sign,
     options,
     context: {
@@ -284,12 +288,14 @@ export function createReplica(setup: ReplicaSetup): ReplicaState {
 
 export const parametersOf = (state: ReplicaState): GroupParameters => state.context.parameters;
 export const executedBy = (state: ReplicaState): number => state.replicated.executed;
-export const isPrimary = (state: ReplicaState): boolean => primaryOf(state.group, state.view) === state.self;
+export const isPrimary = (state: ReplicaState): boolean =>
+  primaryOf(state.group, state.view) === state.self && state.group.epoch >= state.firstEpoch;
 /** Returns true if this replica is the primary of its view and has given that view up. */
 export function hasSteppedDown({ steppedDown, group, view }: ReplicaState): boolean {
   return steppedDown !== undefined && steppedDown.epoch === group.epoch && steppedDown.view === view;
 }
-export const votes = (state: ReplicaState): boolean => isValidator(state.group, state.self);
+export const votes = ({ group, self, firstEpoch }: Readonly<ReplicaState>): boolean =>
+  isValidator(group, self) && group.epoch >= firstEpoch;
 
 /** Returns true if this replica has work in progress that may need messages from others. */
 export function isBusy(state: ReplicaState): boolean {

@@ -42,6 +42,13 @@ export interface OrderingStatus {
   readonly replica: ReplicaHealth | undefined;
   /** Why the validator of this process has stopped. */
   readonly failure: string | undefined;
+  /** True while the validator here casts no vote, because its disk has lost some. The others give it a new seat. */
+  readonly hasForgotten?: boolean | undefined;
+  /**
+   * The validator that has voted with older data than it once had, so that the one here has writes which the others lack.
+   * The one here keeps its copy, and does not vote until an operator has chosen one.
+   */
+  readonly forkedBy?: NodeId | undefined;
   /**
    * Another group of validators in this mesh, founded separately. If `stands` is true, that group takes precedence,
    * and the group that this node follows orders no more commands.

@@ -241,6 +241,12 @@ export async function recover(deployment: Deployment, backup: Backup, survivors:
   if (survivors.some((other) => other !== host)) await followRecovered(deployment, host);
 }
 
+/** Makes the node of a host that is down the only validator of a new group, with the data on its disk. */
+export function recoverInPlace(deployment: Deployment, host: Host, dataDir: string): Promise<void> {
+  host.identities.clear(); // The recovered node gets a new key.
+  return command(deployment, host, 'recover the mesh from the disk', () => recoverDataDir(dataDir, undefined));
+}
+
 /** The host of the only validator loses its disk, and is recovered from the backup. The others keep theirs. */
 export async function recoverAlone(deployment: Deployment, backup: Backup, whileDown: () => Promise<void>) {
   const { host, dataDir, at } = backup;

@@ -12,7 +12,7 @@ const spreadMs = 1_500;
 export class Stuck extends Error {}
 
 /** Returns what is still wrong. */
-function trouble({ hosts, record }: Deployment): string | undefined {
+export function trouble({ hosts, record }: Deployment): string | undefined {
   const { members = [], sites = [] } = Object.groupBy(hosts, ({ invitation }) => (invitation ? 'sites' : 'members'));
   const late = sites.flatMap(({ programs }) => programs).find(({ health }) => health?.ready !== true);
   return late === undefined ? troubleOf(members, record) : `the site ${late.name} is not ready`;

@@ -76,6 +76,7 @@ export class Deployment {
       size,
       programs: [],
       identities: new Set(),
+      refusals: 0,
       namedAt: 0,
       diskFullUntil: -Infinity,
       belongs,
@@ -148,6 +149,8 @@ export class Deployment {
     this.does(`wipe the disk of ${host.name}`);
     host.machine.disk = host.machine.newDisk();
     host.identities.clear();
+    host.refusals = 0;
+    host.isDamaged = false;
   }
 
   cutOff(hosts: readonly Host[], dropped: Direction = 'all'): void {

@@ -14,6 +14,10 @@ interface Subject {
     readonly identities: Set<string>;
     readonly diskFullUntil: number;
     readonly invitation?: string;
+    /** Its disk has lost data, so its node may refuse to start. */
+    isDamaged?: boolean;
+    /** How often it has refused since its disk was new. */
+    refusals: number;
   };
 }
 export type CheckedHost = Subject['host'];
@@ -26,8 +30,11 @@ const promptStopMs = 8_000;
 const contestMs = 5_000;
 
 export function checkRefusal(record: Record, { name, host }: Subject, error: unknown): void {
-  const isFair = isQuorateError(error, 'DATA_DIR_UNUSABLE') && record.now <= host.diskFullUntil + 1_000;
-  if (isFair) record.say(`  ${name} refuses to start: ${error}`);
+  const isUnusable = isQuorateError(error, 'DATA_DIR_UNUSABLE');
+  const isFull = isUnusable && record.now <= host.diskFullUntil + 1_000;
+  host.refusals++;
+  if (isFull || (host.isDamaged === true && (isUnusable || isQuorateError(error, 'KEY_INVALID'))))
+    record.say(`  ${name} refuses to start: ${error}`);
   else record.violated('start', `${name} does not start: ${error}`);
 }
 

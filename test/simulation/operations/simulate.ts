@@ -4,6 +4,7 @@ import * as quorate from '../../../src/index.ts';
 import { allocationScenarios } from './allocations-plan.ts';
 import { Stuck, untilWhole } from './calm.ts';
 import { Deployment } from './deployment.ts';
+import { diskScenarios } from './disks-plan.ts';
 import { homeScenarios } from './homes-plan.ts';
 import { Load } from './load.ts';
 import { coordinationParameters, seededRng } from './machine/product.ts';
@@ -44,6 +45,7 @@ export async function simulate(job: Job): Promise<Outcome> {
       ? drawScenario(rng)
       : {
           ...scenarios,
+          ...diskScenarios,
           ...homeScenarios,
           ...restoreScenarios,
           ...paymentScenarios,

@@ -23,6 +23,7 @@ import { behind } from '../status.ts';
 import { estimatedTime } from '../timekeeping.ts';
 import { isNeeded } from '../triage.ts';
 import { type Accepted, inspect, type Verdict } from '../validate.ts';
+import { type Position, positionOf, voteIn } from '../vote-history.ts';
 import type { CheckpointStore } from './checkpoint-store.ts';
 import type { SignatureVerifier } from './verifier.ts';
 import type { WriteAheadLog } from './write-ahead-log.ts';
@@ -40,6 +41,8 @@ export interface ReplicaDriverParts {
   readonly mayRelease?: (() => boolean) | undefined;
   /** Called for each event, once the records before it are on disk. */
   readonly onEvent: (event: ReplicaEvent) => void;
+  /** Called with a position that is in the log of a validator. For this one, that comes before the vote is sent. */
+  readonly onVote?: ((voter: NodeId, vote: Position) => void) | undefined;
   readonly onRefused: (from: NodeId, verdict: Verdict | 'overloaded' | 'foreign-request') => void;
   /** Called once, when the replica has stopped permanently. */
   readonly onFailed: (error: QuorateError) => void;
@@ -256,11 +259,19 @@ export class ReplicaDriver {
       this.#parts.onRefused(from, 'not-a-member');
       return;
     }
+    this.#noteVote(from, accepted.message);
     // Triage only saves verifications, and where no validator lies, most messages need none.
     if (claims.length > 0 && !isNeeded(this.#state, accepted.message)) return;
     if (claims.length > maxOnThread) void this.#admitLater(from, accepted, claims);
     else if (claims.every((claim) => this.#parts.verifier.verify(claim))) this.#feed({ type: 'message', accepted });
     else this.#parts.onRefused(from, isOwnRequest(from, accepted.message) ? 'foreign-request' : 'bad-signature');
+  }
+
+  #noteVote(from: NodeId, message: Message): void {
+    const vote = voteIn(message);
+    const { group, self } = this.#state;
+    if (vote?.epoch === group.epoch && from !== self && isValidator(group, from) && isValidator(group, self))
+      this.#parts.onVote?.(from, vote);
   }
 
   /**
@@ -308,9 +319,13 @@ export class ReplicaDriver {
 
   #carryOut(effect: Effect): void {
     switch (effect.type) {
-      case 'persist':
+      case 'persist': {
         this.#written = this.#parts.log.append(effect.record);
+        const { onVote } = this.#parts;
+        const vote = positionOf(effect.record);
+        if (onVote !== undefined) this.whenDurable(() => onVote(this.#state.self, vote));
         break;
+      }
       case 'send':
         if (!this.#isBackedUp) this.whenDurable(() => this.#emit(effect));
         break;

@@ -32,6 +32,7 @@ import { absentAfterMs, Switching } from './switching.ts';
 import { type GroupTools, GroupTraffic } from './traffic.ts';
 import type { Validator } from './validator.ts';
 import { isFullDisk, ValidatorLifecycle } from './validator-lifecycle.ts';
+import type { Standing } from './votes/standing.ts';
 
 /** How long calls wait for this node to leave a group that has begun to give way, in milliseconds. */
 const switchMs = absentAfterMs + 2_000;
@@ -303,6 +304,10 @@ export class GroupOrdering implements Ordering {
     return this.#lifecycle.failure;
   }
 
+  get standing(): ReturnType<Standing['status']> {
+    return this.#lifecycle.standing.status();
+  }
+
   get splitBrain(): SplitBrain | undefined {
     return this.#finder.announcements.splitBrain;
   }
@@ -571,7 +576,7 @@ export class GroupOrdering implements Ordering {
   }
 
   #recipients(): Recipients {
-    const { validator, learner } = this.#lifecycle;
+    const { validator, learner, standing } = this.#lifecycle;
     return {
       traffic: this.#traffic,
       finder: this.#finder,
@@ -580,6 +585,7 @@ export class GroupOrdering implements Ordering {
       client: this.#client,
       validator,
       learner,
+      rollCall: standing.rollCall,
     };
   }
 

@@ -30,6 +30,7 @@ export interface WholeSuccessions {
 export interface GroupOrderingParts
   extends Pick<FinderParts, 'meshName' | 'memory' | 'entries'>,
     Pick<LifecycleParts, 'makeMachine' | 'loadMachine' | 'openLog' | 'stores' | 'validatorSince'>,
+    Pick<LifecycleParts, 'openVotes' | 'setLogAside' | 'isUnaware'>,
     Pick<GroupTools, 'identity' | 'clock' | 'rng' | 'nameOf' | 'wouldDiverge' | 'makeArchive'> {
   readonly network: GroupNetwork;
   readonly anchorMemory?: FinderParts['memory'] | undefined;
@@ -83,10 +84,11 @@ export function groupTools(
 
 /** No file is opened before `logsClosed` has resolved. */
 export function lifecycleParts(parts: GroupOrderingParts, logsClosed: Promise<unknown>) {
-  const { openLog, stores, options } = parts;
+  const { openLog, openVotes, stores, options } = parts;
   return {
     ...parts,
     openLog: (definition) => logsClosed.then(() => openLog(definition)),
+    openVotes: (definition) => logsClosed.then(() => openVotes?.(definition)),
     stores: {
       pageBudget: stores.pageBudget,
       openStore: (definition, name) => logsClosed.then(() => stores.openStore(definition, name)),

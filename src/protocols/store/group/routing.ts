@@ -10,6 +10,8 @@ import { type GroupFrame, proofsIn } from './frames.ts';
 import type { GroupClient } from './group-client.ts';
 import type { GroupTraffic } from './traffic.ts';
 import type { Validator } from './validator.ts';
+import { isNote } from './votes/notes.ts';
+import type { RollCall } from './votes/roll-call.ts';
 
 export interface Recipients {
   readonly traffic: GroupTraffic;
@@ -20,6 +22,7 @@ export interface Recipients {
   readonly client: GroupClient | undefined;
   readonly validator: Validator | undefined;
   readonly learner: Validator | undefined;
+  readonly rollCall: RollCall | undefined;
 }
 
 /** Messages of the agreement that clients read; `catchUp` and `status` are for replicas as well. */
@@ -34,7 +37,7 @@ const answers: ReadonlySet<string> = new Set(['certified', 'healthy', 'subscribe
 
 export function routeMessage(to: Recipients, from: NodeId, packet: Packet): void {
   const number = numberOf(packet);
-  const { traffic, finder, group, client, validator, learner } = to;
+  const { traffic, finder, group, client, validator, learner, rollCall } = to;
   // Not all messages are signed for one group, and a node that has switched may still count as a validator here.
   const theirs = finder.announcements.groupOf(from);
   if (theirs !== undefined && theirs !== group) {
@@ -46,14 +49,26 @@ export function routeMessage(to: Recipients, from: NodeId, packet: Packet): void
     traffic.count('agreement: this group gives way to another');
     return;
   }
+  if (isNote(packet)) {
+    rollCall?.onNote(from, packet);
+    return;
+  }
   if (number === messageNumbers.catchUp && to.search?.missing !== undefined) to.search.onProofs(proofsIn(packet));
   if (forClients.has(number)) client?.driver.receive(from, packet);
   if (number === messageNumbers.reply || number === messageNumbers.readReply) return;
-  if (validator !== undefined && number === messageNumbers.request) {
-    validator.flow.admit(packet, (request) => validator.replica.receive(from, request));
-  } else (validator ?? learner)?.replica.receive(from, packet);
-  if (number === messageNumbers.prePrepare && client !== undefined) validator?.primaryWatch.onProposal(from, client);
-  if (validator === undefined && number === messageNumbers.status) onStatus(to, from, packet);
+  if (validator === undefined) {
+    learner?.replica.receive(from, packet);
+    if (number === messageNumbers.status) onStatus(to, from, packet);
+  } else if (rollCall?.admits(from, packet) === false) {
+    rollCall.hold(packet, () => toValidator(validator, client, from, packet));
+  } else toValidator(validator, client, from, packet);
+}
+
+function toValidator(validator: Validator, client: GroupClient | undefined, from: NodeId, packet: Packet): void {
+  const number = numberOf(packet);
+  if (number !== messageNumbers.request) validator.replica.receive(from, packet);
+  else validator.flow.admit(packet, (request) => validator.replica.receive(from, request));
+  if (number === messageNumbers.prePrepare && client !== undefined) validator.primaryWatch.onProposal(from, client);
 }
 
 export function routeFrame({ finder, client, validator }: Recipients, from: NodeId, frame: GroupFrame): void {

@@ -57,6 +57,7 @@ export function statusOf(ordering: GroupOrdering, needsValidators: boolean): Ord
             logBytes: replica.logBytes,
           },
     failure: failure?.message,
+    ...ordering.standing,
     ...(values !== undefined && values.coldBytes > 0 && { coldBytes: values.coldBytes }),
     ...(missingValues > 0 && { missingValues }),
     ...(lostValues > 0 && { lostValues }),

@@ -20,6 +20,7 @@ import type { MakeArchive } from '../archive/archive.ts';
 import type { CoordinationMachine } from '../machine/machine.ts';
 import type { GroupValues } from '../values/group-values.ts';
 import { decodeGroupFrame, encodeGroupFrame, type GroupFrame, groupProtocol, maxGroupFrameBytes } from './frames.ts';
+import { isNote } from './votes/notes.ts';
 
 export const pbftProtocol = '/quorate/pbft/1';
 /** A new view of seven validators with full windows has about 3 MB; larger messages are not sent. */
@@ -237,7 +238,7 @@ export class GroupTraffic {
   }
 
   #onMessage(from: NodeId, bytes: Uint8Array): void {
-    if (questions.has(bytes[0] ?? 0)) this.#serve(from, 'agreement', bytes, this.#passMessage);
+    if (questions.has(bytes[0] ?? 0) || isNote(bytes)) this.#serve(from, 'agreement', bytes, this.#passMessage);
     else this.#passMessage(from, bytes);
   }
 

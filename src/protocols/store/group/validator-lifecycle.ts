@@ -1,7 +1,7 @@
 /**
  * Manages the lifecycle of this process's validator. If the system refuses a read or a write, the validator restarts
  * from its log, as after a crash, until that works. It also does so if a store is damaged, and then copies what it lacks
- * from its peers. Any other failure is permanent.
+ * from its peers. Any other failure is permanent. `votes/standing.ts` decides at each start whether it may vote.
  *
  * It announces its group to other nodes. If changes of validators are trusted, it seconds the votes of others.
  */
@@ -16,9 +16,11 @@ import type { ClientDriver } from '../../pbft/driver/client-driver.ts';
 import { canPass } from '../../pbft/driver/log-errors.ts';
 import { createMemoryLog, type WriteAheadLog } from '../../pbft/driver/write-ahead-log.ts';
 import type { LogRecord, ReplicaEvent } from '../../pbft/effects.ts';
-import { decodeOutcome, decodeStable } from '../../pbft/encoding.ts';
+import { decodeOutcome } from '../../pbft/encoding.ts';
 import { isValidator } from '../../pbft/group.ts';
+import { groupOfRecords } from '../../pbft/recovery.ts';
 import type { RequestResult } from '../../pbft/replicated.ts';
+import { votes } from '../../pbft/state.ts';
 import { anchorOf } from '../../pbft/succession.ts';
 import { type CoordinationMachine, FormatNotLoadedError } from '../machine/machine.ts';
 import type { GroupAnnouncements } from './announcements.ts';
@@ -30,6 +32,7 @@ import { damageIn, type StoreFiles, ValidatorStores } from './state/stores.ts';
 import type { LogState } from './switching.ts';
 import type { GroupTools } from './traffic.ts';
 import { Validator, type ValidatorParts } from './validator.ts';
+import { Standing, type StandingEvent, type StandingFiles, type StandingParts } from './votes/standing.ts';
 
 export type ValidatorEvent =
   /** The replica of this process has started. */
@@ -39,17 +42,16 @@ export type ValidatorEvent =
   | { readonly kind: 'repairing'; readonly error: QuorateError }
   /** A chunk of a large value is damaged. The replica goes on, and fetches it again. */
   | { readonly kind: 'damaged' }
+  | StandingEvent
   | { readonly kind: 'failed'; readonly error: QuorateError };
 
-export interface LifecycleParts {
+export interface LifecycleParts extends StandingFiles, Pick<StandingParts, 'isUnaware'> {
   readonly tools: GroupTools;
   readonly makeMachine: (tree?: RowTree) => CoordinationMachine;
   /** Replaces `makeMachine` for a replica without a checkpoint, and for one whose machine has thrown `met`. */
   readonly loadMachine?:
     | ((tree: RowTree, met: FormatNotLoadedError | undefined) => Promise<CoordinationMachine>)
     | undefined;
-  /** Opens this node's validator log. Rejects if the node may not or cannot have one. */
-  readonly openLog: (definition: GroupDefinition) => Promise<WriteAheadLog>;
   readonly stores: StoreFiles;
   readonly pages: Pick<ChunkExchange, 'fetch'>;
   /** Returns when this node first became a validator of the group, on the wall clock, in milliseconds since 1970. */
@@ -79,6 +81,7 @@ const sameDamageMs = 60_000;
 
 export class ValidatorLifecycle {
   readonly stores: ValidatorStores;
+  readonly standing: Standing;
   readonly #parts: LifecycleParts;
   #validator: Validator | undefined;
   /** The subscriptions at the latest validator. Channels outlast its restart, so no peer would subscribe again. */
@@ -106,6 +109,16 @@ export class ValidatorLifecycle {
   constructor(parts: LifecycleParts) {
     this.#parts = parts;
     this.stores = new ValidatorStores(parts.stores, parts.tools.clock);
+    this.standing = new Standing({
+      ...parts,
+      followed: () => parts.client()?.group,
+      replica: () => this.#validator?.replica.state,
+      onChange: (definition) => {
+        this.#stopValidator();
+        parts.announcements.withdraw();
+        this.#starting = this.#start(definition);
+      },
+    });
   }
 
   get validator(): Validator | undefined {
@@ -160,8 +173,10 @@ export class ValidatorLifecycle {
     this.#retry?.cancel();
     this.#outranked?.timer.cancel();
     this.#validator?.stop();
+    this.standing.stop();
     await Promise.all([this.#starting, this.#learner?.stop()]);
     await this.#log?.close();
+    await this.standing.close();
     await this.stores.close();
   }
 
@@ -176,19 +191,28 @@ export class ValidatorLifecycle {
   }
 
   async #run(definition: GroupDefinition): Promise<void> {
-    const { tools, openLog, onEvent } = this.#parts;
+    const { tools, onEvent } = this.#parts;
     const inherited = this.learner?.wholeRoots ?? [];
     if (this.#learner !== undefined) await this.#learner.stop();
     this.#learner = undefined;
-    const log = await openLog(definition);
+    const seat = await this.standing.open(definition);
+    if (seat === undefined) {
+      this.#failure = undefined;
+      return;
+    }
+    const { log, firstEpoch } = seat;
     this.#log = log;
-    const hasPeers = validatorsIn(log, definition).some((id) => id !== tools.identity.id);
+    const { validators } = groupOfRecords(log.recovered) ?? definition.founders;
+    const hasPeers = validators.some((id) => id !== tools.identity.id);
     const common = await this.#commonParts(definition, hasPeers, log.recovered.some(isCheckpoint));
     const { machine } = common;
+    const rollCall = await seat.begin();
     if (this.#isStopped) return;
     const validator = new Validator({
       ...common,
       log,
+      firstEpoch,
+      rollCall,
       inherited,
       isLearner: false,
       isSuspect: this.#damagedAt !== undefined,
@@ -208,6 +232,7 @@ export class ValidatorLifecycle {
     });
     this.#blank = validator.replica.state.isDamaged || !machine.isBlank() ? undefined : machine;
     this.#validator = validator;
+    rollCall.start();
     validator.start();
     if (this.#validator !== validator) {
       // The validator failed while replaying its log, and has scheduled a tick since.
@@ -259,8 +284,7 @@ export class ValidatorLifecycle {
   #beginsMigration(error: unknown): boolean {
     if (!(error instanceof FormatNotLoadedError) || error.message === this.#met?.message) return false;
     this.#met = error;
-    this.#validator?.stop();
-    this.#validator = undefined;
+    this.#stopValidator();
     return true;
   }
 
@@ -273,8 +297,7 @@ export class ValidatorLifecycle {
     this.#damagedAt = now;
     this.stores.noteDamage();
     if (isRepeated) return false;
-    this.#validator?.stop();
-    this.#validator = undefined;
+    this.#stopValidator();
     this.#parts.onEvent({ kind: 'repairing', error: damage });
     return true;
   }
@@ -287,8 +310,7 @@ export class ValidatorLifecycle {
   #fail(error: QuorateError, definition: GroupDefinition): void {
     const isNews = this.#failure === undefined;
     this.#failure = error;
-    this.#validator?.stop();
-    this.#validator = undefined;
+    this.#stopValidator();
     if (this.#isStopped) return;
     this.#parts.announcements.withdraw();
     if (isNews) this.#parts.onEvent({ kind: 'failed', error });
@@ -298,7 +320,14 @@ export class ValidatorLifecycle {
     });
   }
 
+  #stopValidator(): void {
+    this.#validator?.stop();
+    this.#validator = undefined;
+    this.standing.pause();
+  }
+
   #onValidators(definition: GroupDefinition): void {
+    this.standing.onEpoch();
     this.#leading = undefined;
     this.#outranked?.timer.cancel();
     this.#seconded = undefined;
@@ -323,12 +352,11 @@ export class ValidatorLifecycle {
       tools.onError(error, 'reading when this node became a validator');
       return Math.floor(tools.clock.wallNow());
     });
-    const group = this.#validator?.group;
-    if (this.#isStopped || group === undefined) return;
-    const { validators, f } = group;
+    const state = this.#validator?.replica.state;
+    if (this.#isStopped || state === undefined) return;
+    const { validators, f } = state.group;
     const isBlank = this.#parts.isGuarded !== true && this.#blank?.isBlank() === true;
-    if (isValidator(group, tools.identity.id))
-      announcements.claim({ group: idOf(definition), validators, f, since, isBlank });
+    if (votes(state)) announcements.claim({ group: idOf(definition), validators, f, since, isBlank });
     else announcements.withdraw();
   }
 
@@ -376,12 +404,6 @@ export class ValidatorLifecycle {
 }
 
 const isCheckpoint = ({ kind }: LogRecord): boolean => kind === 'checkpoint';
-
-/** Returns the validators at the log's last checkpoint. */
-function validatorsIn({ recovered }: WriteAheadLog, { founders }: GroupDefinition): readonly NodeId[] {
-  const last = recovered.findLast(isCheckpoint);
-  return ((last && decodeStable(last.bytes)?.proof.head.group) ?? founders).validators;
-}
 
 export const isFullDisk = (error: unknown): boolean =>
   fullDisk.has(codeOf(error)) || (isError(error) && isFullDisk(error.cause));

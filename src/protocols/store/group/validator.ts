@@ -25,6 +25,7 @@ import { type Group, isValidator, primaryOf } from '../../pbft/group.ts';
 import { type CheckpointProof, messageNumbers } from '../../pbft/messages.ts';
 import { catchUpFor, proofsAfter } from '../../pbft/proof-records.ts';
 import type { RequestResult } from '../../pbft/replicated.ts';
+import { votes } from '../../pbft/state.ts';
 import type { Succession } from '../../pbft/succession.ts';
 import type { ValidatorArchive } from '../archive/archive.ts';
 import { encodeSuccession, statementBytes } from '../certificates/certificate.ts';
@@ -44,6 +45,7 @@ import { RowReplicator, type RowReplicatorParts } from './state/row-replicator.t
 import type { Stores } from './state/stores.ts';
 import { SyncTimes } from './state/sync-times.ts';
 import type { GroupTools } from './traffic.ts';
+import type { RollCall } from './votes/roll-call.ts';
 
 export interface ValidatorParts
   extends Pick<RowReplicatorParts, 'pages' | 'pageBudget' | 'servedAt' | 'hasPeers' | 'isSuspect' | 'inherited'> {
@@ -57,6 +59,10 @@ export interface ValidatorParts
   readonly trusted: Succession | undefined;
   /** True for the replica of a candidate, which follows the group and never votes. */
   readonly isLearner: boolean;
+  /** The first epoch in which it votes. Default 0. */
+  readonly firstEpoch?: number;
+  /** A learner has none. */
+  readonly rollCall?: Pick<RollCall, 'send' | 'noteVote'>;
   /** Orders a command from this node. */
   readonly submit: (command: Uint8Array) => Promise<unknown>;
   readonly onEvent: (event: ReplicaEvent) => void;
@@ -111,7 +117,7 @@ export class Validator {
   /** Restores what the log holds. Throws `DATA_DIR_UNUSABLE` or `STATE_MACHINE_MISSING`. */
   constructor(parts: ValidatorParts) {
     this.#parts = parts;
-    const { definition, log, onFailed } = parts;
+    const { definition, log, rollCall, firstEpoch = 0, onFailed } = parts;
     const { identity, sign, clock, verifier, traffic, wouldDiverge } = parts.tools;
     this.#application = new EventfulApplication(parts.machine, traffic, identity.id);
     this.flow = new FlowControl(clock, parts.machine.values);
@@ -130,6 +136,7 @@ export class Validator {
         name,
         founders,
         trusted: parts.trusted,
+        firstEpoch,
         parameters,
         application: this.#application,
       },
@@ -143,8 +150,9 @@ export class Validator {
         const isWithheld =
           decisions.has(numberOf(packet)) && wouldDiverge?.(to, parts.machine) === true && isValidator(this.group, to);
         if (isWithheld) traffic.count('agreement: withheld from a validator that must be upgraded');
-        else traffic.send(to, packet);
+        else (rollCall ?? traffic).send(to, packet);
       },
+      onVote: rollCall && ((voter, vote) => rollCall.noteVote(voter, vote)),
       onRefused: traffic.refuse,
       onEvent: (event) => this.#onEvent(event),
     });
@@ -239,7 +247,7 @@ export class Validator {
 
   /** Returns false if this replica is not a validator of `group`, or has not reached its epoch. It then answers no query. */
   servesIn(group: Group): boolean {
-    return this.group.epoch >= group.epoch && isValidator(this.group, this.#parts.tools.identity.id);
+    return this.group.epoch >= group.epoch && votes(this.replica.state);
   }
 
   /** Queries this replica's current state, which may be stale. Returns undefined if that cannot be read. */
@@ -389,7 +397,7 @@ export class Validator {
     const { identity, traffic } = tools;
     const { group } = this;
     const { machine } = this.#parts;
-    const statement = isValidator(group, identity.id) ? this.#read(() => machine.settled(query)) : undefined;
+    const statement = votes(this.replica.state) ? this.#read(() => machine.settled(query)) : undefined;
     const isWhole = group.epoch <= fewChanges || !this.recordsProofs || tools.needsSuccession(from, group.epoch);
     const succession = isWhole ? encodeSuccession(this.proofsAfter(0, group.epoch)) : [];
     // Sign only once everything that this replica has executed is on disk.

@@ -38,6 +38,17 @@ export class File {
 export class Directory extends Map<string, Entry> {}
 export type Entry = File | Directory;
 
+/** Returns an independent copy, without locks. */
+export function copyOf(entry: Entry): Entry {
+  if (entry instanceof Directory) return new Directory([...entry].map(([name, one]) => [name, copyOf(one)]));
+  const { mode, changedAt, bytes, size, chunks } = entry;
+  return Object.assign(new File(mode, changedAt), {
+    bytes: Buffer.from(bytes),
+    size,
+    chunks: chunks && new Map(chunks),
+  });
+}
+
 export const failure = (code: string, path: string): Error =>
   Object.assign(new Error(`${code}: '${path}'`), { code, path, syscall: 'simulated' });
 
@@ -90,6 +101,20 @@ export class Disk {
       if (entry instanceof Directory) return this.chunkFiles(`${path}/${name}`);
       return entry.chunks === undefined ? [] : [[`${path}/${name}`, entry]];
     });
+  }
+
+  /** Returns the paths of all files below a directory. */
+  pathsIn(path: string): string[] {
+    return [...this.directory(path)].flatMap(([name, entry]) =>
+      entry instanceof Directory ? this.pathsIn(`${path}/${name}`) : `${path}/${name}`,
+    );
+  }
+
+  /** Returns a snapshot, which also has what is not synced yet. */
+  copy(): Disk {
+    const copy = new Disk(this.#now);
+    for (const [name, entry] of this.#root) copy.#root.set(name, copyOf(entry));
+    return copy;
   }
 
   directory(path: string): Directory {
@@ -170,6 +195,11 @@ export class Disk {
     for (const [file, synced] of this.#lastSynced) {
       if (isRecent(synced)) Object.assign(file, { bytes: synced.bytes, size: synced.size });
     }
+    this.settle();
+  }
+
+  /** Makes the disk keep what it has now. */
+  settle(): void {
     this.#unsyncedNames = [];
     this.#lastSynced.clear();
   }

@@ -69,6 +69,7 @@ function handleOf(entry: Entry, path: string) {
   /** Where a call without a position continues. */
   let at = 0;
   return {
+    fd: entry,
     stat: () => call(() => statsOf(entry)),
     read: (buffer: Uint8Array, offset: number, length: number, position: number | null) =>
       call(() => {
@@ -175,6 +176,10 @@ export const fs = inPlaceOf(realFs, {
   fdatasync({ file }: Descriptor, done: Callback<void>) {
     const synced = call((disk) => disk.sync(file), syncMs);
     answer(synced, done);
+  },
+  writeSync(file: File, text: string, position: number) {
+    current().machine.disk.write(file, Buffer.from(text), position, false);
+    return text.length;
   },
   readSync: ({ file }: Descriptor, into: Uint8Array, offset: number, length: number, position: number) =>
     file.read(into.subarray(offset, offset + length), position),
