@@ -9,7 +9,7 @@ import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
-import { execArgv } from '../programs.ts';
+import { execArgv, isBuilt } from '../programs.ts';
 import { racesOfAll, racesOfLater } from './example-races.ts';
 import { type Release, releases } from './releases.ts';
 import { type Edit, edit, root, sourcesOf } from './sources.ts';
@@ -73,7 +73,7 @@ describe.each(releases.toReversed())('%s', (release) => {
   test('the examples compile', async () => {
     expect(examples.length).toBeGreaterThan(10);
     // With a build, this checks the declarations that users get. The sources need a newer library.
-    const compilerOptions = execArgv.length === 0 ? { customConditions: [] } : { lib: ['esnext'] };
+    const compilerOptions = isBuilt ? { customConditions: [] } : { lib: ['esnext'] };
     const config = { extends: '../tsconfig.json', compilerOptions, files: examples, include: [] };
     writeFileSync(join(project, 'tsconfig.json'), JSON.stringify(config));
     const tsc = join(root, 'node_modules/typescript/bin/tsc');
