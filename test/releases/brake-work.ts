@@ -1,4 +1,4 @@
-/** What the nodes do in `brakes.test.ts`. */
+/** What the nodes do in `older/brakes.test.ts`. */
 import type { Mesh } from '../../src/index.ts';
 
 interface Node {

@@ -1,4 +1,4 @@
-/** What 0.4.0 has counted of budgets and strict rates is kept when they become rows, and its hosts go on using them. */
+/** What the last release has counted of budgets and strict rates is kept by an upgrade, and its hosts go on using them. */
 import { expect, it } from 'vitest';
 import type { Mesh } from '../../src/index.ts';
 import { addressOf, directory, meet, node } from '../mesh/mesh-nodes.ts';
@@ -12,8 +12,8 @@ const limited = { code: 'RATE_LIMITED' };
 
 it('keeps what was spent, reserved and taken', async () => {
   const options = { dataDir: await directory(), coordination: { validators: ['self' as const] } };
-  const before = await released(options, 'da49738e');
-  const host = await released({ bootstrap: [addressOf(before)] }, 'da49738e');
+  const before = await released(options);
+  const host = await released({ bootstrap: [addressOf(before)] });
   await budgetOf(host).acquire({ key: 'ada', tokens: 70, timeoutMs: 30_000 });
   await budgetOf(host).acquire({ tokens: 30 });
   const running = await budgetOf(host).reserve({ tokens: 50 });

@@ -72,7 +72,7 @@ it.each([undefined, 'old'])('a chain passes through a released host in the home 
   expect(await run.result({ timeoutMs: 60_000 })).toEqual([1, 1, 1]);
   await present.workflows.stopChain(run.id);
   const { runs } = await present.workflows.tree(run.id);
-  expect(runs.map(({ workflow }) => workflow)).toEqual(home ? ['boss', 'chore'] : ['boss', 'far.work', 'chore']);
+  expect(runs.map(({ workflow }) => workflow)).toEqual(['boss', 'far.work', 'chore', 'far.work', 'chore', 'chore']);
   expect(await released.workflows.get(runs[1]!.id).status()).toMatchObject({ state: 'done' });
 });
 

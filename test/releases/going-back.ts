@@ -1,4 +1,4 @@
-/** The layout of the data directory did not change with formats 6 to 10. So a release itself must know when it cannot go on. */
+/** The layout of the data directory did not change with formats 6 to 11. So a release itself must know when it cannot go on. */
 import { expect, test } from 'vitest';
 import { hosts } from './hosts.ts';
 import { type Release, releasedPackage } from './releases.ts';

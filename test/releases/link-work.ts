@@ -1,4 +1,4 @@
-/** What a hub and a site do in `links.test.ts`. The steps that both releases run use only the API of the earlier one. */
+/** What a hub and a site do in `link-upgrade.ts`. The steps that both releases run use only the API of the earlier one. */
 import { createHash, hash } from 'node:crypto';
 import type * as Quorate from '../../src/index.ts';
 

@@ -104,6 +104,11 @@ export const mailSteps = {
   finishMail,
   expectItems,
   inviteKiosk: ({ mesh }: Node) => mesh.links.invite('corner', { grant: { agents: ['inbox/sales'] } }),
+  /** Needs d0f56c56 or later. */
+  async keyForKiosks({ mesh }: Node) {
+    await mesh.links.grants.set('kiosks', { agents: ['inbox/sales'] });
+    return mesh.links.enrolment.createKey('kiosks', { grant: 'kiosks', maxSites: 1 });
+  },
   hostKiosk: async (node: Node) => void node.mesh.agents.host(kioskOf(node)),
   sellAtKiosk: (node: Node, item: string) => node.mesh.agents.get(kioskOf(node), 'corner').sell(item, longWait),
 };

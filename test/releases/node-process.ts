@@ -7,6 +7,7 @@ import { holdingSteps } from './holdings.ts';
 import { linkSteps } from './link-work.ts';
 import { mailSteps } from './mail-work.ts';
 import { callSteps } from './open-calls.ts';
+import { operatedSteps } from './operated-work.ts';
 import { shopSteps } from './shop-work.ts';
 import { slowDown } from './slow-clock.ts';
 import { teamSteps } from './team-work.ts';
@@ -23,6 +24,7 @@ const steps = {
   ...mailSteps,
   ...linkSteps,
   ...brakeSteps,
+  ...operatedSteps,
 };
 export type Steps = typeof steps;
 

@@ -1,6 +1,5 @@
 /** A node of the last release joins a mesh that has patched states already. */
-import { expect, it, vi } from 'vitest';
-import { StateFolder } from '../../src/agents/shared/states/folder.ts';
+import { expect, it } from 'vitest';
 import type { AgentContext, Mesh } from '../../src/index.ts';
 import { watchSaves } from '../agents/shared/states/watch-saves.ts';
 import { addressOf, directory, meet, node } from '../mesh/mesh-nodes.ts';
@@ -38,36 +37,19 @@ async function patchAll(mesh: Mesh, saves: ReturnType<typeof watchSaves>): Promi
   }
 }
 
-it('it reads and runs them, and no patch is written while it is a member', async () => {
+it('it reads and runs them, and so does a node of today after it', async () => {
   using saves = watchSaves();
   const validator = await node({ dataDir: await directory(), coordination: { validators: ['self'] } });
   const options = { bootstrap: [addressOf(validator)] };
   const present = host(await node(options));
   const views = await patchAll(present, saves);
-  const patches = saves.count('patch');
 
-  const old = await released(options);
+  const old = host(await released(options));
   await meet(old, present);
-  await expect.poll(() => saves.count('fold')).toBe(4);
   expect((await old.agents.inspect('sleeping/10000'))?.state).toMatchObject({ views });
-  await expectViews(present, views + 1);
-  expect(saves.count('patch')).toBe(patches);
-  host(old);
   await present.stop();
-  await expectViews(old, views + 2);
-});
-
-it('its takes wait for the folds, if the validators have not made them when it joined', async () => {
-  using saves = watchSaves();
-  using _ = vi.spyOn(StateFolder.prototype, 'foldAll').mockReturnValue();
-  const validator = await node({ dataDir: await directory(), coordination: { validators: ['self'] } });
-  const options = { bootstrap: [addressOf(validator)] };
-  const present = host(await node(options));
-  const views = await patchAll(present, saves);
-  await present.stop();
-
-  const old = await released(options);
-  await expect(old.agents.inspect('sleeping/10000')).rejects.toMatchObject({ data: { reason: 'not-folded' } });
-  await expectViews(host(old), views + 1);
-  expect(saves.count('fold')).toBe(4);
+  for (const more of [1, 2]) await expectViews(old, views + more);
+  await meet(old, host(await node(options)));
+  await old.stop();
+  await expectViews(validator, views + 3);
 });

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { restoreDataDir, restoreFromArchive } from '../../src/admin.ts';
 import { verifyDecision } from '../../src/certificates.ts';
-import { defineStateMachine } from '../../src/index.ts';
+import { defineStateMachine, type MeshOptions } from '../../src/index.ts';
 import { defineLedger, type Filled, hourMs } from './contents.ts';
 import type { Holdings } from './holdings.ts';
 import { freeAddress } from './hosts.ts';
@@ -209,17 +209,19 @@ const withMail: Stored = {
   },
 };
 
+type Link = MeshOptions['link'];
+
 /** A site stores the address of its hub. So the port is fixed, below those that the system gives out. */
 const startHub = (setup: Setup) => start(setup, { acceptLinks: ['127.0.0.1:24710'] });
-const startSite = (setup: Setup, link: string) =>
+const startSite = (setup: Setup, link: Link) =>
   start({ ...setup, folder: join(setup.folder, 'site') }, { mode: 'hybrid', link });
 
-const siteWithBacklog: Stored = {
-  release: 'da49738e',
+const siteWithBacklog = (release: Release, admit: (hub: RemoteNode) => Promise<Link>): Stored => ({
+  release,
   async write(setup) {
     await using hub = startHub(setup);
     await hub.call('hostMail');
-    const link = await hub.call('inviteKiosk');
+    const link = await admit(hub);
     await using site = startSite(setup, link);
     await site.call('hostKiosk');
     await site.call('sellAtKiosk', 'tea');
@@ -228,13 +230,33 @@ const siteWithBacklog: Stored = {
     for (const item of ['coffee', 'cake']) await site.call('sellAtKiosk', item);
     return link;
   },
-  async read(setup, link: string) {
+  async read(setup, link: Link) {
     await using hub = startHub(setup);
     await hub.call('hostMail');
     await using site = startSite(setup, link);
     await site.call('hostKiosk');
     await site.call('sellAtKiosk', 'bun');
     await hub.call('expectItems', ['sales', 'tea', 'coffee', 'cake', 'bun']);
+  },
+});
+
+const operated: Stored = {
+  release: 'd0f56c56',
+  async write(setup) {
+    await using node = start(setup);
+    await node.call('hostOperated');
+    await node.call('operate', 'early');
+    await node.call('count', 128);
+    await node.call('operate', 'late');
+    // Only a clean stop reports what the budget has spent last.
+    await node.stop();
+    return ['early', 'late'];
+  },
+  async read(setup, tags: string[]) {
+    await using node = start(setup);
+    await node.call('hostOperated');
+    for (const tag of tags) await node.call('checkOperated', tag);
+    await node.call('expireBaskets');
   },
 };
 
@@ -333,6 +355,18 @@ export const stored: Readonly<Record<string, Stored>> = {
   'da49738e-archive': { ...archived('archive', {}), release: 'da49738e' },
   'da49738e-home': { ...teamInHome, release: 'da49738e' },
   'da49738e-mail': withMail,
-  'da49738e-site': siteWithBacklog,
+  'da49738e-site': siteWithBacklog('da49738e', (hub) => hub.call('inviteKiosk')),
   'da49738e-restored': restoredAlone,
+  'd0f56c56-killed': { ...withHoldings, release: 'd0f56c56' },
+  'd0f56c56-backup': backupOf({ ...withHoldings, release: 'd0f56c56' }),
+  'd0f56c56-encrypted': { ...archived('both', { encryptionKey }), release: 'd0f56c56' },
+  'd0f56c56-archive': { ...archived('archive', {}), release: 'd0f56c56' },
+  'd0f56c56-home': { ...teamInHome, release: 'd0f56c56' },
+  'd0f56c56-mail': { ...withMail, release: 'd0f56c56' },
+  'd0f56c56-site': siteWithBacklog('d0f56c56', async (hub) => ({
+    invitation: await hub.call('keyForKiosks'),
+    name: 'corner',
+  })),
+  'd0f56c56-restored': { ...restoredAlone, release: 'd0f56c56' },
+  'd0f56c56-operated': operated,
 };

@@ -1,14 +1,14 @@
 /** Release 0.4.0 knows no strata. It must carry them through its tickets and sums, and lose no rating. */
 import { expect, it } from 'vitest';
-import type { Mesh } from '../../src/index.ts';
-import { baseCodec } from '../../src/protocols/variables/learning/sums/codec.ts';
-import { readLabel } from '../../src/protocols/variables/learning/sums/strata.ts';
-import { baseKeyOf } from '../../src/protocols/variables/learning/trial-log.ts';
-import { sumsMap } from '../../src/protocols/variables/learning/trial-logs.ts';
-import { addressOf, directory, meet, node } from '../mesh/mesh-nodes.ts';
-import { freePort } from '../ports.ts';
-import { totalOf } from '../protocols/variables/learning/sums/world.ts';
-import { released } from './released-mesh.ts';
+import type { Mesh } from '../../../src/index.ts';
+import { baseCodec } from '../../../src/protocols/variables/learning/sums/codec.ts';
+import { readLabel } from '../../../src/protocols/variables/learning/sums/strata.ts';
+import { baseKeyOf } from '../../../src/protocols/variables/learning/trial-log.ts';
+import { sumsMap } from '../../../src/protocols/variables/learning/trial-logs.ts';
+import { directory, node } from '../../mesh/mesh-nodes.ts';
+import { freePort } from '../../ports.ts';
+import { totalOf } from '../../protocols/variables/learning/sums/world.ts';
+import { released } from '../released-mesh.ts';
 
 const coordination = { validators: ['self' as const] };
 const modelOf = (mesh: Mesh) =>
@@ -33,22 +33,18 @@ async function storedAt(mesh: Mesh) {
   return { ...totalOf(rows), limited: totalOf(rows.filter(({ context }) => readLabel(context).among)).rated };
 }
 
-it('each rates the tickets of the other, and what 0.4.0 has stored opens with its receipts', async () => {
+it('what 0.4.0 has stored opens with its receipts', async () => {
   const options = { dataDir: await directory(), coordination };
   const old = await released(options, 'da49738e');
-  const current = await node({ bootstrap: [addressOf(old)] });
-  await meet(old, current);
-  const tickets = [...(await teach(old, current, 'ada')), ...(await teach(current, old, 'ada'))];
-  for (const mesh of [old, current]) await expectTrials(mesh, 6);
-  await current.stop();
-  tickets.push(...(await teach(old, old)));
+  const tickets = [...(await teach(old, old, 'ada')), ...(await teach(old, old))];
+  await expectTrials(old, 6);
   await old.stop();
 
   const upgraded = await node(options);
-  await expectTrials(upgraded, 9);
+  await expectTrials(upgraded, 6);
   expect(modelOf(upgraded).explain().learnt?.contexts).toEqual(['fi', 'x'.repeat(121), 'x'.repeat(128)]);
   for (const id of tickets) await modelOf(upgraded).rate(id, 0);
-  await expect.poll(() => storedAt(upgraded)).toMatchObject({ issued: 9, rated: 9, sum: 0, limited: 2 });
+  await expect.poll(() => storedAt(upgraded)).toMatchObject({ issued: 6, rated: 6, sum: 0, limited: 0 });
 });
 
 it.each(['hub', 'site'])('a %s of 0.4.0 learns together with a new peer', async (older) => {
