@@ -98,7 +98,6 @@ class StandIn {
       version,
       transport: { dial: (_, signal) => transport.dial(this.#address, signal) },
       stored: {
-        keepsVouchers: async () => true,
         update: async (change) => {
           this.#row = change(this.#row);
           return this.#row;

@@ -14,12 +14,6 @@ export const formats: Formats = { wire: 2, state: 11 };
 /** Returns whether a node with these formats knows the chains of runs. */
 export const knowsChains = (known: Formats | undefined): boolean => (known?.state ?? 0) >= 10;
 
-/** Returns whether a node with these formats knows named grants and enrolment keys. */
-export const knowsEnrolment = (known: Formats | undefined): boolean => (known?.state ?? 0) >= 10;
-
-/** Returns whether a node with these formats honours the brakes of variables. */
-export const knowsBrakes = (known: Formats | undefined): boolean => (known?.state ?? 0) >= 10;
-
 export const describeFormats = ({ wire, state }: Formats): string => `wire ${wire}, state ${state}`;
 
 /** Returns such as `0.6.0 (commit 1a2b3c4d, wire 2, state 11)`. Scripts read the first word. */

@@ -53,7 +53,7 @@ class Brake:
 
 @dataclass(frozen=True)
 class BrakeStatus:
-    """All brakes of a variable. `warnings` say where they do not hold, such as on nodes and sites of 0.4.0."""
+    """All brakes of a variable. `warnings` say where they do not hold, such as on sites of 0.4.0."""
 
     brakes: tuple[Brake, ...]
     warnings: tuple[str, ...]

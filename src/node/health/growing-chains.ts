@@ -55,7 +55,6 @@ export class GrowingChains {
   async look(): Promise<void> {
     const { client, clock } = this.#store;
     const options = { consistency: 'local' } as const;
-    if (!(await client.supports('chains', options))) return;
     const answer = await client.query({ kind: 'journal.deepRuns', after: this.#newestRun }, options);
     const { runs, newest } = parseReply(deepRunsPage, accepted(answer));
     const now = clock.now();

@@ -49,8 +49,7 @@ export class HomeCounts {
     const { store, status, countsOpen } = this.#parts;
     const { validators, replica } = status();
     if (replica !== undefined && replica.executed === this.#countedAt) return;
-    const counts =
-      validators.includes(store.self) && (await store.client.supports('runReports', { consistency: 'local' }));
+    const counts = validators.includes(store.self);
     this.waiting = await this.#count(counts ? ['waiting', 'paused', 'inLine'] : []);
     this.open = await this.#count(counts && countsOpen ? ['open'] : []);
     this.#countedAt = replica?.executed;

@@ -4,7 +4,6 @@ import { unlogged } from '../../base/access/attribution.ts';
 import { agentOfRun } from '../../base/access/owned-ids.ts';
 import type { Erasure, SubjectItem } from '../../base/access/subjects.ts';
 import { pause } from '../../base/runtime/clock.ts';
-import { knownScope } from '../../migrate/ending-scopes.ts';
 import { notAHost, unwrap, useSchema } from '../../protocols/store/store.ts';
 import type { Scope } from '../../work/ended-work.ts';
 import { progressSchema } from '../../work/endings/commands.ts';
@@ -39,8 +38,7 @@ function withdrawCalls(inventory: Inventory): Promise<void> {
  * any other durable method, workflow or queue were promised that what is stored will run.
  */
 export async function cancelWork(inventory: Inventory, scope: Scope): Promise<void> {
-  const { home, options } = inventory;
-  await endInOrder(inventory, await knownScope(home.store.client, scope, options));
+  await endInOrder(inventory, scope);
   if (scope === 'unstored') await withdrawCalls(inventory);
 }
 
@@ -121,9 +119,7 @@ async function eraseFrom(inventory: Inventory): Promise<Erasure> {
 
 /** An export that was made during the erasure may still have the subject's data, and must not bring it back. */
 async function noteEnd({ home, subject, options }: Inventory): Promise<void> {
-  const { client } = home.store;
-  if (await client.supports('imports', options))
-    unwrap(await client.repeat({ kind: 'endings.erased', of: subject }, options));
+  unwrap(await home.store.client.repeat({ kind: 'endings.erased', of: subject }, options));
 }
 
 /** Returns false if it cannot be deleted yet. */

@@ -63,7 +63,7 @@ function start(
   const seals = new Seals({ entries, clock, onError, map: coordination.map(sealKeysMap) }, former);
   const braking: BrakeTools = {
     record: (change) => later.operationsLog.record(change),
-    unheeding: (variable) => unheeding(parts.platform.membership, later.links.sitesWithoutBrakes(variable)),
+    unheeding: (variable) => unheeding(later.links.sitesWithoutBrakes(variable)),
   };
   const definedBy = clock.now() + definingMs;
   const variables = new MeshVariables({

@@ -16,7 +16,7 @@ export interface Brake {
 /** All brakes of a variable. */
 export interface BrakeStatus {
   readonly brakes: readonly Brake[];
-  /** Says where they do not hold, such as on nodes and sites of 0.4.0. `mesh.health()` has the same warnings. */
+  /** Says where they do not hold, such as on sites of 0.4.0. `mesh.health()` has the same warnings. */
   readonly warnings: readonly string[];
 }
 

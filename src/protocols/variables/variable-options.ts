@@ -104,8 +104,7 @@ export interface VariableOptions<T> {
    *
    * @remarks
    * It also applies to the trials from before it was added. Failures count at once, but scores only when their trial is
-   * `afterMs` old. Trials are kept by period, so some count a little earlier or later. Nodes of 0.4.0 refuse to observe
-   * or adopt such a variable.
+   * `afterMs` old. Trials are kept by period, so some count a little earlier or later.
    */
   readonly unrated?: UnratedOptions | undefined;
   /** The maximum weight of a contribution. Default 1, so that no node can give itself more weight than the others. */

@@ -35,9 +35,9 @@ const listArguments = v.object({
 
 export class HomeOperationsLog implements OperationsLog {
   readonly #homes: Homes;
-  readonly #logger: Pick<Logger, 'info' | 'warn'>;
+  readonly #logger: Pick<Logger, 'warn'>;
 
-  constructor(homes: Homes, logger: Pick<Logger, 'info' | 'warn'>) {
+  constructor(homes: Homes, logger: Pick<Logger, 'warn'>) {
     this.#homes = homes;
     this.#logger = logger;
   }
@@ -80,9 +80,7 @@ export class HomeOperationsLog implements OperationsLog {
   async #store(change: OperatorChange): Promise<void> {
     const options = { timeoutMs: triedMs };
     const { store } = await this.#homeOf(change.target, options);
-    if (await store.client.supports('operationsLog', options))
-      unwrap(await store.client.repeat({ kind: 'operations.record', id: newId(store), ...change }, options));
-    else this.#logger.info('A change was made. The operations log begins when the upgrade is finished.', { ...change });
+    unwrap(await store.client.repeat({ kind: 'operations.record', id: newId(store), ...change }, options));
   }
 
   /** A name across a link, or of a home that does not exist, has its entries in the group that all nodes share. */
@@ -97,7 +95,6 @@ async function* entriesIn(
   about: string | undefined,
   options: OrderingOptions,
 ): AsyncGenerator<LoggedOperation & { readonly number: number }, void> {
-  if (!(await client.supports('operationsLog', options))) return;
   for await (const { entries } of client.pages(
     { kind: 'operations.list', about },
     pageSchema,

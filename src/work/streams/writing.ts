@@ -50,9 +50,7 @@ export class Writing {
     const queue =
       this.#topics.get(key) ??
       new ItemQueue({ sender: this.#sender, backlog: this.#backlog, verb: 'append', part, onEmpty });
-    const chain = currentChain();
-    const isFollowed = chain !== undefined && this.#store.client.isKnownToSupport('chains');
-    const { promise, items } = queue.push(value, workOf, isFollowed ? chain : undefined);
+    const { promise, items } = queue.push(value, workOf, currentChain());
     this.#topics.set(key, queue);
     const count = items.length;
     const [id, last, stamp] = (await promise) as Stored;

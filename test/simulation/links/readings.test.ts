@@ -1,8 +1,7 @@
 /** Messages that expire or replace each other, in whole nodes. `readings.property.test.ts` has the rules. */
-import { expect, it, vi } from 'vitest';
-import type { DroppedMessages, Mesh, QuorateError, SendOptions } from '../../../src/index.ts';
-import { CommandClient } from '../../../src/protocols/store/client/client.ts';
-import { agent, fleet, ledger, noise, shopNamed, upTo } from './mail.ts';
+import { expect, it } from 'vitest';
+import type { DroppedMessages, Mesh, SendOptions } from '../../../src/index.ts';
+import { agent, fleet, noise, shopNamed, upTo } from './mail.ts';
 
 const [all, till] = ['ledger/all', 'till/shop'];
 const day = 86_400_000;
@@ -88,9 +87,9 @@ it('health names a receiver without a host, although no reading for it grows old
   expect(office.health().findings).toMatchObject([{ found: expect.stringContaining('a backlog of 1 message') }]);
 });
 
-it('options that make no sense are refused, and so is a reading before the format has them', async () => {
+it('options that make no sense are refused', async () => {
   await using world = await fleet([]);
-  const { sim, office } = world;
+  const { office } = world;
   for (const [options, text] of [
     [{ expiresInMs: 0 }, /more than 0/],
     [{ expiresInMs: Number.NaN }, /number of milliseconds/],
@@ -99,21 +98,4 @@ it('options that make no sense are refused, and so is a reading before the forma
   ] as [SendOptions, RegExp][])
     await expect(tell(office, [1], options, 'ledger/a')).rejects.toThrow(text);
   await expect(agent(office, 'ledger/a').ask({ to: all, options: { replace: true } })).rejects.toThrow(/replace/);
-
-  const pair = office.workflows.define('pair', async (flow, name: string) => {
-    const { note } = flow.send(ledger, 'all');
-    const first = note(`${name} reading`, { replace: true }).catch((error: QuorateError) => error.code);
-    return (await Promise.all([first, note(name)]))[0];
-  });
-  const careless = office.workflows.define('careless', async (flow) => {
-    void flow.send(ledger, 'all').note(1, { replace: true });
-  });
-  using _known = vi.spyOn(CommandClient.prototype, 'isKnownToSupport').mockImplementation((one) => one !== 'readings');
-  expect(await (await pair.start('new')).result()).toBeUndefined();
-  using _asked = vi.spyOn(CommandClient.prototype, 'supports').mockImplementation(async (one) => one !== 'readings');
-  expect(await (await pair.start('old')).result()).toBe('WRONG_VERSION');
-  await expect((await careless.start()).result()).rejects.toThrow(/Finish the upgrade/);
-  await expect(tell(office, [1], { replace: true }, 'ledger/a')).rejects.toThrow(/Finish the upgrade/);
-  await sim.advance(1_000);
-  expect(await agent(office, all).notes()).toEqual(['new reading', 'new', 'old']);
 });

@@ -1,9 +1,8 @@
 /** What a hub knows of the health of its sites. */
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { report } from '../../../src/features/links/node/requests.ts';
 import { defineAgent, type LinkStatus, type Mesh } from '../../../src/index.ts';
 import { figures, type Now } from '../../../src/node/telemetry/figures.ts';
-import { CommandClient } from '../../../src/protocols/store/client/client.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { seam } from './bare-link.ts';
 import { noise } from './mail.ts';
@@ -174,16 +173,4 @@ it('stores few reports of a site that sends many, and then its last', async () =
   expect(stored.size).toBeLessThanOrEqual(7);
   await sim.advance(65_000);
   expect((await linkOf(hub)).release).toBe('v120');
-});
-
-it("holds a report until the hub's validators can store it", async () => {
-  await using sim = await simulateMesh({ nodes: [quiet, shopWith({})] });
-  const [hub] = sim.nodes;
-  {
-    using _ = vi.spyOn(CommandClient.prototype, 'supports').mockImplementation(async (name) => name !== 'siteReports');
-    await sim.advance(30_000);
-    expect(await troublesAt(hub)).toEqual({ 'shop-7': ['unknown'] });
-  }
-  await sim.advance(5_000);
-  expect(await troublesAt(hub)).toEqual({ 'shop-7': [] });
 });

@@ -55,18 +55,6 @@ it('shares the runs of a crowded workflow with a node that comes later', async (
   for (const one of runs) expect((await one.status()).state).toBe('done');
 });
 
-it('serves its first 100 workflows until the validators are upgraded, and then all', async () => {
-  await using sim = await simulateMesh({ nodes: [quiet], validators: 1 });
-  const [mesh] = sim.nodes;
-  await mesh.workflows.defined();
-  using supports = vi.spyOn(CommandClient.prototype, 'supports').mockResolvedValue(false);
-  defineAll(mesh, 150);
-  await sim.advance(5_000);
-  expect(await mesh.workflows.defined()).toHaveLength(100);
-  supports.mockRestore();
-  expect(await run(mesh, 'flow-149')).toBe('here');
-});
-
 it('works in a shard only for the workflows that it lacks, however many it has', async () => {
   await using sim = await simulateMesh({ nodes: [{}, { home: 'eu' }], validators: 1 });
   const [office, eu] = sim.nodes;

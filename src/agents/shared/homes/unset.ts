@@ -26,8 +26,8 @@ export async function unsetScheme(
   await directory.loadHomes(options);
   const scheme = directory.schemes.get(kind);
   if (scheme === undefined) return false;
-  const stays = (why: string, code: 'CONFLICT' | 'WRONG_VERSION' = 'CONFLICT'): QuorateError =>
-    new QuorateError(code, `The kind '${kind}' keeps ${homeOption(scheme)}, because ${why}.`, { kind });
+  const stays = (why: string): QuorateError =>
+    new QuorateError('CONFLICT', `The kind '${kind}' keeps ${homeOption(scheme)}, because ${why}.`, { kind });
 
   let retires = false;
   for (const home of homes.all(kind).filter((one) => one !== homes.root)) {
@@ -40,8 +40,6 @@ export async function unsetScheme(
     if (retires || readKind(entry)?.servesHome !== undefined)
       throw stays(`${entries.nameOf(node)} hosts it, and may use that option at any time. Stop such hosts first`);
   }
-  if (retires && !(await client.supports('retiredKinds', options)))
-    throw stays("a validator runs an earlier release. Finish the upgrade: 'quorate doctor' names it", 'WRONG_VERSION');
 
   const NOT_PERMITTED = (): string =>
     "Only a validator of the root removes the home of a kind, and this node is not one. 'quorate validators' lists them.";

@@ -9,7 +9,7 @@ export interface NamedGrant {
   readonly sites: number;
 }
 
-/** Grants that many sites share. A change rejects with `WRONG_VERSION` while a validator of the hub runs 0.4.0. */
+/** Grants that many sites share. */
 export interface NamedGrants {
   /**
    * Creates or replaces a grant, at once for all its sites. In a name or prefix, `{site}` stands for the name of each.
@@ -84,7 +84,7 @@ export interface ApproveDevicesOptions extends OrderingOptions {
 export interface FleetEnrolment {
   /**
    * Resolves with one secret line, which many devices can have in `QUORATE_LINK`. Rejects with `ALREADY_EXISTS` if a key
-   * has had this name, and with `WRONG_VERSION` while a validator of the hub runs 0.4.0.
+   * has had this name.
    *
    * @example
    * const line = await mesh.links.enrolment.createKey('shops', { grant: 'shop', maxSites: 300, prefix: 'shop-' });

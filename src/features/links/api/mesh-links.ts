@@ -42,7 +42,7 @@ export interface LinkStatus {
   readonly pendingErasures?: number | undefined;
   /**
    * A site's findings, releases, storage and mirror. Without it, the site's health is unknown: it has just linked, its
-   * offer does not allow reports, or it or a validator of the hub runs 0.4.0.
+   * offer does not allow reports, or it runs 0.4.0.
    */
   readonly report?: SiteReport | undefined;
   /** The option `release` of a site that reports. If its devices differ, it has all, with spaces between them. */

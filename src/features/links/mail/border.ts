@@ -120,8 +120,6 @@ export interface Arrival {
   readonly lane: Lane;
   /** The date of this mesh. */
   readonly now: number;
-  /** Whether the receiving group has the feature `readings`. */
-  readonly takesReadings?: boolean;
   /** Returns undefined if the grant allows this. */
   refusalOf(need: Need): RefusalReason | undefined;
   /** Whether the grant names this agent, with any method. */
@@ -176,7 +174,7 @@ function importMessage(given: WireMessage, arrival: Arrival, unpack: Unpack): Im
     case 'ended':
       return importCall(given, arrival, unpack);
     case 'reading':
-      return arrival.takesReadings ? importCall(given, arrival, unpack) : 'unsupported';
+      return importCall(given, arrival, unpack);
     case 'cancel': {
       // A cancellation needs a grant too, because it may be stored, and may assign its agent to a home.
       const { kind, agent } = given;

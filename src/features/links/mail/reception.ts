@@ -40,11 +40,10 @@ export async function receive(parts: ReceptionParts, delivery: Delivery, context
   const receiver = await parts.carrierOf({ name: from, origin: () => delivery.origin }).reach(to, undefined, signal);
   const origin = receiver?.origin;
   if (receiver === undefined || origin !== delivery.expected) return { origin };
-  const turns = homes.at(to).store.client.isKnownToSupport('turns') && { turns: true as const };
   if (batch !== undefined) {
     const allowed = checked(parts, delivery, batch, peer);
     const fitting = lane === 'calls' ? await parts.room.check(to, allowed, signal) : allowed;
-    return { origin, ...turns, cursor: await receiver.deliver(lane, fitting) };
+    return { origin, turns: true as const, cursor: await receiver.deliver(lane, fitting) };
   }
 
   // A peer's home asks for its cursor after a restore, which may have lost results. So those are sent again.
@@ -52,7 +51,7 @@ export async function receive(parts: ReceptionParts, delivery: Delivery, context
     const command = { kind: 'channels.retry', channel: [from, 'results'] };
     accepted(await homes.at(to).store.client.submit(command, { signal }));
   }
-  return { origin, ...turns, cursor: await receiver.cursor(lane) };
+  return { origin, turns: true as const, cursor: await receiver.cursor(lane) };
 }
 
 const isOfThisMesh = (homes: Homes, home: string): boolean =>
@@ -84,7 +83,6 @@ function checked(parts: ReceptionParts, delivery: Delivery, given: WireBatch, pe
     to: { name: to, origin: parts.originOf(homes.at(to)) },
     lane,
     now: Math.max(0, Math.floor(clock.wallNow())),
-    takesReadings: homes.at(to).store.client.isKnownToSupport('readings'),
     grantsSome: (agent) => grant === undefined || namesAgent(grant, agent),
     // A site that has just started may not host its kinds yet.
     livesHere: (agent) => (side.site === undefined ? homes.linkOf(agent) === undefined : zoneIn(agent) === side.site),

@@ -35,7 +35,6 @@ export class RoomAhead {
   }
 
   async #check(to: string, batch: Batch, link: FromLink, signal: AbortSignal): Promise<Batch> {
-    const homes = this.#homes;
     const byHome = Map.groupBy(batch.envelopes, ({ receiver }) => this.#homeOf(receiver) ?? to);
     byHome.delete(to);
     if (inputsIn(batch.envelopes).some((input) => storedApart.has(input))) byHome.set(to, batch.envelopes);
@@ -47,7 +46,7 @@ export class RoomAhead {
       return room === undefined || home === to ? [] : [room.backlog];
     });
     const rooms = (await Promise.all(checks)).flat();
-    if (rooms.length === 0 || !homes.at(to).store.client.isKnownToSupport('fairBacklogs')) return batch;
+    if (rooms.length === 0) return batch;
     return { ...batch, link: { ...link, roomAhead: Math.min(...rooms) } };
   }
 
@@ -64,7 +63,6 @@ export class RoomAhead {
     const { client } = this.#homes.at(home).store;
     const options = { signal, timeoutMs: answerMs };
     client.requireReach();
-    if (!(await client.supports('fairBacklogs', options))) return undefined;
     return parseReply(linkRoom, accepted(await client.query({ kind: 'channels.room', peer, main }, options)));
   }
 }

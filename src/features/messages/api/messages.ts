@@ -75,7 +75,6 @@ export interface MessageOptions {
  * With `expiresInMs` or `replace`, a message may be dropped wherever it waits, but never once it has begun. A dropped
  * message leaves no run and is not owed. It is counted in `ChannelStatus.dropped`.
  *
- * Both fail with `WRONG_VERSION` while a validator of the sender's home runs 0.4.0.
  */
 export interface SendOptions extends MessageOptions {
   /**

@@ -192,7 +192,7 @@ export class ChannelDriver implements Reasons {
     }
     const found = await survey(store, { signal, consistency: 'local' });
     const { states, losses, held } = found;
-    const hasMail = (states.length > 0 || held !== undefined) && store.client.isKnownToSupport('fairBacklogs');
+    const hasMail = states.length > 0 || held !== undefined;
     const large =
       hasMail && (await store.client.query({ kind: 'channels.backlogs' }, { signal, consistency: 'local' }));
     signal.throwIfAborted();

@@ -192,12 +192,11 @@ export class Forwarder {
 
   /** Stores the cursor, and has the next window numbered, which takes a command for each batch. */
   async #acknowledge(first: ChannelState, receiver: Receiver, cursor: Mark): Promise<ChannelState | undefined> {
-    const { client, clock } = this.#parts.store;
-    const hasTurns = first.queue !== undefined || client.isKnownToSupport('turns');
-    const place = hasTurns && { isInMesh: this.#link === undefined };
-    const command = { kind: 'channels.acknowledge', origin: receiver.origin, cursor, ...place };
+    const { clock } = this.#parts.store;
+    const isInMesh = this.#link === undefined;
+    const command = { kind: 'channels.acknowledge', origin: receiver.origin, cursor, isInMesh };
     for (let [state, bytes, full] = [first, this.#pace.bytes, batchSize]; ; full += batchSize) {
-      const turns = hasTurns && receiver.allowsTurns?.() && { window: { bytes, crossed: this.#preloader.crossed } };
+      const turns = receiver.allowsTurns?.() && { window: { bytes, crossed: this.#preloader.crossed } };
       const next = await this.#tell(state, { ...command, ...turns });
       this.#acknowledgedAt = clock.now();
       bytes -= next?.filledBytes ?? 0;
@@ -268,8 +267,7 @@ export class Forwarder {
     const { store, signal } = this.#parts;
     const until = acknowledged + Math.min(rowsOf(state), this.#window);
     // Only a receiver with turns resumes a batch after a cut.
-    const mayShare = receiver.allowsTurns?.() && store.client.isKnownToSupport('turns');
-    const sharing = mayShare && { maxLargeBytes: receiver.largeBytes };
+    const sharing = receiver.allowsTurns?.() && { maxLargeBytes: receiver.largeBytes };
     const read = async (after: number, consistency: 'local' | 'linearizable'): Promise<RowsPage | undefined> => {
       const query = {
         kind: 'channels.read',

@@ -40,9 +40,7 @@ export async function survey({ client }: Store, options?: ReadOptions): Promise<
     states: await all('channels.list', channelState, ({ channel }) => channel),
     losses: await all('channels.losses', loss, ({ to, kind }) => [to, kind]),
     held: parseReply(v.optional(heldState), accepted(await client.query({ kind: 'channels.held' }, options))),
-    dropped: client.isKnownToSupport('readings')
-      ? parseReply(droppedCounts, accepted(await client.query({ kind: 'channels.dropped' }, options)))
-      : undefined,
+    dropped: parseReply(droppedCounts, accepted(await client.query({ kind: 'channels.dropped' }, options))),
   };
 }
 

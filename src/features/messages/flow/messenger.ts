@@ -43,7 +43,6 @@ const maxStageBytes = 32 * 1024;
  * @limit Workflows
  */
 const maxRecallMs = 5_000;
-const retryForever = { withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
 
 const subscribeOptions = v.object({ from: v.optional(oneOf('now', 'start'), 'now') });
 
@@ -64,12 +63,8 @@ export class Messenger {
   #latest: { readonly wait: Wait; readonly signal: AbortSignal | undefined; readonly after: number } | undefined;
   /** Likewise, the latest `flow.send` that a schema has refused. If nobody awaited it, the run fails with its error. */
   #refused: { readonly misfit: Error; readonly after: number } | undefined;
-  /** Likewise, the latest reading of `flow.send`, which the format may refuse. */
-  #reading: { readonly message: Outgoing; readonly after: number } | undefined;
   /** Resolves when the messages that a pause has held back are written. */
   #resumed: Promise<void> | undefined;
-  /** Set once a reading had to ask for the format. Resolves when the messages so far have been passed on, in order. */
-  #asked: Promise<void> | undefined;
 
   constructor(run: FlowRun) {
     this.#run = run;
@@ -85,7 +80,7 @@ export class Messenger {
     const label = labelOf('flow.call', addressed);
     const { misfit, isFinal } = addressed;
     // The caller of a final call acts on its failure, so it needs to know whether a call that timed out had begun.
-    const recalls = isFinal && timeoutMs !== undefined && run.store.client.isKnownToSupport('recalls');
+    const recalls = isFinal && timeoutMs !== undefined;
     const waitMs = recalls ? Math.min(timeoutMs + maxRecallMs, longestMs) : timeoutMs;
     const sent = recalls ? { ...message, recallMs: timeoutMs } : message;
     const wait = run.wait({
@@ -121,14 +116,9 @@ export class Messenger {
     const name = labelOf('flow.send', addressed);
     const { misfit } = addressed;
     if (misfit instanceof Error) this.#refused = { misfit, after: this.#run.lastOutcome };
-    if (message.reading !== undefined) this.#reading = { message, after: this.#run.lastOutcome };
     const sent = this.#run.record(name, (call) => {
-      const entryFor = (error?: Error): Written =>
-        error
-          ? failureOf(call, error)
-          : { kind: 'done', call: call.number, name, message: this.#traced('send', message) };
       if (misfit instanceof Error) this.#fail(call, misfit);
-      else this.#send(call, this.#checkFormat([message])?.then(() => entryFor(), entryFor) ?? entryFor());
+      else this.#send(call, { kind: 'done', call: call.number, name, message: this.#traced('send', message) });
     });
     return flowPromise(sent);
   }
@@ -208,27 +198,8 @@ export class Messenger {
     this.#send(call, failureOf(call, error));
   }
 
-  #send(call: OpenCall, entry: Written | Promise<Written>): void {
-    const write = (known: Written): void => {
-      this.#resumed = call.send(() => [known]);
-    };
-    if (entry instanceof Promise || this.#asked !== undefined) {
-      const asked = Promise.all([entry, this.#asked]).then(([known]) => write(known));
-      this.#asked = asked;
-      void call.attend(() => asked);
-    } else write(entry);
-  }
-
-  /** Rejects if there is a reading that the validators cannot store yet. Returns undefined if it need not ask them. */
-  #checkFormat(messages: readonly Committed[]): Promise<void> | undefined {
-    const { client } = this.#run.store;
-    if (!messages.some((one) => 'reading' in one) || client.isKnownToSupport('readings')) return undefined;
-    return client.retry(async (attempt) => {
-      if (await client.supports('readings', attempt)) return;
-      const text =
-        "A message can expire or replace another only once every validator runs this release, so it was not sent. Finish the upgrade: 'quorate doctor' names who is left.";
-      throw new QuorateError('WRONG_VERSION', text, { reason: 'not-upgraded' });
-    }, retryForever);
+  #send(call: OpenCall, entry: Written): void {
+    this.#resumed = call.send(() => [entry]);
   }
 
   /** Returns the message with the span of its sending. Call it when the message is written, so that a replay adds none. */
@@ -240,9 +211,6 @@ export class Messenger {
   /** Adds the uncommitted messages to the run's last entry. If they do not fit, they go ahead and it has their number. */
   async #completeEnd(end: Written): Promise<Ending> {
     this.#refuseUnawaited();
-    const unawaited = this.#reading?.after === this.#run.lastOutcome ? [this.#reading.message] : [];
-    const checked = this.#checkFormat(this.#uncommitted) ?? this.#checkFormat(unawaited);
-    if ((checked ?? this.#asked) !== undefined) await Promise.all([checked, this.#asked]);
     await this.#resumed;
     const sends = this.#uncommitted.map((one) => ('agent' in one ? this.#traced('send', one) : one));
     if (sends.length === 0 || (end.kind !== 'ended' && end.kind !== 'continued')) return { end };

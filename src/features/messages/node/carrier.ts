@@ -12,8 +12,6 @@ import { rootName, zoneIn } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-lists.ts';
 import type { Carrier, Receiver, SendingGroup } from '../channels/carrier.ts';
 import { accepted, type Lane, mark } from '../channels/commands.ts';
-import { readingIn } from '../channels/reading-rows.ts';
-import { withoutChain } from '../migrate/without-chain.ts';
 
 /** The timeout of a batch, in milliseconds. On a slow connection, it must also cover the batches in flight before it. */
 const deliverMs = 20_000;
@@ -76,8 +74,6 @@ export class MeshCarrier implements Carrier {
     if (known === undefined || known !== (expected ?? known)) await client.query({ kind: 'channels.held' }, { signal });
     const origin = identityOf(home);
     if (origin === undefined || origin !== (expected ?? origin)) throw otherGroup(name);
-    // `deliver` must know the answer without waiting, because its batches keep their order.
-    await client.supports('chains', { signal });
     return this.#receiver(home, origin, signal);
   }
 
@@ -95,12 +91,7 @@ export class MeshCarrier implements Carrier {
         return parseReply(optionalMark, valueIn(answer));
       },
       async deliver(lane, batch) {
-        if (!client.isKnownToSupport('readings') && batch.envelopes.some(({ message }) => readingIn(message)))
-          throw withoutReadings();
-        const envelopes = client.isKnownToSupport('chains')
-          ? batch.envelopes
-          : batch.envelopes.map(({ stamp: _, ...one }) => ({ ...one, message: withoutChain(one.message) }));
-        const command = { kind: 'channels.deliver', source: sourceOf(lane), to: home.name, ...batch, envelopes };
+        const command = { kind: 'channels.deliver', source: sourceOf(lane), to: home.name, ...batch };
         const need = lane === 'calls' ? 'new' : 'open';
         // Batches are cut to fit a command. Only a single message can be longer, and need its values uploaded apart.
         const hasManyValues = batch.envelopes.length === 1;
@@ -111,12 +102,6 @@ export class MeshCarrier implements Carrier {
       },
     };
   }
-}
-
-function withoutReadings(): QuorateError {
-  const text =
-    "The receiver cannot let a message expire or be replaced yet. Upgrade its validators: 'quorate doctor' names them.";
-  return new QuorateError('WRONG_VERSION', text, { reason: 'not-upgraded' });
 }
 
 function undeclared(kind: string): QuorateError {

@@ -123,7 +123,7 @@ export class OpenRound {
       deadlineMs,
       schema: this.#jsonSchema(),
       isChecked: schema && true,
-      ...(this.#run.store.client.isKnownToSupport('ruleWarnings') && { warns: true }),
+      warns: true,
       threshold,
     });
     if (until !== undefined && threshold === undefined)

@@ -39,7 +39,6 @@ async function verdictOfAsker(
   answer: PersonAnswer,
   within: OrderingOptions,
 ): Promise<Screening | undefined> {
-  if (!(await client.supports('screenings', within))) return undefined;
   const reply = await client.repeat({ kind: 'journal.screen', ...answer }, within);
   const begun = parseReply(screeningTicketSchema, accepted(reply));
   if (begun === 'needless') return {};

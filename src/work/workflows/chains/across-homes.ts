@@ -29,16 +29,12 @@ const treeArguments = v.object({
   isVisible: v.optional(functionOf<(id: string) => boolean>()),
 });
 
-/** No chain enters a home that is not upgraded yet. Only the home of the named run is asked anyway, and says so. */
-const mustBeAsked = async (homes: Homes, home: Home, id: string, waiting: OrderingOptions): Promise<boolean> =>
-  home === (homes.known(id) ?? homes.root) || home.store.client.supports('chains', waiting);
-
 export async function stopEverywhere(homes: Homes, id: string, options: ChainOptions | undefined): Promise<void> {
   const { onAbsent, signal, timeoutMs } = checkCall('stopChain', stopArguments, options, { id });
   const command = { kind: 'journal.stopChain', origin: storedRunId(id) };
   const waiting = { signal, timeoutMs };
   const stop = async (home: Home): Promise<void> => {
-    if (await mustBeAsked(homes, home, id, waiting)) accepted(await home.store.client.repeat(command, waiting));
+    accepted(await home.store.client.repeat(command, waiting));
   };
   await askEach(homes.all(), stop, onAbsent);
 }
@@ -63,10 +59,7 @@ export async function readTree(
   const wanted = { including: run.id, limit, isVisible };
   // After a long sleep, a run in one chain is also the origin of another.
   const origins = [...new Set([origin, run.id])];
-  const read = async (home: Home) =>
-    (await mustBeAsked(homes, home, id, waiting))
-      ? Promise.all(origins.map((one) => readPart(home, one, wanted, waiting)))
-      : [];
+  const read = (home: Home) => Promise.all(origins.map((one) => readPart(home, one, wanted, waiting)));
   const parts = (await askEach(homes.all(), read, onAbsent)).flat();
   const members = parts.flatMap((part) => part.members);
   if (members.length === 0) throw new QuorateError('NOT_FOUND', noSuchRun(id), { id });

@@ -172,9 +172,7 @@ export class Sweep {
   async #nextPage(of: Swept): Promise<Stored[]> {
     const { client, home } = this.#store;
     const local = { consistency: 'local' } as const;
-    const gatherings = client.isKnownToSupport('gatherings') || (await client.supports('gatherings', local));
-    if (of === 'gathering' && !gatherings) return [];
-    const query = { kind: 'journal.contended', of, after: this.#cursors.get(of), ...(gatherings && { gatherings }) };
+    const query = { kind: 'journal.contended', of, after: this.#cursors.get(of), gatherings: true };
     const answer = await client.query(query, local);
     const { ids, next } = parseReply(contendedPage, unwrap(answer));
     this.#cursors.set(of, next);

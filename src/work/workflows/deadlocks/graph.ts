@@ -275,9 +275,7 @@ export class WaitGraph {
   }
 
   async #pagesIn({ client, home }: Store, { of, id, invitedForMs }: Stored, options: ReadOptions): Promise<Rows> {
-    const hasGatherings = client.isKnownToSupport('gatherings') || (await client.supports('gatherings', options));
-    if (of === 'participant' && !hasGatherings) return { on: [], canEnd: true };
-    const query = { kind: 'journal.waits', of, id, ...(hasGatherings && { gatherings: true, invitedForMs }) };
+    const query = { kind: 'journal.waits', of, id, gatherings: true, invitedForMs };
     const vertexOf = ({ call, ...target }: Target): Stored | FlowCall =>
       call === undefined
         ? stored({ ...target, home: target.home ?? home })

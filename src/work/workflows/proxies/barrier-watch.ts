@@ -190,7 +190,6 @@ class WatchedBarrier {
 
   async #waitsForLost(signal: AbortSignal): Promise<boolean> {
     const { client } = this.#store;
-    if (!(await client.supports('patientBarriers', { signal }))) return false;
     return unwrap(await client.query({ kind: 'barrier.onLost', id: this.#id }, { signal })) === 'wait';
   }
 

@@ -29,7 +29,6 @@ interface Registration {
 }
 
 const answerSchema = v.union([v.number(), v.object({ date: v.number(), incomplete: v.number() })]);
-const unsupported = `This process serves only its first ${maxServed} workflows until all validators support more. Upgrade them.`;
 
 export class Offers {
   /** Set while pages are being sent. It never rejects: after a failure, the next renewal goes on. */
@@ -72,10 +71,8 @@ export class Offers {
   }
 
   renewal(): Sent {
-    const { store, attendance, served } = this.#parts;
-    // A group that was restored from a backup may no longer support catalogs.
-    if (this.#catalog !== undefined && store.client.isKnownToSupport('catalogs'))
-      return { ...attendance(), serves: [], catalog: this.#catalog.position };
+    const { attendance, served } = this.#parts;
+    if (this.#catalog !== undefined) return { ...attendance(), serves: [], catalog: this.#catalog.position };
     const listed = [...served().values().take(maxServed)];
     this.#listedSpare = new Map(listed.map((definition) => [definition, this.#spareOf(definition)]));
     return this.#listing(listed, [...this.#listedSpare.values()]);
@@ -99,7 +96,6 @@ export class Offers {
     const { store, stopping: signal, versionsOf, onError } = this.#parts;
     const { client } = store;
     try {
-      if (!(await client.supports('catalogs', { signal }))) return store.warn?.(unsupported);
       this.#catalog ??= new WorkerCatalog({
         served: () => [...this.#parts.served()],
         versionsOf,

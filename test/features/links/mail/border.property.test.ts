@@ -174,14 +174,10 @@ it('confines a reading to its peer, and refuses one with a date or a caller, or 
   };
   const imported = (fields: object, more: Partial<Arrival> = {}): Batch => {
     const row = { kind: 'reading', ...call, reading: { key: '' }, ...fields };
-    return importBatch({ ...marks, rows: [[1, row]], values: [] }, arrival({ takesReadings: true, ...more }));
+    return importBatch({ ...marks, rows: [[1, row]], values: [] }, arrival(more));
   };
   const slots = ['shop', 'shop', 'other'].map((peer, id) => slotOf(messagesOf(imported({ id: `${id}` }, { peer }))[0]));
   expect(slots.map((slot) => slots.indexOf(slot))).toEqual([0, 0, 2]);
-  for (const batch of [
-    imported({ reading: { expiresInMs: 5, since: 0 } }),
-    imported({ isAwaited: true }),
-    imported({}, { takesReadings: false }),
-  ])
+  for (const batch of [imported({ reading: { expiresInMs: 5, since: 0 } }), imported({ isAwaited: true })])
     expect(batch.end.refused).toEqual([[1, 'unsupported']]);
 });

@@ -2,8 +2,6 @@
 
 import { QuorateError } from '../../../../base/errors.ts';
 import { createIdentity } from '../../../../base/identity/identity.ts';
-import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { knowsEnrolment } from '../../../../base/version.ts';
 import type { OrderingOptions } from '../../../../protocols/store/options.ts';
 import { unwrap } from '../../../../protocols/store/store.ts';
 import type { Command } from '../../validator/commands.ts';
@@ -35,18 +33,6 @@ export async function found(parts: HubParts, options?: OrderingOptions): Promise
   if (parts.directory.hub !== undefined) return;
   const { id, seed } = createIdentity(parts.rng.bytes(secretBytes));
   await change(parts, { kind: 'links.found', origin: id, seed }, options);
-}
-
-/** A node of 0.4.0 that accepts links would know no key, and would allow nothing under a named grant. */
-export async function requireEnrolment(
-  { homes, listeners, networking }: HubParts,
-  options?: OrderingOptions,
-): Promise<void> {
-  const isBehind = (node: NodeId): boolean => !knowsEnrolment(networking.membership.get(node)?.formats);
-  if (!listeners.nodes().some(isBehind) && (await homes.root.store.client.supports('enrolment', options))) return;
-  const text =
-    "A validator or a node that accepts links runs a release without named grants and enrolment keys. Finish the upgrade: 'quorate doctor' says what is left.";
-  throw new QuorateError('WRONG_VERSION', text);
 }
 
 /** Stores the digest of a new secret, and resolves with the line that has the secret. */

@@ -74,14 +74,14 @@ export class Fleet {
     const within = { signal, timeoutMs };
     if (homes.listed().some((home) => home.name === name && !home.isEdge))
       throw invalid('Nobody was invited', { name: "is that of a home of the hub's own nodes" });
-    const granted = grant === undefined ? {} : await grantFields(this.#parts, grant, within);
+    const granted = grant === undefined ? {} : grantFields(this.#parts, grant);
     const command = { kind: 'links.invite', name, expiresInMs, replace, ...granted } as const;
     return issueLine(this.#parts, { name }, (digest) => ({ ...command, digest }), within);
   }
 
   async setGrant(name: string, grant: LinkGrant | string, options?: OrderingOptions): Promise<void> {
     const checked = checkCall('setGrant', grantArguments, options, { name, grant });
-    const granted = await grantFields(this.#parts, checked.grant, options);
+    const granted = grantFields(this.#parts, checked.grant);
     await change(this.#parts, { kind: 'links.grant', name, ...granted }, options);
   }
 

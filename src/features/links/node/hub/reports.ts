@@ -54,7 +54,6 @@ export class SiteReports {
 
   async #flush(): Promise<void> {
     const { client, clock } = this.#store;
-    if (!(await client.supports('siteReports'))) return;
     // The comparison below needs the effect of the last command, even if that has timed out.
     await this.#directory.refresh();
     const now = clock.now();

@@ -24,7 +24,7 @@ const maxRedeemed = 32;
 export interface HandshakeParts extends SearchParts, Partial<WithChunks> {
   readonly offer: LinkGrant;
   readonly version: string;
-  readonly stored: Pick<StoredUplink, 'update' | 'keepsVouchers'>;
+  readonly stored: Pick<StoredUplink, 'update'>;
   readonly describe: () => Promise<Report>;
 }
 
@@ -103,13 +103,12 @@ async function greet(parts: HandshakeParts, credential: Credential, hub: Proven,
   const enrolment = withTerms({ origin: terms.origin, ...credential, ...hub.trust, seed }, terms);
   if (enrolment === undefined) throw wrongHub(hub.address, name);
   const digests = isInvitation ? [keys.digestOf('invitation', credential.secret)] : [];
-  const keepsVoucher = voucher !== undefined && (await stored.keepsVouchers({ signal }));
   const enrolled = (row: Uplink = marked): Uplink => ({
     ...row,
     ratchet: confirmed(row.ratchet, lastMark(marked.ratchet)),
     redeemed: [...new Set([...row.redeemed, ...digests])].slice(-maxRedeemed),
     enrolment,
-    ...(keepsVoucher && { voucher }),
+    ...(voucher !== undefined && { voucher }),
   });
   await stored.update(enrolled, { signal });
 }

@@ -50,11 +50,6 @@ export class StoredUplink {
     return uplink;
   }
 
-  /** False while another device of the site runs 0.4.0. The hub sends a voucher with each admission. */
-  keepsVouchers(options: OrderingOptions): Promise<boolean> {
-    return this.#store.client.supports('enrolment', options);
-  }
-
   whenEnrolled(
     error: () => Error,
     { signal, timeoutMs = this.#store.timeoutMs }: OrderingOptions = {},

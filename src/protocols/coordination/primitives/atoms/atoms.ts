@@ -43,10 +43,7 @@ export interface Counter {
   add(amount: number, options?: OrderingOptions & ForSubject): Promise<number>;
   /** Reads the sum. */
   get(options?: ReadOptions): Promise<number>;
-  /**
-   * Deletes the counter and frees its storage, so it starts at 0 again. Resolves with false if it did not exist. Rejects
-   * with `WRONG_VERSION` while a validator runs a release before 0.5.
-   */
+  /** Deletes the counter and frees its storage, so it starts at 0 again. Resolves with false if it did not exist. */
   delete(options?: OrderingOptions): Promise<boolean>;
 }
 

@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { checkCall, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { entriesOrPage, watchOptions } from '../../../../base/deprecated.ts';
 import { encodeLarge } from '../../../../base/encoding/codec.ts';
-import { type ErrorData, QuorateError } from '../../../../base/errors.ts';
+import type { ErrorData } from '../../../../base/errors.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { Answer } from '../../../store/declare.ts';
 import { integer, maxNameLength } from '../../../store/declare.ts';
@@ -90,10 +90,6 @@ export function atomsOver({ client }: Store): Atoms {
         },
         async delete(options) {
           checkCall('counter.delete', v.object(orderingOptions), options);
-          if (!(await client.supports('counterDeletion', options))) {
-            const text = `Counter '${name}' cannot be deleted while a validator runs an earlier release. Finish the upgrade: 'quorate doctor' names it.`;
-            throw new QuorateError('WRONG_VERSION', text, { name });
-          }
           return parseReply(v.boolean(), accepted(await client.submit({ kind: 'counter.delete', name }, options)));
         },
         value: (options) => counter.get(options),

@@ -33,8 +33,7 @@ export class Applications {
   /** Signs that the hub has admitted a site's present device. */
   async voucherOf({ name, key }: Hello): Promise<Voucher | undefined> {
     const { device, serial = 0, grantName, enrolmentKey } = this.#directory.sites.get(name) ?? {};
-    // Validators that keep no serials could never outdate a voucher.
-    if (device?.key !== key || !(await this.#parts.homes.root.store.client.supports('enrolment'))) return undefined;
+    if (device?.key !== key) return undefined;
     const facts = { serial, grantName, enrolmentKey };
     const { identity } = await this.#directory.signing();
     return { ...facts, signature: identity.sign(voucherStatement(name, key, facts)) };

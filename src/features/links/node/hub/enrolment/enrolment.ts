@@ -19,7 +19,7 @@ import type { LinkStatus } from '../../../api/mesh-links.ts';
 import { type CommandOf, listedApplicant, listedKey, maxDevicesPerCommand } from '../../../validator/commands.ts';
 import type { KeyRow, Summary } from '../../../validator/enrolment/rows.ts';
 import { label, namePrefix, siteName } from '../../../wire/shapes.ts';
-import { change, type HubParts, issueLine, requireEnrolment } from '../changes.ts';
+import { change, type HubParts, issueLine } from '../changes.ts';
 import { notFound } from '../refusals.ts';
 import { isHomeOfHub } from './applications.ts';
 import { grantOrName, nameArguments } from './named-grants.ts';
@@ -69,15 +69,13 @@ export class HubEnrolment implements FleetEnrolment {
     const within = { signal, timeoutMs };
     const granted =
       typeof grant === 'string' ? { grantName: grant } : { grantName: name, grant: encodeTemplate(grant) };
-    await requireEnrolment(this.#parts, within);
     const command = { kind: 'links.createKey', ...terms, ...granted } as const;
     return issueLine(this.#parts, { prefix: terms.prefix }, (digest) => ({ ...command, digest }), within);
   }
 
   async keys(options?: OrderingOptions): Promise<EnrolmentKey[]> {
-    const { directory, homes, clock } = this.#parts;
+    const { directory, clock } = this.#parts;
     checkCall('keys', orderingArguments, options);
-    if (!(await homes.root.store.client.supports('enrolment', options))) return [];
     return (await directory.readAll('keys', listedKey, options)).map((key) => {
       const { name, grantName, prefix, approval, maxSites, enrolled, pending, expiresAt } = key;
       const state = stateOf(key, clock.wallNow());

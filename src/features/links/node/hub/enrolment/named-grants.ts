@@ -8,7 +8,7 @@ import type { LinkGrant } from '../../../api/mesh-links.ts';
 import { emptyGrant } from '../../../validator/rows.ts';
 import { label } from '../../../wire/shapes.ts';
 import { decodeGrant, encodeGrant, givenGrant } from '../../grants.ts';
-import { change, found, type HubParts, requireEnrolment } from '../changes.ts';
+import { change, found, type HubParts } from '../changes.ts';
 import { notFound } from '../refusals.ts';
 import { encodeTemplate, placeholder } from './template.ts';
 
@@ -19,17 +19,15 @@ const setArguments = v.object({ ...nameArguments.entries, grant: givenGrant });
 const literalBraces =
   "In a site's own grant, {site} is ordinary text. To have it filled in, store the grant with links.grants.set, and pass its name (--named-grant).";
 
-/** Resolves with the fields of a command that gives a site this grant. */
-export async function grantFields(
+/** Returns the fields of a command that gives a site this grant. */
+export function grantFields(
   parts: HubParts,
   grant: LinkGrant | string,
-  options: OrderingOptions | undefined,
-): Promise<{ readonly grant: Uint8Array; readonly grantName?: string }> {
+): { readonly grant: Uint8Array; readonly grantName?: string } {
   if (typeof grant !== 'string') {
     if (JSON.stringify(grant).includes(placeholder)) parts.options.logger.warn(literalBraces);
     return { grant: encodeGrant(grant) };
   }
-  await requireEnrolment(parts, options);
   return { grant: emptyGrant, grantName: grant };
 }
 
@@ -38,7 +36,6 @@ export function namedGrantsOf(parts: HubParts): NamedGrants {
   return {
     async set(name, given, options) {
       const grant = encodeTemplate(checkCall('grants.set', setArguments, options, { name, grant: given }).grant);
-      await requireEnrolment(parts, options);
       await found(parts, options);
       await change(parts, { kind: 'links.define', name, grant }, options);
     },
