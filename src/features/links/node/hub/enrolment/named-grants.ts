@@ -1,7 +1,6 @@
 /** `mesh.links.grants`, and how an invitation or a site names a grant. */
 import * as v from 'valibot';
 import { checkCall } from '../../../../../base/checks/arguments.ts';
-import type { OrderingOptions } from '../../../../../protocols/store/options.ts';
 import { orderingArguments, orderingOptions } from '../../../../../protocols/store/store.ts';
 import type { NamedGrants } from '../../../api/enrolment.ts';
 import type { LinkGrant } from '../../../api/mesh-links.ts';
