@@ -2,19 +2,19 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { verifyRound } from '../../src/certificates.ts';
 import { connect } from '../../src/client.ts';
-import type { AccessGrant } from '../../src/index.ts';
+import type { AccessGrant, RoundParticipant } from '../../src/index.ts';
 import { openJury } from '../control/operations/jury.ts';
 import { failure } from '../mesh/mesh-nodes.ts';
 import { served } from './served.ts';
 
-async function scene() {
+async function scene(jury: readonly RoundParticipant[] = ['judge/sure', { subject: 'ada' }, { subject: 'bob' }]) {
   const { mesh, url, cut } = await served();
   const clientOf = async (subject: string, rounds: AccessGrant['rounds'] = [{ prefix: '' }]) => {
     const client = connect(url, { token: await mesh.access.grant({ subject, rounds }) });
     onTestFinished(() => client.close());
     return client;
   };
-  return { mesh, cut, clientOf, ...(await openJury(mesh, ['judge/sure', { subject: 'ada' }, { subject: 'bob' }])) };
+  return { mesh, cut, clientOf, ...(await openJury(mesh, jury)) };
 }
 
 it('a person corrects a wrong answer, answers once, and sees the others only after the end', async () => {
@@ -42,6 +42,26 @@ it('a person corrects a wrong answer, answers once, and sees the others only aft
 
   const { rounds: eve } = await clientOf('eve');
   await Promise.all([eve.get(id), eve.export(id), eve.answer(id, 7)].map((asked) => failure(asked, 'NOT_FOUND')));
+});
+
+it("a person learns that a judge has failed, and only the asker's side learns why", async () => {
+  const { mesh, clientOf, id, run } = await scene(['judge/busy', 'judge/odd', { subject: 'ada' }]);
+  const { rounds: ada } = await clientOf('ada');
+  await ada.answer(id, 'red');
+  await run.result();
+  const trust = { mesh: `${mesh.status().meshId}` };
+  const [seen, file] = [await ada.get(id), await ada.export(id)];
+  expect(seen.answers).toMatchObject([
+    { state: 'failed', cause: 'Its error is shown only to the asker.' },
+    { state: 'failed', cause: expect.stringContaining('does not fit'), refused: 7 },
+    { value: 'red' },
+  ]);
+  expect(JSON.stringify(seen) + file).not.toContain('429 for');
+  expect(verifyRound(file, trust)).toMatchObject({ answers: seen.answers, decisions: [{ isRecomputed: true }] });
+
+  const { rounds: chair } = await clientOf('chair', [{ prefix: `${run.id}/`, can: ['manage'] }]);
+  for (const { answers } of [await chair.get(id), verifyRound(await chair.export(id), trust)])
+    expect(answers?.[0]).toMatchObject({ cause: '429 for Which one?' });
 });
 
 it('each verb opens only its part, and none lets a client answer for another', async () => {

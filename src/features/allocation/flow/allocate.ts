@@ -16,7 +16,7 @@ import type { Allocation } from '../api/allocation.ts';
 import { bidSchema } from '../planning/bids.ts';
 import { Ledger, type Reply, type Win } from '../planning/ledger.ts';
 import { plan } from '../planning/plan.ts';
-import { reasonFor } from '../planning/reason.ts';
+import { type Audience, explained, reasonFor } from '../planning/reason.ts';
 import { solverFor } from '../solver/solver.ts';
 import { checkAllocate, refuseOwnBid, type Tender } from './allocate-arguments.ts';
 import { Awarding } from './awarding.ts';
@@ -108,17 +108,23 @@ function conclude<Lot>(
   const unawarded = ledger.unawarded();
   const total = awards.reduce((sum, { price }) => sum + price, 0);
   const counts = { awarded: awards.length, available: lots.length * units };
-  const reason = reasonFor({ goal, ...counts, total, declined, unproven }, round.answers);
-  const summary = { reason, total, declined, optimal: unproven === undefined };
+  const summaryFor = (audience: Audience): Pick<Allocation, 'reason' | 'total' | 'declined' | 'optimal'> => {
+    const reason = reasonFor({ goal, ...counts, total, declined, unproven }, round.answers, audience);
+    return { reason, total, declined, optimal: unproven === undefined };
+  };
   round.decide({
     name: 'allocate',
     options: { goal, units, ...(unitsPerBidder && { unitsPerBidder }), ...(reserve !== undefined && { reserve }) },
-    decide: () => ({ ...summary, awards: awards.map(({ result: _, ...award }) => award), unawarded }),
+    decide: () => ({
+      ...summaryFor('record'),
+      awards: awards.map(({ result: _, ...award }) => award),
+      unawarded: unawarded.map((unit) => explained(unit, 'record')),
+    }),
   });
   return {
-    ...summary,
+    ...summaryFor('allocator'),
     awards: awards.map((award) => ({ lot: lots[award.index] as Lot, ...award, round: round.id })),
-    unawarded: unawarded.map((unit) => ({ lot: lots[unit.index] as Lot, ...unit })),
+    unawarded: unawarded.map((unit) => ({ lot: lots[unit.index] as Lot, ...explained(unit, 'allocator') })),
     round,
   };
 }

@@ -26,7 +26,9 @@ export type Reply =
   | { readonly kind: 'declined' | 'unbegun' | 'gone' | 'unknown'; readonly cause?: string };
 
 export type Awarded = Omit<AcceptedAward, 'lot' | 'round'>;
-export type Unawarded = Omit<UnawardedLot, 'lot'>;
+/** `cause` is the bidder's own error, which only the allocating run may see. */
+export type Unawarded = Omit<UnawardedLot, 'lot'> & { readonly cause?: string | undefined };
+type Explanation = Pick<Unawarded, 'reason' | 'cause'>;
 
 /**
  * A winner gets so many awards at a time. They share a round trip, and a winner that is full wastes few calls. Open
@@ -45,7 +47,7 @@ interface Bidder {
   /** The awards that it has accepted, may have accepted, or has yet to answer. */
   readonly wins: Set<Win>;
   /** The lots that it has declined, each with the reason. */
-  readonly declined: Map<number, string>;
+  readonly declined: Map<number, Explanation>;
   /** The awards and the batches that it has declined since it last accepted one. */
   streak: { awards: number; batches: number };
   /** Set once an award has not begun in time. */
@@ -57,8 +59,6 @@ interface Bidder {
 const priceOf = ({ bid }: Bidder, lot: number): number | undefined => priceIn(bid, lot);
 const wholeRoomOf = ({ bid }: Bidder): Room =>
   roomOf(bid?.capacity ?? Number.POSITIVE_INFINITY, bid?.budget ?? Number.POSITIVE_INFINITY);
-const sentence = (text: string, cause: string | undefined): string =>
-  cause === undefined ? `${text}.` : `${text}: ${cause}`;
 
 export class Ledger {
   readonly #terms: Terms;
@@ -135,8 +135,8 @@ export class Ledger {
         this.#awards.push({ index, unit, agent, price, result: reply.result });
         return 'settled';
       case 'unknown': {
-        const reason = sentence(`'${agent}' may have accepted it`, reply.cause);
-        this.#unknown.push({ index, unit, agent, why: 'unknown', reason });
+        const reason = `'${agent}' may have accepted it.`;
+        this.#unknown.push({ index, unit, agent, why: 'unknown', reason, cause: reply.cause });
         bidder.out = `'${agent}' did not answer an earlier award.`;
         return 'settled';
       }
@@ -145,10 +145,10 @@ export class Ledger {
         break;
       case 'unbegun':
         bidder.late = `'${agent}' did not begin an award in time.`;
-        bidder.declined.set(index, bidder.late);
+        bidder.declined.set(index, { reason: bidder.late });
         break;
       case 'declined':
-        bidder.declined.set(index, sentence(`'${agent}' declined it`, reply.cause));
+        bidder.declined.set(index, { reason: `'${agent}' declined it.`, cause: reply.cause });
     }
     this.declined += 1;
     this.release(win);
@@ -181,16 +181,14 @@ export class Ledger {
     return [...open, ...this.#unknown].sort(inOrderOfLots);
   }
 
-  #explain(lot: number): Pick<Unawarded, 'why' | 'reason'> {
+  #explain(lot: number): Pick<Unawarded, 'why'> & Explanation {
     const bidders = this.#bidders.filter((bidder) => priceOf(bidder, lot) !== undefined);
     if (bidders.length === 0) return { why: 'noBid', reason: 'Nobody bid for it.' };
     const eligible = bidders.filter((bidder) => this.#meetsReserve(priceOf(bidder, lot), lot));
     if (eligible.length === 0) return { why: 'reserve', reason: `No bid met the reserve of ${this.#reserveOf(lot)}.` };
-    const reasons = [
-      ...eligible.map(({ declined }) => declined.get(lot)),
-      ...eligible.map(({ out, late }) => out ?? late),
-    ];
-    const reason = reasons.find((one) => one !== undefined);
+    const refusal = eligible.map(({ declined }) => declined.get(lot)).find((one) => one !== undefined);
+    if (refusal !== undefined) return { why: 'declined', ...refusal };
+    const reason = eligible.map(({ out, late }) => out ?? late).find((one) => one !== undefined);
     if (reason !== undefined) return { why: 'declined', reason };
     const orLimit = this.#terms.unitsPerBidder === undefined ? '' : ', or had reached unitsPerBidder';
     return { why: 'noRoom', reason: `Its bidders had no capacity or budget left for it${orLimit}.` };

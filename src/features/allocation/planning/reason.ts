@@ -1,6 +1,7 @@
 /** Explains the outcome of an allocation to people. */
 import type { RoundAnswer } from '../../rounds/api/round.ts';
 import type { AllocationGoal } from '../api/allocation.ts';
+import type { Unawarded } from './ledger.ts';
 
 interface Summary {
   readonly goal: AllocationGoal;
@@ -11,7 +12,21 @@ interface Summary {
   readonly unproven: string | undefined;
 }
 
-export function reasonFor(summary: Summary, answers: readonly RoundAnswer[]): string {
+/** The allocating run is told the errors of bidders. The record has none, because their rivals can read it. */
+export type Audience = 'allocator' | 'record';
+
+export function explained({ cause, ...unit }: Unawarded, audience: Audience): Omit<Unawarded, 'cause'> {
+  if (cause === undefined || audience === 'record') return unit;
+  return { ...unit, reason: `${unit.reason.replace(/\.$/, '')}: ${cause}` };
+}
+
+function whyMissing(answer: RoundAnswer, audience: Audience): string {
+  const hasThrown = answer.state === 'failed' && !('refused' in answer);
+  if (hasThrown && audience === 'record') return `'${answer.agent}' has failed`;
+  return `'${answer.agent}': ${'cause' in answer ? answer.cause : 'late'}`;
+}
+
+export function reasonFor(summary: Summary, answers: readonly RoundAnswer[], audience: Audience): string {
   const { goal, awarded, available, total, declined, unproven } = summary;
   const how = goal === 'lowestCost' ? 'by lowest cost' : 'by highest bid';
   const clauses = [`Awarded ${awarded} of ${available} ${how}, for a total of ${Number(total.toPrecision(12))}`];
@@ -19,9 +34,7 @@ export function reasonFor(summary: Summary, answers: readonly RoundAnswer[]): st
   if (unproven !== undefined) clauses.push(`this is not proven optimal, because ${unproven}`);
   const without = answers.filter(({ state }) => state !== 'answered' && state !== 'abstained');
   const [first] = without;
-  if (first !== undefined) {
-    const cause = 'cause' in first ? first.cause : 'late';
-    clauses.push(`${without.length} of ${answers.length} bids are missing ('${first.agent}': ${cause})`);
-  }
+  if (first !== undefined)
+    clauses.push(`${without.length} of ${answers.length} bids are missing (${whyMissing(first, audience)})`);
   return `${clauses.join('; ')}.`;
 }

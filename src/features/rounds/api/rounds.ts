@@ -86,6 +86,9 @@ export interface Rounds {
    * Rejects with `NOT_FOUND`, and with `NOT_SETTLED` while the round is open. A round in a home also needs the root.
    * A site fetches a round that it does not have from its hub. It must have taken part, and have `rounds` in its grant.
    *
+   * The file says that a partner's agent has failed, but has its error only if that partner has fetched it. A participant's
+   * file also lacks the errors of the asker's own agents. `get` has all of them.
+   *
    * @example
    * await writeFile('round.json', await mesh.rounds.export(round.id));
    */

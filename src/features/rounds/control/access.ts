@@ -4,6 +4,7 @@ import { notGranted } from '../../../control/access/guard.ts';
 import { allNames, needs } from '../../../control/operation.ts';
 import type { RoundStatus } from '../../../control/overview/rounds.ts';
 import type { Mesh } from '../../../node/mesh.ts';
+import type { Reader } from '../records/withholding.ts';
 
 const manages = (client: Principal, name: string): boolean => client.may({ verb: 'manage', resource: 'rounds', name });
 
@@ -20,6 +21,11 @@ export const listingRounds = {
     manages(client, input.run === undefined ? allNames : `${input.run}/`) ? input : asItself(input, client),
   needs: (): [Need] => [{ verb: 'read', resource: 'rounds', name: undefined }],
 };
+
+/** A linked site is a guest whatever its grant, because the rounds of this mesh are not its own. */
+export function readerOf(client: Principal | undefined, id: string): Reader {
+  return { isGuest: client !== undefined && (client.peer !== undefined || !manages(client, id)), site: client?.peer };
+}
 
 /** A linked site takes part through its agents. */
 export async function maySee(client: Principal, { id, participants }: RoundStatus, { homes }: Mesh): Promise<boolean> {

@@ -11,7 +11,9 @@ import { lacking, maxListed, without } from '../../../control/operations/listing
 import { type RoundStatus, readRound } from '../../../control/overview/rounds.ts';
 import { list, nothing } from '../../../control/replies.ts';
 import type { Mesh } from '../../../node/mesh.ts';
-import { answering, listingRounds, maySee } from './access.ts';
+import type { HomeRounds } from '../records/home-rounds.ts';
+import { forGuests } from '../records/withholding.ts';
+import { answering, listingRounds, maySee, readerOf } from './access.ts';
 import * as replies from './replies.ts';
 import { id, roundPage } from './round-page.ts';
 import { describeRound, describeRounds } from './round-text.ts';
@@ -101,7 +103,9 @@ Anybody who knows the id of the mesh can check the file, without a node:
     input: { id, timeoutMs },
     async run(mesh, { id: wanted, ...options }, { signal, client }) {
       if (client !== undefined) await roundFor(client, mesh, wanted, { ...options, largeValues: false, signal });
-      return { file: await mesh.rounds.export(wanted, { ...options, signal }) };
+      return {
+        file: await (mesh.rounds as HomeRounds).exportFor(readerOf(client, wanted), wanted, { ...options, signal }),
+      };
     },
     isVerbatim: true,
     text: ({ file }) => `${printableJson(file).trimEnd()}\n`,
@@ -124,7 +128,7 @@ async function roundFor(
 ): Promise<RoundStatus> {
   const round = await readRound(mesh, wanted, options);
   if (client !== undefined && !(await maySee(client, round, mesh))) throw notInvited();
-  return round;
+  return readerOf(client, wanted).isGuest ? forGuests(round) : round;
 }
 
 /** The node's own token and the command line have no subject. */

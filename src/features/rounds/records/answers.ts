@@ -10,6 +10,7 @@ import { decoded, failureOf } from '../../../work/workflows/failures.ts';
 import type { Round, RoundAnswer, RoundDecision, RoundOutcome, RoundRule, RoundSeat } from '../api/round.ts';
 import { unwarned } from '../rules/warnings.ts';
 import { type ParticipantView, roundNewsSchema } from '../validator/replies.ts';
+import { whyWithheld } from '../validator/statement.ts';
 
 /** What the asker's schema has made of one answer: it has refused it for a `cause`, or changed it to `value`. */
 const correctionSchema = v.object({ seat: v.number(), cause: v.optional(v.string()), value: v.optional(bytes()) });
@@ -36,6 +37,8 @@ const whyGone: Readonly<Record<string, string>> = {
   replaced: 'The device of its site was replaced.',
   restored: 'Its question or answer was lost in the restore of a home.',
 };
+
+export const withheldCause = 'Its error is shown only to the asker.';
 
 export const participantOf = ({
   agent,
@@ -64,6 +67,7 @@ export function answerOf(view: ParticipantView, correction?: Correction): RoundA
       cause: isRefusalReason(why) ? refusals[why].text : (whyGone[why] ?? 'It is gone.'),
     };
   if (state !== 'answered' && state !== 'failed') return { ...participant, state: 'late' };
+  if (why === whyWithheld) return { ...participant, state: 'failed', cause: withheldCause };
   // The validators never read a value, so one participant may have stored any bytes.
   const read = decodeLarge(correction?.value ?? view.value ?? new Uint8Array());
   if (!read.ok) return { ...participant, state: 'failed', cause: 'Its response cannot be decoded.' };

@@ -21,6 +21,7 @@ import { answersOf, participantOf } from './answers.ts';
 import { exportRound } from './exporting.ts';
 import { findRound, loadAnswer, readDecisions, readParticipants } from './reading.ts';
 import { screen } from './screening.ts';
+import type { Reader } from './withholding.ts';
 
 const byId = { id: v.string('must be the id of a round'), ...orderingOptions };
 const getArguments = v.object({ ...byId, largeValues: v.optional(v.boolean('must be true or false'), true) });
@@ -85,7 +86,11 @@ export class HomeRounds implements Rounds {
     throw conflictOf(round, subject, reply.data['reason']) ?? refusalError(reply, {});
   }
 
-  async export(id: string, options?: OrderingOptions): Promise<string> {
+  export(id: string, options?: OrderingOptions): Promise<string> {
+    return this.exportFor({ isGuest: false }, id, options);
+  }
+
+  async exportFor(reader: Reader, id: string, options?: OrderingOptions): Promise<string> {
     const { signal, timeoutMs } = checkCall('rounds.export', exportArguments, options, { id });
     const within = { signal, timeoutMs };
     const isAtHub = this.exportAtHub !== undefined && (await this.#homes.find(id, within)).link !== undefined;
@@ -97,8 +102,7 @@ export class HomeRounds implements Rounds {
         id,
       });
     }
-    const home = await this.#homes.find(round.run, within);
-    return exportRound(round, home, this.#homes.hasRoot ? this.#homes.root : home, within);
+    return exportRound(round, this.#homes, reader, within);
   }
 
   /** Resolves with undefined if no round can have this id. */

@@ -151,6 +151,12 @@ export const roundQueries = v.variant('kind', [
     after,
   }),
   /** The validators certify the answer, which covers this many of the first decisions. */
-  v.strictObject({ kind: since(9, v.literal('rounds.statement')), id: roundId, decisions: whole(0, maxDecisions) }),
+  v.strictObject({
+    kind: since(9, v.literal('rounds.statement')),
+    id: roundId,
+    decisions: whole(0, maxDecisions),
+    /** The indexes of the participants whose errors it leaves out. */
+    withheld: since(11, v.optional(v.pipe(v.array(whole(0, maxParticipants)), v.maxLength(maxParticipants)))),
+  }),
 ]);
 export type RoundQuery = v.InferOutput<typeof roundQueries>;

@@ -15,6 +15,7 @@ import { findRun, readRun } from '../../../work/workflows/journal/rows/run.ts';
 import { type RoundQuery, roundQueries } from './commands.ts';
 import type { ParticipantView, RoundSummaryView, RoundView } from './replies.ts';
 import {
+  allParticipants,
   askedPeople,
   awaitsVerdict,
   decisions,
@@ -36,7 +37,7 @@ import {
   screenings,
   unscreened,
 } from './rows.ts';
-import { digestOfValue, type RoundStatement } from './statement.ts';
+import { chainOf, digestOfValue, type RoundStatement, withoutErrors } from './statement.ts';
 
 type Query<Verb extends string> = RoundQuery & { kind: `rounds.${Verb}` };
 
@@ -138,7 +139,9 @@ function statementOf(rows: RowReader, round: OpenedRound, query: Query<'statemen
     endedAt: ended.at,
     hub: terms.signing?.hub,
     sealed: round.sealing && true,
-    seats: round.chain,
+    seats: query.withheld
+      ? chainOf(withoutErrors(allParticipants(rows, round).map(finalView), query.withheld))
+      : round.chain,
     question: digestOfValue(question),
     schema: schema && digestOfValue(schema),
     verdict: verdict && digestOfValue(verdict),

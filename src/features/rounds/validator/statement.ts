@@ -47,3 +47,17 @@ export function extendChain(
   const ofSite = signed.some((field) => field !== undefined) ? signed : [];
   return hash('sha256', JSON.stringify([chain, agent, subject, weight, state, why, valueDigest, ...ofSite]), 'hex');
 }
+
+/** The `why` of a failed participant whose error is left out. */
+export const whyWithheld = 'withheld';
+
+/** Leaves out the errors of the participants at these indexes. Their digests go too, since those would confirm a guess. */
+export function withoutErrors(all: readonly ParticipantView[], withheld: readonly number[]): ParticipantView[] {
+  const indexes = new Set(withheld);
+  return all.map((one, index) =>
+    one.state === 'failed' && indexes.has(index) ? { ...one, value: undefined, why: whyWithheld } : one,
+  );
+}
+
+export const chainOf = (all: readonly ParticipantView[]): string =>
+  all.reduce((chain, one) => extendChain(chain, one, one.value && digestOfValue(one.value)), '');
