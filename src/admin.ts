@@ -10,7 +10,7 @@ export type { LoggedOperation } from './base/access/attribution.ts';
 export type { Finding, NodeHealth } from './base/reporting/finding.ts';
 export { type ControlOptions, type ControlServer, serveControl } from './control/server.ts';
 export type { ArchiveExportOptions, ExportedLine, ExportOptions } from './features/transfer/api/export.ts';
-export type { ImportOptions, ImportProblem, ImportReport } from './features/transfer/api/import.ts';
+export type { ImportLoss, ImportOptions, ImportProblem, ImportReport } from './features/transfer/api/import.ts';
 export { exportArchive, exportData } from './features/transfer/control/export-data.ts';
 export { importData } from './features/transfer/control/import-data.ts';
 export {

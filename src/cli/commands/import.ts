@@ -6,16 +6,21 @@ import { toJson } from '../../control/json.ts';
 import type { Fields, Input, Operation } from '../../control/operation.ts';
 import { chooseNode } from '../../control/shell/running-node.ts';
 import { paint, plural } from '../../control/text.ts';
-import type { ImportProblem, ImportReport } from '../../features/transfer/api/import.ts';
+import type { ImportLoss, ImportProblem, ImportReport } from '../../features/transfer/api/import.ts';
 import type { CliCommand, CommandContext } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { readLines } from '../input.ts';
 
 const progressEveryMs = 2_000;
+const maxShownLosses = 20;
+
+const unknownLosses =
+  'This node runs an earlier release, which does not report the lists, alarms and states that an import drops.';
 
 const help = `
-Each agent is replaced whole, between two of its actions. What has changed since
-its line was exported is left alone, unless the line comes from the archive.
+Each agent is replaced whole, between two of its actions. So it loses the lists,
+alarms and state that its line lacks. A dry run names those. What has changed
+since its line was exported is left alone, unless that comes from the archive.
 A line that fails is named, the others go in, and the exit code is 1. It is safe
 to repeat an import.
   quorate agents import orders.jsonl --dry-run
@@ -34,6 +39,7 @@ async function run({ file = '-', ...options }: Input<Fields>, context: CommandCo
   const importId = randomUUID();
   const tell = (value: object, words: string): void => terminal.err(`${json ? toJson(value) : words}\n`);
   let sent = 0;
+  let knowsLosses = true;
   let shownAt = performance.now();
   const send = sendingBy(async (lines) => {
     if (sent > 0 && performance.now() - shownAt >= progressEveryMs) {
@@ -41,12 +47,19 @@ async function run({ file = '-', ...options }: Input<Fields>, context: CommandCo
       tell({ progress: { lines: sent } }, paint.dim(`${plural(sent, 'line')} so far.`));
     }
     sent += lines.length;
-    return (await client.request('import', { ...options, importId, lines }, interrupted)) as unknown as ImportReport;
+    const part = (await client.request(
+      'import',
+      { ...options, importId, lines },
+      interrupted,
+    )) as unknown as ImportReport;
+    knowsLosses &&= 'losses' in part;
+    return part;
   });
   const onProblem = (problem: ImportProblem): void => tell({ problem }, describeProblem(problem));
   const isDry = options['dryRun'] === true;
   try {
     const report = await importLines(eachLine(String(file), context), { send, onProblem, signal: interrupted });
+    if (!knowsLosses && report.replaced > 0) tell({ warning: unknownLosses }, unknownLosses);
     terminal.out(`${json ? toJson(report) : describe(report, isDry)}\n`);
     return report.failed === 0 ? exitCodes.ok : exitCodes.failure;
   } catch (error) {
@@ -63,10 +76,34 @@ async function* eachLine(file: string, context: CommandContext): AsyncGenerator<
 const describeProblem = ({ line, name, message }: ImportProblem): string =>
   printable(`Line ${line}${name === undefined ? '' : ` (${name})`}: ${message.replace(/\s*\n\s*/g, ' ')}`);
 
+function describeLoss({ line, name, state, input, lists, alarms }: ImportLoss): string {
+  const parts = [
+    state && 'its state',
+    input && 'its input',
+    ...lists.map((list) => `the list '${list}'`),
+    ...alarms.map((alarm) => `the alarm '${alarm}'`),
+  ];
+  return printable(`  Line ${line} (${name}): ${parts.filter(Boolean).join(', ')}`);
+}
+
+function describeLosses({ withLosses, losses }: ImportReport, isDry: boolean): string[] {
+  if (withLosses === 0) return [];
+  const shown = losses.slice(0, maxShownLosses).map(describeLoss);
+  return [
+    paint.yellow(
+      `${isDry ? 'Would drop' : 'Dropped'} from ${plural(withLosses, 'agent')}, because the lines lack them:`,
+    ),
+    ...shown,
+    ...(withLosses > shown.length ? [`  and ${withLosses - shown.length} more. --json lists the first 1,000.`] : []),
+    ...(isDry ? ["To keep them, edit the whole lines that 'quorate agents export' writes."] : []),
+  ];
+}
+
 function describe(report: ImportReport, isDry: boolean): string {
   const { created, replaced, unchanged, repeated, erased, failed, overdueAlarms } = report;
   const notes = [
     `${isDry ? 'Dry run, nothing was changed' : 'Imported'}: ${created} created, ${replaced} replaced, ${unchanged} the same already.`,
+    ...describeLosses(report, isDry),
     repeated > 0 &&
       `Left alone: ${plural(repeated, 'agent')} imported before, and changed since. --force replaces them.`,
     erased > 0 && `Left out: ${plural(erased, 'line')} of users who were erased after the export.`,

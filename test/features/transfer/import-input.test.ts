@@ -157,3 +157,37 @@ it('lets a client charge data to others only with a grant for all names', async 
   expect(await post('of/', 'cart/of/')).toMatchObject({ created: 1, problems });
   expect(await post('', '')).toMatchObject({ created: 2, failed: 0 });
 });
+
+it('names the state, lists and alarms that a line lacks, before and after it drops them', async () => {
+  const keys = ['whole', 'bare', 'emptied', 'reset'];
+  for (const key of keys) {
+    await mesh.agents.get(cart, key).add('tea');
+    await mesh.agents.get(cart, key).remind(1e9);
+  }
+  const alarms = [{ name: 'remind', everyMs: 1e9, method: 'add' }];
+  // The first request takes 128 agents, so the numbers of the lines must be those of the file.
+  const fresh = Array.from({ length: 130 }, (_, at) => cartLine(`fresh-${at}`, []));
+  const file = layouts.lines([
+    ...fresh,
+    { ...cartLine('whole', ['milk']), alarms },
+    { type: 'agent', id: 'cart/bare', kind: 'cart', state: { count: 0 } },
+    { ...cartLine('emptied', []), alarms },
+    { ...cartLine('reset', ['milk']), state: undefined, alarms },
+  ]);
+  const named = `from 3 agents, because the lines lack them:
+  Line 132 (cart/bare): the list 'added', the alarm 'remind'
+  Line 133 (cart/emptied): the list 'added'
+  Line 134 (cart/reset): its state
+`;
+  expect((await importFile(file, '--dry-run')).out).toContain(`Would drop ${named}`);
+  const { losses, withLosses } = await importData(mesh, file, { dryRun: true });
+  expect([withLosses, losses[0]]).toEqual([
+    3,
+    { line: 132, name: 'cart/bare', state: false, input: false, lists: ['added'], alarms: ['remind'] },
+  ]);
+  expect(await mesh.agents.get(cart, 'bare').read()).toEqual({ count: 1, added: ['tea'] });
+
+  expect((await importFile(file)).out).toContain(`Dropped ${named}`);
+  expect(await mesh.agents.get(cart, 'bare').read()).toEqual({ count: 0, added: [] });
+  expect((await importFile(file, '--dry-run')).out).not.toContain('drop');
+});

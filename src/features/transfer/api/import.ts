@@ -29,8 +29,27 @@ export interface ImportReport {
   readonly failed: number;
   /** The imported alarms whose time has passed. Each rings once, at once. */
   readonly overdueAlarms: number;
+  /** The replaced agents that lose something, because their lines do not have it. */
+  readonly withLosses: number;
+  /** What the first 1,000 of those lose. */
+  readonly losses: readonly ImportLoss[];
   /** The first 1,000 problems. */
   readonly problems: readonly ImportProblem[];
+}
+
+/** What an agent has and its line lacks. A line replaces its agent whole, so the import drops these. */
+export interface ImportLoss {
+  /** The number of the line, from 1. */
+  readonly line: number;
+  /** The id of the agent. */
+  readonly name: string;
+  /** True if the agent goes back to its default state. */
+  readonly state: boolean;
+  /** True if it loses the input with which it was started. */
+  readonly input: boolean;
+  /** The names of the lists and alarms. */
+  readonly lists: readonly string[];
+  readonly alarms: readonly string[];
 }
 
 export interface ImportProblem {

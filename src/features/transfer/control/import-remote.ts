@@ -5,15 +5,16 @@ import { type Group, linesIn, type Numbered, nameOf } from '../import/grouping.t
 import { failure, sumOf } from '../import/report.ts';
 import type { Reading } from './import-reading.ts';
 
-/** Returns a `send` for `importLines`. Its problems have the numbers of the whole input, and not those of a request. */
+/** Returns a `send` for `importLines`. Its problems and losses have the numbers of the whole input, and not those of a request. */
 export const sendingBy =
   (request: (lines: readonly string[]) => Promise<ImportReport>): Reading['send'] =>
   async (groups) => {
     const lines = groups.flatMap(linesIn);
     try {
       const report = await request(lines.map(({ text }) => text.replace(/\n\s*/g, '')));
-      const problems = report.problems.map((one) => ({ ...one, line: (lines[one.line - 1] as Numbered).number }));
-      return { ...report, problems };
+      const renumbered = <Item extends { readonly line: number }>(items: readonly Item[] = []): Item[] =>
+        items.map((one) => ({ ...one, line: (lines[one.line - 1] as Numbered).number }));
+      return { ...report, losses: renumbered(report.losses), problems: renumbered(report.problems) };
     } catch (error) {
       if (!isQuorateError(error, 'PAYLOAD_TOO_LARGE')) throw error;
       return sumOf(groups.map(tooLarge));

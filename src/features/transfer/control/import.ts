@@ -19,7 +19,19 @@ const problem = v.object({
   reason: v.picklist(['invalid', 'incomplete', 'changed', 'busy', 'refused', 'erased']),
   message: replies.text,
 });
-const report = v.object({ ...v.entriesFromList(counts, replies.whole), problems: replies.list(problem) });
+const loss = v.object({
+  line: replies.whole,
+  name: replies.text,
+  state: v.boolean(),
+  input: v.boolean(),
+  lists: replies.list(replies.text),
+  alarms: replies.list(replies.text),
+});
+const report = v.object({
+  ...v.entriesFromList(counts, replies.whole),
+  losses: replies.list(loss),
+  problems: replies.list(problem),
+});
 
 /** The latest imports through each node. One that is forgotten only gets a second entry in the operations log. */
 const recentImports = new WeakMap<Mesh, Map<string, Importer['log']>>();

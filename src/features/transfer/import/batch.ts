@@ -9,12 +9,13 @@ import type { LineOf } from '../format/lines.ts';
 import {
   type Content,
   type Place,
+  type Present,
   placeOf,
   type Write,
   type Written,
   writtenSchema,
 } from '../validator/import-commands.ts';
-import { checkNames, contentOf, isStored } from './content.ts';
+import { checkNames, compare, contentOf, type Loss } from './content.ts';
 import { type Destination, look } from './destination.ts';
 import { type DataLine, type Group, type Numbered, nameOf } from './grouping.ts';
 import { failure, sumOf } from './report.ts';
@@ -30,6 +31,11 @@ export interface BatchOptions extends Pick<ImportOptions, 'dryRun' | 'force' | '
 
 type Obstacle = Pick<ImportProblem, 'reason' | 'message'>;
 type Outcome = 'created' | 'replaced' | 'unchanged' | 'repeated' | 'erased' | Obstacle;
+
+interface Decision {
+  readonly outcome: Outcome;
+  readonly loss?: Loss | undefined;
+}
 
 const defaultWaitMs = 5_000;
 const lookAgainMs = 100;
@@ -103,12 +109,14 @@ export class ImportBatch {
       if (line === undefined) return leftOut(given);
       const store = await this.#destination.storeOf(line, dryRun ? 'find' : 'settle', this.#wait);
       const content = await contentOf(line, parts, store);
-      const outcome = await store.client.retry(() => this.#decide(line, content, store), this.#wait);
+      const { outcome, loss } = await store.client.retry(() => this.#decide(line, content, store), this.#wait);
       if (typeof outcome !== 'string') return failed(outcome);
       if (outcome === 'erased') return leftOut(given);
       const isWritten = outcome === 'created' || outcome === 'replaced';
       if (isWritten && !dryRun && line.type === 'agent') await afterAgent(line.id);
-      return { [outcome]: 1, overdueAlarms: isWritten ? overdueIn(line, store.clock.wallNow()) : 0 };
+      if (!isWritten) return { [outcome]: 1 };
+      const losses = loss === undefined ? [] : [{ line: given.number, name: nameOf(line), ...loss }];
+      return { [outcome]: 1, overdueAlarms: overdueIn(line, store.clock.wallNow()), withLosses: losses.length, losses };
     } catch (error) {
       signal?.throwIfAborted();
       if (!isQuorateError(error) || error.code === 'STOPPED') throw error;
@@ -117,12 +125,19 @@ export class ImportBatch {
   }
 
   /** It reads before it writes, so it can be repeated after a write whose outcome is unknown. */
-  async #decide(line: DataLine, content: Content, store: Store): Promise<Outcome> {
-    const { dryRun, force, waitMs = defaultWaitMs, beforeWrite } = this.#options;
+  async #decide(line: DataLine, content: Content, store: Store): Promise<Decision> {
     const place = placeOf(content);
-    if (place.owner !== undefined && this.#destination.isSupervised(place.owner)) return supervised;
-    const { revision, action, imported } = await look(store, place, this.#wait);
-    if (await isStored(content, revision, store, this.#wait).catch(ignoring(isReleased))) return 'unchanged';
+    if (place.owner !== undefined && this.#destination.isSupervised(place.owner)) return { outcome: supervised };
+    const present = await look(store, place, this.#wait);
+    const comparison = await compare(content, present.revision, store, this.#wait).catch(ignoring(isReleased));
+    if (comparison?.isSame) return { outcome: 'unchanged' };
+    return { outcome: await this.#replace(line, content, present, store), loss: comparison?.loss };
+  }
+
+  async #replace(line: DataLine, content: Content, present: Present, store: Store): Promise<Outcome> {
+    const { dryRun, force, waitMs = defaultWaitMs, beforeWrite } = this.#options;
+    const { revision, action, imported } = present;
+    const place = placeOf(content);
     if (!force && content.type === 'agent' && content.digest === imported?.[1]) return 'repeated';
     const expected = force || line.type === 'sequence' ? undefined : line.revision;
     if (revision !== undefined && revision !== (expected ?? revision)) return changed;

@@ -9,6 +9,7 @@ import { storedSchema } from '../../../protocols/coordination/primitives/atoms/m
 import { maxNameLength } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { decodeStored, parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
+import type { ImportLoss } from '../api/import.ts';
 import { linesOfAgent } from '../export/agents.ts';
 import type { LineOf } from '../format/lines.ts';
 import type { AgentContent, Content } from '../validator/import-commands.ts';
@@ -56,21 +57,58 @@ const valuesOf = ({ of, state, input, lists, alarms }: AgentContent) => ({
   alarms: alarms.map((alarm) => ({ ...alarm, input: decodeStored(alarm.input) })),
 });
 
-/** Resolves with true if writing this would change nothing. `revision` is the present one. */
-export async function isStored(
+export type Loss = Omit<ImportLoss, 'line' | 'name'>;
+
+interface Comparison {
+  /** True if writing the content would change nothing. */
+  readonly isSame: boolean;
+  /** Set if it would drop a part of an agent. */
+  readonly loss?: Loss | undefined;
+}
+
+/** Compares content with what is stored. `revision` is the present one. */
+export async function compare(
   content: Content,
   revision: string | undefined,
-  { client, clock }: Store,
+  store: Store,
+  options: OrderingOptions,
+): Promise<Comparison> {
+  if (content.type !== 'agent') return { isSame: await isStored(content, revision, store, options) };
+  const lines = await Array.fromAsync(linesOfAgent(store.client, content.name, options));
+  // An export begins an agent again if it rewrites a list meanwhile.
+  const line = lines.findLast((one) => one.type === 'agent');
+  if (line === undefined) return { isSame: false };
+  const parts = lines.filter((one) => one.type === 'items');
+  const stored = parts.length === lines.length - 1 && (await contentOfAgent(line, parts, store.clock.wallNow()));
+  return { isSame: stored && isDeepStrictEqual(valuesOf(stored), valuesOf(content)), loss: lossOf(line, content) };
+}
+
+function lossOf({ state, input, lists = [], alarms = [] }: LineOf<'agent'>, content: AgentContent): Loss | undefined {
+  const lacking = (stored: readonly { readonly name: string }[], kept: readonly string[]): string[] => [
+    ...new Set(stored.map(({ name }) => name)).difference(new Set(kept)),
+  ];
+  const loss = {
+    state: state !== undefined && content.state === undefined,
+    input: input !== undefined && content.input === undefined,
+    lists: lacking(
+      lists,
+      content.lists.map(([name]) => name),
+    ),
+    alarms: lacking(
+      alarms,
+      content.alarms.map(({ name }) => name),
+    ),
+  };
+  return loss.state || loss.input || loss.lists.length > 0 || loss.alarms.length > 0 ? loss : undefined;
+}
+
+async function isStored(
+  content: Exclude<Content, AgentContent>,
+  revision: string | undefined,
+  { client }: Store,
   options: OrderingOptions,
 ): Promise<boolean> {
   const { name } = content;
-  if (content.type === 'agent') {
-    const lines = await Array.fromAsync(linesOfAgent(client, name, options));
-    const [line] = lines;
-    const parts = lines.filter((one) => one.type === 'items');
-    if (line?.type !== 'agent' || parts.length < lines.length - 1) return false;
-    return isDeepStrictEqual(valuesOf(await contentOfAgent(line, parts, clock.wallNow())), valuesOf(content));
-  }
   if (content.type === 'entry') {
     const answer = await client.query({ kind: 'map.get', name, key: content.key }, options);
     const [stored] = parseReply(v.optional(storedSchema), unwrap(answer)) ?? [];
