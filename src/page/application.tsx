@@ -133,7 +133,8 @@ export function Errors({ of }: { readonly of: readonly FailureGroup[] }) {
               <div>
                 <SearchLink terms={group.input.where}>{group.error ?? 'An unknown error'}</SearchLink>
                 <p class="soft">
-                  {sourceOfFailures(group)} · <a href={linkTo('run', group.run)}>latest run</a>:{' '}
+                  {sourceOfFailures(group)}
+                  {group.owed > 0 && `, ${count(group.owed)} owed`} · <a href={linkTo('run', group.run)}>latest run</a>:{' '}
                   <Ago at={group.latestAt} />
                 </p>
               </div>

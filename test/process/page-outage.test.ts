@@ -67,15 +67,17 @@ describe.skipIf(chromiumProgram === undefined)('an outage on the page of a node'
   }
 
   it('sees the outage, pauses, retries and unpauses, and every order is paid once', async () => {
-    const { provider, payments, orders, pay } = shop;
+    const { provider, payments, orders, pay, bill } = shop;
     await pay(orderKeys(0, 10));
     await orders.get('order-3').refund.start();
     provider.errorFor = (key) => `The provider answered 503 for ${key}`;
-    await pay(orderKeys(10, 180));
+    await bill(orderKeys(10, 180));
+    // This customer sees the error, and pays again later.
+    await pay(['order-195']);
     await open(true);
-    await headline('180 calls of payment failed.');
+    await headline('181 calls of payment failed.');
     expect(await page.locator('#now').innerText()).toMatch(
-      /180×\s+The provider answered 503 for #\s+payment.charge, release v42.*asks: refund/s,
+      /181×\s+The provider answered 503 for #\s+payment.charge, release v42, 180 owed.*asks: refund/s,
     );
     expect(await page.locator('.card').first().innerText()).toMatch(
       /^payment.*Calls.*Failures.*peak \d+\/min\s+Mean wait.*Backlog/s,
@@ -96,7 +98,6 @@ describe.skipIf(chromiumProgram === undefined)('an outage on the page of a node'
     await confirm('Retry 180 runs', 'the provider is back', 'Done: 180 started again.');
     await checkLayout('retried');
     await button('Close').click();
-    await headline('payment is paused.');
     expect(provider.charged).toHaveLength(10);
     await page.getByText('Backlog 185').waitFor();
     await page.getByText('asks: refund?').waitFor();
@@ -105,9 +106,9 @@ describe.skipIf(chromiumProgram === undefined)('an outage on the page of a node'
     await button('Unpause payment').click();
     await confirm('Unpause payment', 'all is retried', 'Done.');
     await button('Close').click();
-    await headline('order/order-3 asks: refund?');
+    await payments.get('order-195').charge();
     for await (const { id } of mesh.workflows.select('kind=payment open=true')) await mesh.workflows.get(id).result();
-    expect(provider.charged.toSorted()).toEqual(orderKeys(0, 195).sort());
+    expect(provider.charged.toSorted()).toEqual(orderKeys(0, 196).sort());
     await page.getByRole('link', { name: 'Show all' }).click();
     await dialog().getByText('all is retried').waitFor();
     expect(await dialog().innerText()).toMatch(/unpause by ada.*rerun by ada.*is back.*pause by ada.*is down/s);
@@ -138,8 +139,9 @@ describe.skipIf(chromiumProgram === undefined)('an outage on the page of a node'
     await dialog().getByRole('link', { name: 'odd' }).waitFor();
     await checkLayout('kind');
     provider.errorFor = () => undefined;
-    await dialog().getByRole('listitem').filter({ hasText: '*\\u{202e}' }).getByText('Retry').click();
-    await confirm('Retry 1 run', message, 'Done: 1 started again.');
+    await dialog().getByRole('listitem').filter({ hasText: '*\\u{202e}' }).getByText('Repeat for callers').click();
+    await dialog().getByText('1× it is not owed: any caller that waited got the error').waitFor();
+    await confirm('Repeat 1 run', message, 'Done: 1 started again.');
     await expect.poll(() => provider.charged).toEqual(['odd']);
     expect(await page.locator('img').count()).toBe(0);
   });
@@ -161,7 +163,7 @@ describe.skipIf(chromiumProgram === undefined)('an outage on the page of a node'
 
   it('changes nothing without the option, and shows the command', async () => {
     shop.provider.errorFor = () => 'timed out';
-    await shop.pay(['order-1']);
+    await shop.bill(['order-1']);
     const { origin, hash } = await open(false);
     await button('Retry').click();
     await dialog().getByText('quorate workflows rerun --dry-run').waitFor();

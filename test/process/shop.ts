@@ -1,4 +1,5 @@
 /** A shop whose payment provider can fail. */
+import { expect } from 'vitest';
 import { defineAgent, type Mesh } from '../../src/index.ts';
 
 export function openShop(mesh: Mesh) {
@@ -34,8 +35,25 @@ export function openShop(mesh: Mesh) {
   mesh.agents.host(courier);
   mesh.agents.host(parcel);
   const [payments, orders] = [mesh.agents.host(payment), mesh.agents.host(order)];
+  const billing = mesh.agents.host(
+    defineAgent({
+      name: 'billing',
+      actions: {
+        bill({ send }, keys: readonly string[]) {
+          for (const key of keys) send(payment, key).charge();
+        },
+      },
+    }),
+  );
   const pay = (keys: readonly string[]) => Promise.allSettled(keys.map((key) => payments.get(key).charge()));
-  return { provider, payments, orders, pay };
+  /** Charges with one-way messages, and resolves when all have ended. */
+  async function bill(keys: readonly string[]): Promise<void> {
+    await billing.get('all').bill(keys);
+    await expect
+      .poll(() => mesh.workflows.select('kind=payment open=true').count(), { timeout: 30_000 })
+      .toMatchObject({ total: 0 });
+  }
+  return { provider, payments, orders, pay, bill };
 }
 
 export const orderKeys = (from: number, length: number): string[] =>

@@ -72,7 +72,9 @@ function describe(
   const commandOf = ({ command }: Action): string => `  ${paint.cyan(command)}`;
   const groups = errors.slice(0, maxErrors).flatMap((group) => {
     const text = `${group.count}× ${group.error ?? 'an unknown error'} (${sourceOfFailures(group)})`;
-    return [...wrap(text, width - 2).map((line) => `  ${line}`), ...group.acts.map(commandOf)];
+    // The commands differ in only one term, so each needs its name.
+    const offers = group.acts.flatMap((act) => [`  ${paint.dim(`${act.label}:`)}`, commandOf(act)]);
+    return [...wrap(text, width - 2).map((line) => `  ${line}`), ...offers];
   });
   if (errors.length > maxErrors) more.push(plural(errors.length - maxErrors, 'more error'));
   return ['', ...lines, ...groups, ...more.map((line) => `  ${paint.dim(line)}`), ...acts.map(commandOf)];

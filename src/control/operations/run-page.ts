@@ -7,7 +7,7 @@ import type { Mesh } from '../../node/mesh.ts';
 import { argument, option, text, wholeFrom } from '../field.ts';
 import { preview } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
-import { type Action, act, approvalsOf, cancellingOf } from '../overview/actions.ts';
+import { type Action, act, approvalsOf, cancellingOf, riskOfRepeating } from '../overview/actions.ts';
 import type { Excerpt, RunPage, RunWait, StepRow, Unfolded } from '../overview/details.ts';
 import { errorExcerptOf, errorLines, excerptOf, maxFetchedBytes, unread } from '../overview/excerpts.ts';
 import { readRounds } from '../overview/rounds.ts';
@@ -145,23 +145,31 @@ function waitOf(run: string, wait: Status['waitsFor'][number]): RunWait {
 
 const canRerun = ({ state, endedAt }: Status): boolean => endedAt !== undefined || state === 'stuck';
 
-const askingAgain = (run: string): Action =>
-  act(
-    'Ask again',
-    'workflows rerun',
-    { id: run },
-    { flags: { askAgain: true }, warning: 'Start a new run that asks everybody again where answers were missing?' },
-  );
+/** Adds to the question before a rerun what the new run might double. */
+function withRisk({ state, isOwed, rerunAs }: Status, question: string): string {
+  if (rerunAs !== undefined) return `This run was run again already. ${question}`;
+  const hasToldItsCaller = (state === 'failed' || state === 'cancelled') && !isOwed;
+  return hasToldItsCaller ? `This run is not owed. ${riskOfRepeating} ${question}` : question;
+}
 
-function actsOf({ id: of, state, endedAt }: Status, hasAsked: boolean): Action[] {
+function rerunsOf(status: Status, hasAsked: boolean): Action[] {
+  // The rerun has taken over the work, so any further try starts from there.
+  if (status.rerunAs !== undefined) return [];
+  const input = { id: status.id };
+  const again = act('Run again', 'workflows rerun', input, {
+    warning: withRisk(status, 'Start a new run from the first step that failed or was undone?'),
+  });
+  const asking = act('Ask again', 'workflows rerun', input, {
+    flags: { askAgain: true },
+    warning: withRisk(status, 'Start a new run that asks everybody again where answers were missing?'),
+  });
+  return hasAsked ? [again, asking] : [again];
+}
+
+function actsOf(status: Status, hasAsked: boolean): Action[] {
+  const { id: of, state, endedAt } = status;
   const input = { id: of };
-  if (state === 'failed')
-    return [
-      act('Run again', 'workflows rerun', input, {
-        warning: 'Start a new run from the first step that failed or was undone?',
-      }),
-      ...(hasAsked ? [askingAgain(of)] : []),
-    ];
+  if (state === 'failed') return rerunsOf(status, hasAsked);
   if (endedAt !== undefined || state === 'undoing') return [];
   const isHalted = state === 'paused' || state === 'stuck';
   return [
@@ -195,7 +203,8 @@ async function unfoldStep(run: Run, status: Status, number: number, waitOptions:
   const step = await withinReason((largeValues) => oneStep(run, number, { largeValues, ...waitOptions }));
   const { command } = act('Show', 'workflows steps', { id: run.id }, { flags: { step: String(number) } });
   const hasSucceeded = step.state === 'done' || step.state === 'undone';
-  const warning = `Start a new run that repeats this step and all later ones?${status.state === 'stuck' ? ' This run then ends.' : ''}`;
+  const question = `Start a new run that repeats this step and all later ones?${status.state === 'stuck' ? ' This run then ends.' : ''}`;
+  const warning = withRisk(status, question);
   const rerun = act(
     'Run again from here',
     'workflows rerun',

@@ -84,14 +84,25 @@ function change(
   return { ...action, input: { where: terms.join(' '), ...options }, command };
 }
 
+function rerunningOf(label: string, words: NonNullable<Action['change']>, terms: readonly string[]): Action {
+  const action = { label, operation: 'workflows rerun-each', change: words };
+  return change(action, 'workflows rerun --dry-run --again --where', terms, { again: true });
+}
+
+/** Takes only the owed messages. Nobody has heard that they failed, so nobody has made up for them. */
 export function retryingOf(terms: readonly string[]): Action {
-  const effect = 'Each run goes on from the step that failed, oldest first. Fix the cause before you retry.';
-  return change(
-    { label: 'Retry', operation: 'workflows rerun-each', change: { effect, verb: 'Retry' } },
-    'workflows rerun --dry-run --again --where',
-    terms,
-    { again: true },
-  );
+  const effect = 'Each owed message goes on from the step that failed, oldest first. Fix the cause before you retry.';
+  return rerunningOf('Retry', { effect, verb: 'Retry' }, [...terms, 'owed=true']);
+}
+
+/** What to know before the rerun of a run that is not owed. */
+export const riskOfRepeating =
+  'Any caller that waited got the error, and may have tried again since. The work would then be done twice.';
+
+/** Takes the runs that `retryingOf` leaves out. */
+export function repeatingOf(terms: readonly string[]): Action {
+  const words = { effect: `These runs are not owed. ${riskOfRepeating}`, verb: 'Repeat' };
+  return rerunningOf('Repeat for callers who got the error', words, [...terms, 'owed=false']);
 }
 
 export function stoppingOf(origin: string): Action {

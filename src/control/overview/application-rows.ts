@@ -31,6 +31,8 @@ export interface FailureGroup extends Pick<KindActivity, 'sort' | 'name'> {
   readonly error: string | undefined;
   readonly release: string | undefined;
   readonly count: number;
+  /** How many of them are owed messages. */
+  readonly owed: number;
   /** The latest of these runs, and when it failed. */
   readonly run: string;
   readonly latestAt: number;

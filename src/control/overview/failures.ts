@@ -7,7 +7,7 @@ import type { LoggedOperation } from '../../base/access/attribution.ts';
 import type { ErrorGroup } from '../../base/reporting/activity.ts';
 import { termFor } from '../../base/terms.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { retryingOf } from './actions.ts';
+import { repeatingOf, retryingOf } from './actions.ts';
 import type { FailureGroup, Failures } from './application-rows.ts';
 import type { RunRow } from './overview.ts';
 import { isTakingPart } from './runs.ts';
@@ -16,6 +16,7 @@ import { manyFailures } from './work-concerns.ts';
 
 type Count = ReturnType<Mesh['workflows']['select']>['count'];
 type SelectionCount = Awaited<ReturnType<Count>>;
+type Part = SelectionCount['groups'][number];
 
 const by = ['kind', 'workflow', 'error', 'release'];
 /** Runs also expire, or are deleted by code, without any sign. So a count is trusted only for this long. */
@@ -51,14 +52,16 @@ export class FailureCounter {
     if (this.#last === undefined || isDue(this.#last, fingerprintOf(signs), now)) {
       const missed = new Set(signs.absent);
       const onAbsent = (home: string): void => void missed.add(home);
-      const count = await this.#workflows.select(unrepaired).count({ ...options, by, onAbsent });
+      const count = await this.#workflows.select(unrepaired).count({ ...options, by: [...by, 'owed'], onAbsent });
       const [endedAt, absent] = [performance.now(), [...missed].sort()];
       // A count that lacks a home is repeated as soon as that home answers.
       const fingerprint = fingerprintOf({ ...signs, absent });
       this.#last = { ...count, absent, fingerprint, endedAt, tookMs: endedAt - now };
     }
     const { groups, others, absent } = this.#last;
-    return { groups: groups.map((group) => rowOf(group, signs.errors)), others, absent };
+    const alike = Map.groupBy(groups, ({ values }) => JSON.stringify(by.map((field) => values[field])));
+    const rows = Array.from(alike.values(), (parts) => rowOf(parts, signs.errors));
+    return { groups: rows.sort((a, b) => b.count - a.count), others, absent };
   }
 }
 
@@ -73,12 +76,17 @@ function fingerprintOf({ errors, runs, operations, absent }: Signs): string {
   return JSON.stringify([errors.map(({ run }) => run).sort(), ends, operations[0], absent]);
 }
 
-function rowOf(group: SelectionCount['groups'][number], reported: readonly ErrorGroup[]): FailureGroup {
-  const { values, count, example: run, latestAt = 0 } = group;
+/** `parts` are the owed and the other runs with one error, as far as there are any. */
+function rowOf(parts: readonly Part[], reported: readonly ErrorGroup[]): FailureGroup {
+  const latest = parts.reduce((a, b) => ((b.latestAt ?? 0) > (a.latestAt ?? 0) ? b : a));
+  const { values, example: run, latestAt = 0 } = latest;
+  const count = parts.reduce((sum, part) => sum + part.count, 0);
+  const owed = parts.find((part) => part.values['owed'] === true)?.count ?? 0;
   const [kind, workflow = '', error, release] = by.map((field) => values[field]?.toString());
   const terms = [termFor('workflow', workflow), termFor('error', error), termFor('release', release), ...unrepaired];
   // With this bound, a retry takes only the runs that were counted, and a repeat of it takes none.
-  const until = `until=${new Date(latestAt + 1).toISOString()}`;
+  const counted = [...terms, `until=${new Date(latestAt + 1).toISOString()}`];
+  const acts = [...(owed > 0 ? [retryingOf(counted)] : []), ...(count > owed ? [repeatingOf(counted)] : [])];
   const report = reported.find((one) => one.workflow === workflow && one.error === error && one.release === release);
   return {
     sort: kind === undefined ? 'workflow' : 'kind',
@@ -87,11 +95,12 @@ function rowOf(group: SelectionCount['groups'][number], reported: readonly Error
     error,
     release,
     count,
+    owed,
     run,
     latestAt,
     isTrouble: report?.isTrouble ?? count >= manyFailures,
     input: { where: terms.join(' ') },
     // A failed vote, bid or answer has been counted, so it cannot be repeated.
-    acts: isTakingPart({ id: run, workflow }) ? [] : [retryingOf([...terms, until])],
+    acts: isTakingPart({ id: run, workflow }) ? [] : acts,
   };
 }

@@ -266,6 +266,7 @@ export interface RunRow {
   readonly parent?: string | undefined;
   readonly rerunOf?: string | undefined;
   readonly rerunAs?: string | undefined;
+  readonly isOwed?: true;
   readonly waitsFor: readonly {
     readonly id: string;
     readonly kind: string;

@@ -117,5 +117,6 @@ function runRow(run: Status): RunRow {
     const isCut = omittedBytes !== undefined || (words?.length ?? 0) > maxQuestion;
     return { ...wait, question: words && preview(words, isCut ? 200 : maxQuestion), isCut };
   });
-  return { id, workflow, state, node, steps, startedAt, endedAt, reason, parent, rerunOf, rerunAs, waitsFor: waits };
+  const links = { parent, rerunOf, rerunAs, ...(run.isOwed && { isOwed: run.isOwed }) };
+  return { id, workflow, state, node, steps, startedAt, endedAt, reason, ...links, waitsFor: waits };
 }

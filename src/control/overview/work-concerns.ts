@@ -2,8 +2,9 @@
 
 import { agentOfRun, isMessageId } from '../../base/access/owned-ids.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
+import { termFor } from '../../base/terms.ts';
 import { few, plural } from '../text.ts';
-import { act, answerTo, approvalsOf, cancellingOf } from './actions.ts';
+import { act, answerTo, approvalsOf, cancellingOf, retryingOf } from './actions.ts';
 import { nameOfRun } from './names.ts';
 import type { Concern, Overview, QueueRow, RunRow } from './overview.ts';
 import { isTakingPart } from './runs.ts';
@@ -57,19 +58,29 @@ export function* ofFailedRuns(
   for (const [workflow, all] of [...Map.groupBy(failed, (run) => nameOfWorkflow(run.workflow))].slice(0, maxEach)) {
     const latest = all[0] as RunRow;
     const { id, error, endedAt } = latest;
-    // A failed vote, bid or answer has been counted, so it cannot be repeated.
-    const [who, remedy] = isTakingPart(latest) ? [agentOfRun(id), 'delete'] : [id, 'rerun or delete'];
-    const { command } = act('List', 'workflows list', {}, { flags: { state: 'failed', workflow } });
+    const who = isTakingPart(latest) ? agentOfRun(id) : id;
     yield {
       sort: all.length >= manyFailures ? 'broken' : 'doubtful',
       count: all.length,
       what: `${plural(all.length, 'recent run')} of ${workflow} failed`,
       why: error === undefined ? who : `${who}: ${error}`,
-      advice: `Fix the cause, then ${remedy} what failed. To list it: ${command}`,
+      advice: adviceFor(all),
       since: endedAt,
       about: aboutRun(id),
     };
   }
+}
+
+/** `failed` are runs of one workflow. */
+function adviceFor(failed: readonly RunRow[]): string {
+  const latest = failed[0] as RunRow;
+  const workflow = nameOfWorkflow(latest.workflow);
+  if (failed.some(({ isOwed }) => isOwed))
+    return `Fix the cause, then retry the owed messages: ${retryingOf([termFor('workflow', workflow), 'state=failed']).command}`;
+  const { command } = act('List', 'workflows list', {}, { flags: { state: 'failed', workflow } });
+  // A failed vote, bid or answer has been counted, so it cannot be repeated.
+  if (isTakingPart(latest)) return `Fix the cause, then delete what failed. To list it: ${command}`;
+  return `Fix the cause. Any caller that waited got the error, so rerun only what nobody has tried again, and delete the rest. To list it: ${command}`;
 }
 
 function questionsOf({ id, workflow, waitsFor }: RunRow): Concern[] {

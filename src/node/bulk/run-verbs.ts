@@ -91,6 +91,9 @@ const resume: Verb<SelectedRun> = {
   apply: ({ id }, { workflows }) => workflows.get(id).resume(),
 };
 
+const notOwed =
+  'it is not owed: any caller that waited got the error, and may have tried again since; owed=true leaves it out';
+
 const rerun: Verb<SelectedRun> = {
   source,
   options: { again: flag, askAgain: flag, from: v.optional(givenName) },
@@ -100,7 +103,7 @@ const rerun: Verb<SelectedRun> = {
     return askAgain && isDry ? ['Runs that have nothing to ask again are counted here, and would be skipped.'] : [];
   },
   async plan(run, context) {
-    const { state, open, rerunAs } = run;
+    const { state, open, owed, rerunAs } = run;
     if (rerunAs !== undefined) return skipped(refusals['was-rerun']);
     if (open && state !== 'stuck') return skipped(refusals.open);
     if (state === 'done') return skipped('it has succeeded');
@@ -109,7 +112,8 @@ const rerun: Verb<SelectedRun> = {
     const { from } = context.order;
     if (from !== undefined && !(await hasStep(run, from, context))) return skipped(`it has no step named '${from}'`);
     const isRepeat = !context.order.again && (await stemsFromChange(run, context));
-    return isRepeat ? skipped('it is the rerun of an earlier change; for another try, add --again') : done();
+    if (isRepeat) return skipped('it is the rerun of an earlier change; for another try, add --again');
+    return owed || open ? done() : done(notOwed);
   },
   async apply(run, context) {
     const { from, askAgain } = context.order;

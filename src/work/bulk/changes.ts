@@ -53,7 +53,10 @@ export interface BulkDeleteAgentsOptions extends BulkOptions {
 export interface RunChanges {
   /** If the only term is `origin`, this first stops that chain, so that it cannot grow. */
   cancel(options?: BulkOptions): Promise<BulkReport>;
-  /** Reruns those that have failed, were cancelled or are stuck, unless they have a rerun or come from a bulk rerun. */
+  /**
+   * Reruns those that have failed, were cancelled or are stuck, unless they have a rerun or come from a bulk rerun.
+   * Without the term `owed=true`, that includes calls whose callers got the error. A dry run counts those apart.
+   */
   rerun(options?: BulkRerunOptions): Promise<BulkReport>;
   pause(options?: BulkOptions): Promise<BulkReport>;
   /** Resumes those that are paused or stuck. */
