@@ -125,7 +125,7 @@ incident('Which errors are most common, and in which deploy?', async (list, show
   const groups = await list();
   expect(groups).toMatch(/\n2 +503 from the provider for order # +v42 .*\n1 +The card was declined +v42 /);
   expect(await show(firstRunIn(groups))).toMatch(/ask the provider.*503 from the provider for order 0/);
-  expect(await dryRun()).toContain('3 to change');
+  expect(await dryRun()).toMatch(/3 to change.*got the error/);
   expect(await count('kind=payment')).toBe(3);
 });
 
