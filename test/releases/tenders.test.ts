@@ -8,6 +8,7 @@ import { verifyRound } from '../../src/certificates.ts';
 import type { HomeRounds } from '../../src/features/rounds/records/home-rounds.ts';
 import { createMesh } from '../../src/index.ts';
 import { sourcesOf } from './sources.ts';
+import { secret } from './tender-work.ts';
 
 const node = async (...args: string[]): Promise<string> => (await promisify(execFile)(process.execPath, args)).stdout;
 
@@ -20,10 +21,10 @@ test("the files of 0.5.0 verify, and 0.5.0 verifies a guest's files of its round
   await using mesh = await createMesh({ mode: 'cluster', dataDir, coordination: { validators: ['self'] } });
   const files: string[] = [];
   for (const { id, file } of rounds) {
-    expect(JSON.stringify(verifyRound(file, { mesh: meshId }).decisions)).toContain('our floor price');
+    expect(JSON.stringify(verifyRound(file, { mesh: meshId }).decisions)).toContain(secret);
     const exported = (): Promise<string> => (mesh.rounds as HomeRounds).exportFor({ isGuest: true }, id);
     // The group moves to the new format a moment after its start.
-    await expect.poll(exported, { timeout: 60_000 }).not.toContain('floor price');
+    await expect.poll(exported, { timeout: 60_000 }).not.toContain(secret);
     files.push(await exported());
   }
 
