@@ -16,8 +16,10 @@ afterAll(() => sources[Symbol.dispose]());
 const { projectFiles, writeProject } = await import(
   pathToFileURL(join(sources.folder, 'src/cli/init/project.ts')).href
 );
-// python/tests/test_released_template.py runs the one for Python.
-const templates = readdirSync(join(sources.folder, 'templates')).filter((name) => !/^(shared|python)$|\./.test(name));
+// `shared` and `deploy` are no projects. python/tests/test_released_template.py runs the one for Python.
+const templates = readdirSync(join(sources.folder, 'templates')).filter(
+  (name) => !/^(shared|deploy|python)$|\./.test(name),
+);
 
 test.each(half(templates))('%s', async (template) => {
   const cwd = join(sources.folder, `my-${template}`);
