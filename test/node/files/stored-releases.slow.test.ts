@@ -12,15 +12,22 @@ import { readLog } from '../../../src/protocols/pbft/driver/log-frames.ts';
 import { defineLedger, type Filled } from '../../releases/contents.ts';
 import { temporaryFolder, unpackCopy } from '../../releases/folders.ts';
 import { releases } from '../../releases/releases.ts';
-import { stored } from '../../releases/stored.ts';
+import { type Stored, stored } from '../../releases/stored.ts';
 
 const freshReducers = () => createReducers(() => false, []);
 
-test.each(Object.entries(stored))('%s opens whole', async (name, { read }) => {
+async function open(name: string, { read }: Stored): Promise<void> {
   using place = temporaryFolder();
   const { written, now } = unpackCopy(name, place.folder);
   await expect(read({ ...place, now }, written)).resolves.toBeUndefined();
-});
+}
+
+/** A restored node spends most of its time waiting for the former one, so these run side by side. */
+const isRestored = ([name]: [string, Stored]): boolean => /-(archive|backup)$/.test(name);
+const directories = Object.entries(stored);
+
+test.each(directories.filter((one) => !isRestored(one)))('%s opens whole', open);
+test.concurrent.each(directories.filter(isRestored))('%s opens whole', open);
 
 test('every release has stored something', () => {
   expect(new Set(Object.values(stored).map(({ release }) => release))).toEqual(new Set(releases));
