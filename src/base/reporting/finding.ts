@@ -22,8 +22,7 @@ export interface Finding {
    *
    * `votes` says that the validator here has lost votes and waits for a new seat, or has writes that the others have lost.
    *
-   * `margin` says that one more failure would stop a group of validators that once survived one. `changes` names the
-   * nodes that must be upgraded before the validators change for the 1,025th time. The node stays ready.
+   * `margin` says that one more failure would stop a group of validators that once survived one. The node stays ready.
    *
    * `chains`, on validators, names a chain of calls that has been getting deeper for minutes. The node stays ready.
    *

@@ -7,7 +7,7 @@ import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { ofAnchor } from './anchor.ts';
 import { ofEquivocation } from './equivocation.ts';
 import { ofLostVotes } from './lost-votes.ts';
-import { ofChanges, ofMargin } from './margin.ts';
+import { ofMargin } from './margin.ts';
 import { exceeds, type Measure } from './measure.ts';
 import { ofOnlyCopy } from './only-copy.ts';
 import { ofStorage } from './storage.ts';
@@ -32,7 +32,6 @@ export function* ofGroup(group: OrderingStatus, now: number, nameOf: NameOf): Ge
 /** Checks what one group of validators keeps. */
 export function* ofState(group: OrderingStatus, now: number, nameOf: NameOf): Generator<Finding> {
   yield* ofStorage(group, now, nameOf);
-  yield* ofChanges(group, nameOf);
   const misfit = ofAnchor(group, nameOf);
   if (misfit !== undefined && misfit.unready !== true) yield misfit;
   yield* ofClock(group, now);

@@ -1,11 +1,8 @@
 /** What health says about a group that still decides, but has nothing in reserve. Pure. */
 import { type Finding, needed, warn } from '../../base/reporting/finding.ts';
-import { manyEpochs, maxEpochs } from '../../protocols/pbft/messages.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 
 type Seats = Pick<OrderingStatus, 'validators' | 'present' | 'quorum' | 'unheard' | 'hasShrunk'>;
-
-const maxNamed = 8;
 
 /** Warns if one more failure would stop a group that once survived one. */
 export function* ofMargin(seats: Seats, nameOf: (node: string) => string): Generator<Finding> {
@@ -23,20 +20,4 @@ export function* ofMargin(seats: Seats, nameOf: (node: string) => string): Gener
     const advice = 'Run three machines again, so that there can be three validators.';
     yield warn('margin', `${risk}: the validators have shrunk to ${names(validators)}`, advice);
   }
-}
-
-/** Names the nodes whose release can follow only so many changes of validators. */
-export function* ofChanges(
-  { epoch, notUpgraded = [], cappedMembers = [] }: Pick<OrderingStatus, 'epoch' | 'notUpgraded' | 'cappedMembers'>,
-  nameOf: (node: string) => string,
-): Generator<Finding> {
-  const names = [...new Set([...notUpgraded, ...cappedMembers])].map(nameOf).sort();
-  if (epoch < manyEpochs || names.length === 0) return;
-  const more = names.length > maxNamed ? ` and ${names.length - maxNamed} more` : '';
-  const found = `the validators have changed ${epoch} times, and these nodes can follow only ${maxEpochs} changes: ${names.slice(0, maxNamed).join(', ')}${more}`;
-  yield warn(
-    'changes',
-    found,
-    'Upgrade them. Keep the data directories of validators, because a new disk takes a change.',
-  );
 }

@@ -11,7 +11,6 @@ import { validatorsBehind } from '../../migrate/format-machine.ts';
 import { loadMachine } from '../../migrate/load.ts';
 import { wouldDiverge } from '../../migrate/machine.ts';
 import { lacksRollCall } from '../../migrate/roll-call.ts';
-import { cappedMembersOf, SuccessionsForOldMembers } from '../../migrate/whole-successions.ts';
 import { reportLocations } from '../../protocols/coordination/primitives/barrier/location-reporter.ts';
 import { NetworkZoneLink } from '../../protocols/coordination/primitives/barrier/network-zone-link.ts';
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
@@ -278,7 +277,6 @@ export class FollowedGroup<Custom> {
       makeArchive: makeArchive && ((source) => makeArchive(source, this.tenure)),
       memory: files.memory,
       anchorMemory: files.anchorMemory,
-      wholeSuccessions: new SuccessionsForOldMembers(this.#parts.membership, clock),
       validatedBefore: async (definition) => (await files.beganAt(definition)) !== undefined,
       entries,
       validatorSince: async (definition) => (await files.beganAt(definition)) ?? this.#startedAt,
@@ -332,7 +330,6 @@ export class FollowedGroup<Custom> {
         ...this.#archiveWatch.status(),
         ...this.#equivocators.status(),
         ...this.#reconfiguration.status(),
-        ...cappedMembersOf(membership, ordering.group?.epoch),
       }),
     });
   }

@@ -201,8 +201,6 @@ const slot: Field<number> = {
 };
 /** The most changes of validators in one message, and so in the life of a group that records no proofs. */
 export const maxEpochs = 1_024;
-/** From this epoch on, health names the nodes that are still bound to `maxEpochs`. */
-export const manyEpochs = 0.75 * maxEpochs;
 
 /** A read with a number from here on may be stale. Its answers never make a quorum. */
 export const firstLocalRead = 2 ** 52;

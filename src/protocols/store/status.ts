@@ -70,7 +70,7 @@ export interface OrderingStatus {
   readonly storage?: StorageUsage | undefined;
   /** The validators whose upgrade the group waits for, before it moves to the newest format. */
   readonly notUpgraded?: readonly NodeId[] | undefined;
-  /** The members that must be upgraded to follow more than 1,024 changes of validators. Set from change 768 on. */
+  /** @deprecated Never set, because every member can follow any number of changes of validators. */
   readonly cappedMembers?: readonly NodeId[] | undefined;
   /** Set while the validator here copies the state from the others. `bytes` is how much it has copied. */
   readonly copying?: { readonly bytes: number } | undefined;

@@ -49,7 +49,7 @@ export interface FinderParts {
   readonly entries: AnnouncementsParts['entries'];
   readonly network: Pick<Network, 'peers' | 'on'>;
   /** Returns the encoded proofs to send to a peer that asks for the group. */
-  readonly succession: (peer: NodeId) => Uint8Array | undefined;
+  readonly succession: () => Uint8Array | undefined;
   readonly ownAnchor: NonNullable<AnnouncementsParts['ownAnchor']>;
   /** Called when a peer has named this node's group, or an announcement has changed. */
   readonly onHeard: () => void;
@@ -209,11 +209,11 @@ export class GroupFinder {
 
   onWhich(peer: NodeId): void {
     if (this.#definition === undefined && this.#unanswered.size < maxAnswers) this.#unanswered.add(peer);
-    this.tell(peer, this.#parts.succession(peer));
+    this.#tell(peer, this.#parts.succession());
   }
 
   /** Sends the group to a peer. A succession that does not fit into the frame follows as a message of its own. */
-  tell(peer: NodeId, succession: Uint8Array | undefined): void {
+  #tell(peer: NodeId, succession: Uint8Array | undefined): void {
     const { traffic } = this.#parts.tools;
     const isLong = succession !== undefined && succession.length > maxGroupFrameBytes - 2 * maxDefinitionBytes;
     const catchUp = isLong ? undefined : succession;

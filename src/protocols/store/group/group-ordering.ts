@@ -452,7 +452,7 @@ export class GroupOrdering implements Ordering {
       ...this.#parts,
       ...options,
       tools: this.#tools,
-      succession: (peer) => this.#client && this.anchoring.successionFor(peer, this.#client),
+      succession: () => this.#client && this.anchoring.successionOf(this.#client),
       ownAnchor: () => this.anchoring.claimOf(this.validator),
       onHeard: () => this.anchoring.look(),
       isValidator: (peer) => this.#isValidator(peer),
@@ -478,13 +478,12 @@ export class GroupOrdering implements Ordering {
   }
 
   #makeAnchoring(): Anchoring {
-    const { options, anchorMemory: memory, wholeSuccessions, isOutsider } = this.#parts;
+    const { options, anchorMemory: memory, isOutsider } = this.#parts;
     return new Anchoring({
       tools: this.#tools,
       finder: this.#finder,
       options,
       memory,
-      wholeSuccessions,
       open: (definition, start) => this.#open(definition, start),
       onDisputed: (definition) => {
         // An outsider follows whichever validators prevail, so it starts again from the founders.

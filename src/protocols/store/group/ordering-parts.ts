@@ -5,7 +5,6 @@ import type { SplitBrain } from './announcements.ts';
 import type { GroupDefinition } from './definition.ts';
 import type { FinderParts } from './finder.ts';
 import type { FoundingRole } from './founding-driver.ts';
-import type { GroupClient } from './group-client.ts';
 import type { GroupNetwork } from './group-networks.ts';
 import type { SwitchReason } from './switching.ts';
 import type { GroupTools } from './traffic.ts';
@@ -20,13 +19,6 @@ export interface GroupOptions extends Pick<FinderParts, 'founders' | 'pinned'>, 
   readonly trustsMembers?: boolean;
 }
 
-/** Serves the members that can use a succession only whole (`migrate/whole-successions.ts`). */
-export interface WholeSuccessions {
-  isNeededInCertificate(asker: NodeId, epoch: number): boolean;
-  /** Resolves with the encoded `catchUp` from the founders, if the peer is such a member. */
-  catchUpFor(peer: NodeId, client: GroupClient): Promise<Uint8Array | undefined>;
-}
-
 export interface GroupOrderingParts
   extends Pick<FinderParts, 'meshName' | 'memory' | 'entries'>,
     Pick<LifecycleParts, 'makeMachine' | 'loadMachine' | 'openLog' | 'stores' | 'validatorSince'>,
@@ -34,7 +26,6 @@ export interface GroupOrderingParts
     Pick<GroupTools, 'identity' | 'clock' | 'rng' | 'nameOf' | 'wouldDiverge' | 'makeArchive'> {
   readonly network: GroupNetwork;
   readonly anchorMemory?: FinderParts['memory'] | undefined;
-  readonly wholeSuccessions?: WholeSuccessions;
   /** Called when those for whom `lookUp` has returned undefined should ask again. */
   readonly onLookedUp?: () => void;
   /** The name of the group's home, for errors. */
@@ -77,9 +68,7 @@ export function groupTools(
     verifier.remember({ signer: identity.id, bytes, signature });
     return signature;
   };
-  const needsSuccession = (asker: NodeId, epoch: number): boolean =>
-    parts.wholeSuccessions?.isNeededInCertificate(asker, epoch) === true;
-  return { ...own, needsSuccession, identity, clock, rng, verifier, nameOf, sign, wouldDiverge, onError, makeArchive };
+  return { ...own, identity, clock, rng, verifier, nameOf, sign, wouldDiverge, onError, makeArchive };
 }
 
 /** No file is opened before `logsClosed` has resolved. */

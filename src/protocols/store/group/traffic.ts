@@ -83,8 +83,6 @@ export interface GroupTools extends Runtime {
   readonly ownFailure: () => QuorateError | undefined;
   /** Returns true for a validator that may compute other results than this machine. It is given nothing to execute. */
   readonly wouldDiverge?: ((validator: NodeId, machine: CoordinationMachine) => boolean) | undefined;
-  /** Returns true if a certificate for this node must come with its succession, however long that is. */
-  readonly needsSuccession: (asker: NodeId, epoch: number) => boolean;
   readonly makeArchive?: MakeArchive | undefined;
   readonly replicateValues: GroupValues['replicatorFor'];
 }

@@ -398,7 +398,7 @@ export class Validator {
     const { group } = this;
     const { machine } = this.#parts;
     const statement = votes(this.replica.state) ? this.#read(() => machine.settled(query)) : undefined;
-    const isWhole = group.epoch <= fewChanges || !this.recordsProofs || tools.needsSuccession(from, group.epoch);
+    const isWhole = group.epoch <= fewChanges || !this.recordsProofs;
     const succession = isWhole ? encodeSuccession(this.proofsAfter(0, group.epoch)) : [];
     // Sign only once everything that this replica has executed is on disk.
     this.replica.whenDurable(() => {

@@ -4,7 +4,6 @@ import { anchorOf } from '../../../pbft/succession.ts';
 import { type GroupDefinition, idOf } from '../definition.ts';
 import type { FinderParts, GroupFinder, GroupMemory } from '../finder.ts';
 import type { GroupClient } from '../group-client.ts';
-import type { WholeSuccessions } from '../ordering-parts.ts';
 import type { GroupTools } from '../traffic.ts';
 import type { Validator } from '../validator.ts';
 import { AnchorKeeper } from './anchor-keeper.ts';
@@ -16,7 +15,6 @@ export interface AnchoringParts {
   readonly tools: GroupTools;
   readonly finder: GroupFinder;
   readonly memory: GroupMemory | undefined;
-  readonly wholeSuccessions: WholeSuccessions | undefined;
   /** The ids of the group and of the anchor that the options name. */
   readonly options: { readonly pinned: string | undefined; readonly anchor?: string | undefined };
   /** Makes the node's client, which knows only the founders. */
@@ -70,19 +68,10 @@ export class Anchoring {
   }
 
   /** Returns the proofs for a peer that asks for the group. Of a long succession, that is only the last. */
-  successionFor(peer: NodeId, client: GroupClient): Uint8Array | undefined {
-    const { wholeSuccessions, finder, tools } = this.#parts;
+  successionOf(client: GroupClient): Uint8Array | undefined {
     const { epoch } = client.driver.group;
     const whole = epoch <= fewChanges || this.keeper?.isAnchored !== true ? client.catchUp(0) : undefined;
-    if (whole !== undefined || epoch === 0) return whole;
-    const { definition } = finder;
-    wholeSuccessions
-      ?.catchUpFor(peer, client)
-      .then((catchUp) => {
-        if (catchUp !== undefined && finder.definition === definition) finder.tell(peer, catchUp);
-      })
-      .catch((error: unknown) => tools.onError(error, 'sending the changes of validators'));
-    return client.catchUp(epoch - 1);
+    return whole !== undefined || epoch === 0 ? whole : client.catchUp(epoch - 1);
   }
 
   /** Resolves when the latest anchor is on disk. */
