@@ -68,8 +68,6 @@ export interface Parts {
   readonly warn: (text: string) => void;
   /** A node that holds only its zone refuses all operations on agents, and knows no `hosts`. */
   readonly agents: MeshAgents | ReturnType<typeof noAgents>;
-  /** Returns whether every member can read a state that is stored as patches. */
-  readonly allReadPatches: () => boolean;
   readonly hosts: KindHosts | undefined;
   readonly definitions: Definitions;
   readonly outbox: MeshOutbox;

@@ -51,9 +51,7 @@ const guards = guardsOf<StatesCommand | IndexCommand>({
 });
 
 type Needed = Needs<'platform' | 'hlc' | 'registry' | 'entries' | 'settled' | 'policies' | 'updateLog' | 'messaging'> &
-  Needs<
-    'coordination' | 'homes' | 'infrastructure' | 'streams' | 'deadlocks' | 'workflows' | 'warn' | 'allReadPatches'
-  > &
+  Needs<'coordination' | 'homes' | 'infrastructure' | 'streams' | 'deadlocks' | 'workflows' | 'warn'> &
   Needs<'operationsLog'>;
 
 export const agentsService = defineService({
@@ -111,7 +109,7 @@ function agentsOver(
     resumption: platform.resumption ?? noResumption,
     ...platform.states,
     client: coordination.store.client,
-    records: new HomeRecords(homes, parts.allReadPatches),
+    records: new HomeRecords(homes),
     fillNotes,
     suspects: coordination.store.suspects,
     status: () => coordination.coordination.status(),

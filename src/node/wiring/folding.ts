@@ -1,7 +1,6 @@
 /** The service that folds the patched states of agents, in each group that this node validates. */
 
 import { StateFolder } from '../../agents/shared/states/folder.ts';
-import { watchPatchReaders } from '../../migrate/patch-readers.ts';
 import { type Home, servedBy } from '../../work/homes/homes.ts';
 import { defineService } from '../service.ts';
 import type { Needs } from '../service-parts.ts';
@@ -9,21 +8,14 @@ import type { Needs } from '../service-parts.ts';
 export const foldingService = defineService({
   name: 'folding of states',
   logsAs: 'agents',
-  start({ lifecycle }, { platform, homes }: Needs<'platform' | 'homes'>) {
+  start({ lifecycle }, { homes }: Needs<'homes'>) {
     const folders = new Map<Home, StateFolder>();
     let hasStopped = false;
-    const allReadPatches = watchPatchReaders(platform.membership, () => {
-      for (const folder of folders.values()) folder.foldAll();
-    });
     const update = (home: Home): void => {
       if (hasStopped || !home.coordination.status().validators.includes(home.store.self)) {
         folders.get(home)?.stop();
         folders.delete(home);
-      } else if (!folders.has(home)) {
-        const folder = new StateFolder(home.store);
-        folders.set(home, folder);
-        if (!allReadPatches()) folder.foldAll();
-      }
+      } else if (!folders.has(home)) folders.set(home, new StateFolder(home.store));
     };
     lifecycle.add('folding of states', () => {
       hasStopped = true;
@@ -33,7 +25,7 @@ export const foldingService = defineService({
       home.onRoleChange?.(() => update(home));
       update(home);
     }
-    return { allReadPatches, folders };
+    return { folders };
   },
   findings: ({ folders }) =>
     folders

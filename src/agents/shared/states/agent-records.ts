@@ -115,15 +115,13 @@ export type HoldResult =
 
 export class AgentRecords {
   readonly #store: Store;
-  readonly #allReadPatches: () => boolean;
   #holder: RecordHolder | undefined;
   #turns = 0;
   #attempts = 0;
   #hasStopped = false;
 
-  constructor(store: Store, allReadPatches: () => boolean = () => true) {
+  constructor(store: Store) {
     this.#store = store;
-    this.#allReadPatches = allReadPatches;
   }
 
   /**
@@ -181,7 +179,7 @@ export class AgentRecords {
       const { attempt, isDoubtful } = record;
       record.isDoubtful = true;
       // A spec names a state by the hash of its bytes, so a supervised run waits for the fold.
-      const readsPatches = !record.isSupervised && this.#store.client.isKnownToSupport('statePatches');
+      const readsPatches = !record.isSupervised;
       const command = {
         kind: 'states.take',
         turn: holder.turn,
@@ -344,7 +342,7 @@ export class AgentRecords {
   #open(): RecordHolder {
     if (this.#hasStopped) throw stopped();
     if (this.#holder?.isOver !== false)
-      this.#holder = new RecordHolder(this.#store, [this.#store.epoch, ++this.#turns], this.#allReadPatches);
+      this.#holder = new RecordHolder(this.#store, [this.#store.epoch, ++this.#turns], () => true);
     return this.#holder;
   }
 

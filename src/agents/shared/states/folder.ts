@@ -9,7 +9,7 @@ import { type Finding, warn } from '../../../base/reporting/finding.ts';
 import { printable } from '../../../base/reporting/printable.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { isExpected, isReleased, type Store, unwrap } from '../../../protocols/store/store.ts';
-import { chainsSchema, foldRequestSchema } from './commands.ts';
+import { foldRequestSchema } from './commands.ts';
 import { askAgainMs, foldTopic } from './patch-rows.ts';
 import { loadState } from './reading.ts';
 import { encodeState } from './state-store.ts';
@@ -50,11 +50,6 @@ export class StateFolder {
     });
   }
 
-  /** Folds all states now, without waiting to be asked. */
-  foldAll(): void {
-    this.#addAll().catch(this.#reporter('listing the patched states of agents'));
-  }
-
   findings(): Finding[] {
     const failing = this.#stillFailing();
     if (failing === undefined || failing.lastAt - failing.since < reportedAfterMs) return [];
@@ -66,14 +61,6 @@ export class StateFolder {
     this.#unsubscribe();
     this.#waiting.clear();
     this.#stopping.abort();
-  }
-
-  async #addAll(): Promise<void> {
-    const { client } = this.#store;
-    const { signal } = this.#stopping;
-    if (!(await client.supports('statePatches', { signal }))) return;
-    const pages = client.pages({ kind: 'states.chains' }, chainsSchema, (page) => page.at(-1)?.[0], { signal });
-    for await (const page of pages) for (const [id, savedAt] of page) this.#add(id, savedAt);
   }
 
   #add(id: AgentId, savedAt: number): void {

@@ -23,8 +23,8 @@ export class HomeRecords {
   readonly #homes: Homes;
   readonly #records: PerHome<AgentRecords>;
 
-  constructor(homes: Homes, allReadPatches: () => boolean) {
-    this.#records = new PerHome(({ store }) => new AgentRecords(store, allReadPatches));
+  constructor(homes: Homes) {
+    this.#records = new PerHome(({ store }) => new AgentRecords(store));
     this.#homes = homes;
     this.hold = (...wanted) => this.at(homes.root).hold(...wanted);
   }

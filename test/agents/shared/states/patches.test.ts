@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { HostsReducer } from '../../../../src/agents/shared/guard/reducer.ts';
 import { AgentRecords, type TakeOptions } from '../../../../src/agents/shared/states/agent-records.ts';
+import { chainsSchema } from '../../../../src/agents/shared/states/commands.ts';
 import { StateFolder } from '../../../../src/agents/shared/states/folder.ts';
 import { askAgainMs, foldAfterMs } from '../../../../src/agents/shared/states/patch-rows.ts';
 import { growthBetween, maxPatchedBytes } from '../../../../src/agents/shared/states/patching.ts';
@@ -16,7 +17,7 @@ import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import type { MachineStorage } from '../../../../src/protocols/store/machine/machine.ts';
 import { Tables } from '../../../../src/protocols/store/machine/tables.ts';
-import { type Sent, unwrap } from '../../../../src/protocols/store/store.ts';
+import { parseReply, type Sent, unwrap } from '../../../../src/protocols/store/store.ts';
 import { SharedOrder, settle } from '../../../protocols/store/local-store.ts';
 import { runs } from '../../../simulation/seeds.ts';
 import { watchSaves } from './watch-saves.ts';
@@ -53,9 +54,10 @@ function scene(storage?: MachineStorage) {
   };
   const ask = async <T>(query: Sent) => unwrap(await validator.client.query(query)) as T;
   const stored = async () => run((await records.peek(id, 'book', {})).load());
-  const lastPatch = async () => (await ask<[string, number][]>({ kind: 'states.chains' }))[0]?.[1];
+  const lastPatch = async () => parseReply(chainsSchema, await ask({ kind: 'states.chains' }))[0]?.[1];
+  const demandFold = () => run(host.client.submit({ kind: 'states.demand', id }));
   const used = async () => (await ask<{ bytes: number }>({ kind: 'storage.usage' })).bytes;
-  return { shared, validator, host, folder, records, take, pass, run, ask, stored, lastPatch, used };
+  return { shared, validator, host, folder, records, take, pass, run, ask, stored, lastPatch, demandFold, used };
 }
 
 /** The stored state is `book(1)`, as a base and one patch. */
@@ -256,10 +258,10 @@ it('a fold has the bytes that the host would have stored, also of classes that o
       return this.cents / 100;
     }
   }
-  const { record, folder, pass, ask, saves } = await patchedScene();
+  const { record, demandFold, pass, ask, saves } = await patchedScene();
   const more = { error: new DeclinedError('no'), price: new Price(), at: new Date(1), map: new Map([[1n, -0]]) };
   await record.save({ ...book(2), ...more } as never);
-  folder.foldAll();
+  await demandFold();
   await pass(0);
   const [folded] = await ask<{ state: Uint8Array }[]>({ kind: 'states.get', id });
   expect([folded?.state, saves.count('fold')]).toEqual([encodeLarge('', record.snapshot), 1]);
@@ -275,7 +277,7 @@ it('has the last saved state, whatever is lost, repeated, replaced or folded, an
   });
   const steps = fc.array(step, { minLength: 5, maxLength: 20 });
   const property = fc.asyncProperty(fc.constantFrom(3_000, 30_000, 60_000), steps, async (length, all) => {
-    const { shared, validator, host, folder, records, take, pass, run, stored, used } = scene();
+    const { shared, validator, host, demandFold, records, take, pass, run, stored, used } = scene();
     const state = { ...book(0, length), notes: [] as string[] };
     const remove = async () => {
       await records.delete(id);
@@ -293,7 +295,7 @@ it('has the last saved state, whatever is lost, repeated, replaced or folded, an
       });
       await run(Promise.all(saving));
       if (next === 'late fold') shared.fail(validator.self, 'later');
-      if (next.endsWith('fold')) folder.foldAll();
+      if (next.endsWith('fold')) await demandFold();
       if (next === 'late commands') shared.runLate();
       await pass(0);
       expect([await stored(), (await records.get(id))?.bytes]).toEqual([state, sizeOf(state)]);
