@@ -40,6 +40,9 @@ export async function convertFiles(
   if (definition === undefined) {
     throw new Error("its file 'validators' is missing or damaged. Copy that file from another node of the mesh");
   }
+  // An operator who has gone back to the old log has given up the votes that these files record.
+  for (const name of await readdir(dataDir))
+    if (/^(starts|votes)-[\da-f]{16}$/.test(name)) await rm(join(dataDir, name));
   await convertLog(join(dataDir, 'validator'), definition, freshReducers);
 }
 

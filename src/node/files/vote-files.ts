@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isSystemError } from '../../base/catching.ts';
 import { type GroupDefinition, idOf } from '../../protocols/store/group/definition.ts';
-import type { VoteFiles } from '../../protocols/store/group/votes/vote-memory.ts';
+import type { StoredVotes, VoteFiles } from '../../protocols/store/group/votes/vote-memory.ts';
 import { checksummed, hasChecksum, verified } from '../../storage/checksum.ts';
 import { type OpenFile, openFile } from '../../storage/file-system.ts';
 import { createWhole, ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
@@ -18,12 +18,21 @@ async function read(file: string): Promise<Uint8Array | undefined> {
   return text === undefined ? undefined : Buffer.from(text, 'hex');
 }
 
+function filesOf(directory: string, definition: GroupDefinition): readonly [starts: string, votes: string] {
+  const group = idOf(definition).slice(0, 16);
+  return [join(directory, `starts-${group}`), join(directory, `votes-${group}`)];
+}
+
+export async function readVoteFiles(directory: string, definition: GroupDefinition): Promise<StoredVotes> {
+  const [starts, votes] = filesOf(directory, definition);
+  return { starts: await read(starts), votes: await read(votes) };
+}
+
 /** The caller must hold the lock of the directory. Throws `DATA_DIR_UNUSABLE`. */
 export async function openVoteFiles(directory: string, definition: GroupDefinition): Promise<VoteFiles> {
-  const group = idOf(definition).slice(0, 16);
-  const [startsFile, votesFile] = [join(directory, `starts-${group}`), join(directory, `votes-${group}`)];
+  const [startsFile, votesFile] = filesOf(directory, definition);
   try {
-    const [starts, votes] = [await read(startsFile), await read(votesFile)];
+    const stored = await readVoteFiles(directory, definition);
     let handle = await ifThere(openFile(votesFile, 'r+'));
     if (handle === undefined) await createWhole(votesFile, checksummed(''));
     handle ??= await openFile(votesFile, 'r+');
@@ -31,8 +40,7 @@ export async function openVoteFiles(directory: string, definition: GroupDefiniti
     const reported = (work: Promise<void>): Promise<void> =>
       work.catch((error: unknown) => Promise.reject(unusable(directory, error)));
     return {
-      starts,
-      votes,
+      ...stored,
       saveStarts: (content) => reported(replaceWhole(startsFile, checksummed(textOf(content)))),
       writeVotes: (content) => inPlace.write(textOf(content)),
       syncVotes: () => reported(inPlace.sync()),

@@ -41,7 +41,6 @@ import { quorumOf, weakQuorumOf } from './group.ts';
 import {
   bodyBytes,
   emptyStatus,
-  firstLocalRead,
   isUnsigned,
   type Operation,
   type ReadReply,
@@ -460,7 +459,7 @@ function startRead(turn: ClientTurn, input: Extract<ClientInput, { type: 'read' 
     complete(turn, id, { kind: 'overloaded' });
     return;
   }
-  const number = state.nextRead++ + (input.ordered === undefined ? firstLocalRead : 0);
+  const number = state.nextRead++;
   const deadline = now + (input.timeoutMs ?? state.options.deadlineMs);
   const read: OutstandingRead = { number, id, query, ordered, replies: new Map(), since: now, deadline, dueAt: now };
   state.reads.set(number, read);

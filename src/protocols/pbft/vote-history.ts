@@ -67,7 +67,7 @@ const start = record({
 export type Start = ValueOf<typeof start>;
 
 /** A peer that has missed more starts of a validator cannot check that one's history. */
-export const maxStarts = 32;
+const maxStarts = 32;
 
 export const history = record({
   node: nodeId,

@@ -74,6 +74,7 @@ async function play(d: Deployment, change: Partial<Plot>): Promise<void> {
   const path = harms[harm]({ disk: bad.machine.disk, earlier, dataDir, rng });
   bad.machine.disk.settle();
   d.does(`on ${bad.name}, ${harm}: ${path}`);
+  record.count('bad disks');
   record.count(harm);
   bad.isDamaged = true;
   bad.identities.clear(); // It may have lost its key.

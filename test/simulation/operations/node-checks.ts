@@ -57,7 +57,15 @@ export function checkStart(record: Record, { name, host }: Subject, mesh: Mesh):
   });
 }
 
-export function checkHealth(record: Record, { name, host }: Subject, mesh: Mesh, { ready }: NodeHealth): void {
+export function checkHealth(
+  record: Record,
+  { name, host }: Subject,
+  mesh: Mesh,
+  { ready, findings }: NodeHealth,
+): void {
+  const lost = findings.find(({ check }) => check.endsWith('votes'));
+  if (lost !== undefined && record.counts['bad disks'] === undefined)
+    record.violated('health', `no disk has lost anything, and ${name} says that ${lost.found}`);
   // A linked site has no root, whose validators these are.
   if (ready && host.invitation === undefined && mesh.coordination.status().validators.length === 0) {
     record.violated('health', `${name} knows no validators, and says that it is ready`);

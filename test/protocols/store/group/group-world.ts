@@ -18,6 +18,7 @@ import type {
   GroupOrderingParts,
 } from '../../../../src/protocols/store/group/ordering-parts.ts';
 import type { StoreFiles } from '../../../../src/protocols/store/group/state/stores.ts';
+import type { VoteFiles } from '../../../../src/protocols/store/group/votes/vote-memory.ts';
 import { CoordinationMachine, type Reducers } from '../../../../src/protocols/store/machine/machine.ts';
 import { MemoryFiles, MemoryStores } from '../../../../src/testing/memory-files.ts';
 
@@ -37,9 +38,20 @@ export interface GroupNode {
     definition: Uint8Array | undefined;
     validated: string | undefined;
     anchor?: Uint8Array | undefined;
+    starts?: Uint8Array;
+    votes?: Uint8Array;
     slowly?: Promise<void>;
   };
 }
+
+export const votesOn = (memory: GroupNode['memory']): VoteFiles => ({
+  starts: memory.starts,
+  votes: memory.votes,
+  saveStarts: async (starts) => void Object.assign(memory, { starts }),
+  writeVotes: (votes) => void Object.assign(memory, { votes }),
+  syncVotes: async () => undefined,
+  close: async () => undefined,
+});
 
 export const clientOf = ({ ordering, network }: GroupNode): CommandClient =>
   new CommandClient({ ordering, clock: network.clock, rng: seededRng(1), timeoutMs: 10_000 });
@@ -143,6 +155,7 @@ export class GroupWorld {
         memory.validated = id.toString();
         return openLog(disk, 'memory', id, { reserveBytes: 4_096 });
       },
+      openVotes: async () => votesOn(memory),
       entries: this.#entriesOf(identity.id),
       validatorSince: async () => this.nodes.length,
       validatedBefore: async ({ id }) => memory.validated === id.toString(),

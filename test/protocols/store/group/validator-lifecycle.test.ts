@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
+import { seededRng } from '../../../../src/base/runtime/clock.ts';
 import { createMemoryLog } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
 import { defineGroup } from '../../../../src/protocols/store/group/definition.ts';
 import type { GroupTools } from '../../../../src/protocols/store/group/traffic.ts';
@@ -17,6 +18,7 @@ test('a validator that cannot read when it began reports that, and still announc
     identity,
     sign: identity.sign,
     clock: new ManualClock(),
+    rng: seededRng(1),
     traffic: {},
     replicateValues: () => ({ onReplaced: () => undefined, stop: () => undefined }),
     onError: errors.push.bind(errors),

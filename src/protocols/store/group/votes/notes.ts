@@ -1,8 +1,8 @@
 /** The message of a roll call. It travels as a `statePart` of sequence 0, which a validator of 0.5.0 ignores. */
-import { blob, bool, list, Reader, record, uint, type ValueOf } from '../../../../base/encoding/byte-fields.ts';
+import { blob, bool, list, record, uint, type ValueOf } from '../../../../base/encoding/byte-fields.ts';
 import { decoded, encoded, encodeMessage, isEncoded, openPacket, type Packet } from '../../../pbft/encoding.ts';
 import { defaultParameters } from '../../../pbft/group.ts';
-import { firstLocalRead, messageNumbers } from '../../../pbft/messages.ts';
+import { messageNumbers } from '../../../pbft/messages.ts';
 import { clockSeq } from '../../../pbft/timekeeping.ts';
 import { history } from '../../../pbft/vote-history.ts';
 import { maxHistories } from './vote-memory.ts';
@@ -43,15 +43,4 @@ export function decodeNote(packet: Packet): Note | undefined {
     : undefined;
 }
 
-/**
- * Returns true for a message that neither changes the log of a replica in `epoch` nor makes it count in a quorum: a
- * clock, a read that may be stale, and what a peer that lags behind asks for.
- */
-export function isHarmless(packet: Packet, epoch: number): boolean {
-  if (!isEncoded(packet)) return packet.type === 'read' && packet.number >= firstLocalRead;
-  const reader = new Reader(packet);
-  const [type, first] = [reader.uint(), reader.uint()];
-  if (type === messageNumbers.read) return first >= firstLocalRead;
-  if (type === messageNumbers.status) return first < epoch;
-  return type === messageNumbers.fetchBatch || type === messageNumbers.fetchState || isOfSeqZero(packet);
-}
+export const isClock = (packet: Packet): boolean => isOfSeqZero(packet) && !isNote(packet);

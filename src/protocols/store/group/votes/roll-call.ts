@@ -15,13 +15,13 @@ import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { sameBytes } from '../../../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { Alarm } from '../../../../base/runtime/alarm.ts';
-import { encodeMessage, numberOf, type Packet, sizeOf } from '../../../pbft/encoding.ts';
+import { encodeMessage, numberOf, openPacket, type Packet, sizeOf } from '../../../pbft/encoding.ts';
 import { type Group, isValidator, quorumOf, weakQuorumOf } from '../../../pbft/group.ts';
 import { emptyStatus, messageNumbers } from '../../../pbft/messages.ts';
 import type { ReplicaState } from '../../../pbft/state.ts';
 import { compare, type History, isBeyond, isSuperseded, lastIdOf, type Position } from '../../../pbft/vote-history.ts';
 import type { GroupTools } from '../traffic.ts';
-import { decodeNote, encodeNote, isHarmless, type Note } from './notes.ts';
+import { decodeNote, encodeNote, isClock, type Note } from './notes.ts';
 import type { VoteMemory } from './vote-memory.ts';
 
 /** How a roll call can end the start that it belongs to. */
@@ -86,6 +86,7 @@ export class RollCall {
   #waitingBytes = 0;
   #call = 0;
   #isOpen = false;
+  #hasOpened = false;
   #graceUntil = never;
   #inTouchUntil = never;
   #isStopped = false;
@@ -112,7 +113,7 @@ export class RollCall {
   /** Returns true if the replica may have this message now. If not, pass it to `hold`. */
   admits(from: NodeId, packet: Packet): boolean {
     if (this.#isPeer(from)) this.#onHeard(from);
-    return this.#isOpen || isHarmless(packet, this.#parts.replica()?.group.epoch ?? 0);
+    return this.#isOpen || this.#isHarmless(from, packet);
   }
 
   hold(packet: Packet, deliver: () => void): void {
@@ -129,12 +130,11 @@ export class RollCall {
   send(to: NodeId, packet: Packet): void {
     const number = numberOf(packet);
     const tellsVotes = number === messageNumbers.commit || number === messageNumbers.status;
-    if (!tellsVotes || !this.#isPeer(to) || this.#peer(to).knowsStart || this.#parts.isUnaware(to)) {
-      this.#parts.tools.traffic.send(to, packet);
-      return;
-    }
-    this.#peer(to).withheld.set(number, packet);
-    this.#callIfDue(to);
+    const isUntold = tellsVotes && this.#isPeer(to) && !this.#peer(to).knowsStart;
+    // A peer that seems unaware is called too, because it may just have been upgraded.
+    if (isUntold) this.#callIfDue(to);
+    if (isUntold && !this.#parts.isUnaware(to)) this.#peer(to).withheld.set(number, packet);
+    else this.#parts.tools.traffic.send(to, packet);
   }
 
   /** Notes a vote that is in the log of a validator of this replica's epoch. */
@@ -151,7 +151,8 @@ export class RollCall {
     }
     if (!sameBytes(note.group, this.#parts.groupId)) return;
     if (!this.#isPeer(from)) {
-      // A former validator returns, or this node lags behind. Only validators are believed.
+      // Only validators are believed. If this one gets a seat, its votes must not count for the start that is known.
+      this.#peers.delete(from);
       if (note.call !== 0) this.#tell(from, note.call);
       return;
     }
@@ -172,6 +173,18 @@ export class RollCall {
       peer.withheld.clear();
     }
     this.#judge();
+  }
+
+  /** Returns true for a message that neither changes the log, nor lets a replica that may have forgotten count in a quorum. */
+  #isHarmless(from: NodeId, packet: Packet): boolean {
+    const number = numberOf(packet);
+    if (number === messageNumbers.read) return this.#hasOpened;
+    if (number !== messageNumbers.status)
+      return number === messageNumbers.fetchBatch || number === messageNumbers.fetchState || isClock(packet);
+    const state = this.#parts.replica();
+    const found = state && openPacket(packet, state.context.parameters);
+    const epoch = typeof found === 'object' && found.message.type === 'status' ? found.message.epoch : undefined;
+    return !this.#isPeer(from) || epoch !== state?.group.epoch;
   }
 
   /** Takes the histories that agree with the known ones. Returns the validator that has led the group away from this log. */
@@ -223,8 +236,9 @@ export class RollCall {
       return;
     }
     if (others.filter((id) => this.#vouches(id) || isUnaware(id)).length < this.#needed(group)) return;
-    if (tools.clock.now() < this.#graceUntil && others.some((id) => this.#isUnanswered(id))) return;
+    if (tools.clock.now() < this.#graceUntil && others.some((id) => this.#isUnanswered(id) && !isUnaware(id))) return;
     this.#isOpen = true;
+    this.#hasOpened = true;
     this.#graceUntil = never;
     this.#inTouchUntil = tools.clock.now() + silentMs;
     this.#alarm.cancel();
@@ -269,17 +283,16 @@ export class RollCall {
   }
 
   #callIfDue(id: NodeId): void {
-    const { tools, latest } = this.#parts;
+    const { tools, latest, isUnaware } = this.#parts;
     if (this.#isStopped || !this.#isUnanswered(id) || tools.clock.now() < this.#peer(id).calledAt + callGapMs) return;
     this.#tell(id, 0);
     // From this status, a peer learns that it has become a validator, or tells this node of a later epoch.
-    const { epoch } = latest();
-    if (!this.#peer(id).knowsStart || this.#abstains) tools.traffic.send(id, encodeMessage(emptyStatus(epoch)));
+    const needsStatus = this.#abstains || !(this.#peer(id).knowsStart || isUnaware(id));
+    if (needsStatus) tools.traffic.send(id, encodeMessage(emptyStatus(latest().epoch)));
   }
 
   #isUnanswered(id: NodeId): boolean {
-    const isOpen = this.#abstains ? this.#epochAt(id) > this.#parts.latest().epoch : !this.#peer(id).answer;
-    return isOpen && !this.#parts.isUnaware(id);
+    return this.#abstains ? this.#epochAt(id) > this.#parts.latest().epoch : this.#peer(id).answer === undefined;
   }
 
   #tell(to: NodeId, answers: number): void {

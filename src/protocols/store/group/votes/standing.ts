@@ -210,6 +210,6 @@ function whyOf({ data }: QuorateError): string {
 const lostVotes = (why: string): QuorateError =>
   new QuorateError(
     'VALIDATOR_FAILED',
-    `The only validator has lost confirmed writes. ${why}, so its disk has lost data, or an older copy was put back. Put back the files that it last ran with, or restore a backup. To go on with what is left, run 'quorate recover --data-dir' on its directory.`,
+    `The only validator has lost confirmed writes. ${why}, so its disk has lost data, or an older copy was put back. Put back the files that it last ran with, or restore a backup. To go on with what is left, run 'quorate recover --data-dir' on its directory. To start empty, move the whole data directory away.`,
     { reason: 'forgotten', why },
   );

@@ -23,11 +23,14 @@ import {
   withStart,
 } from '../../../pbft/vote-history.ts';
 
-/** The two files of one group. They lie outside the folder of its log. */
-export interface VoteFiles {
-  /** What was found at opening. A file that is missing or damaged is undefined. */
+/** The content of the two files of one group. One that is missing or damaged is undefined. */
+export interface StoredVotes {
   readonly starts: Uint8Array | undefined;
   readonly votes: Uint8Array | undefined;
+}
+
+/** Those files, with what they held at opening. They lie outside the folder of the log. */
+export interface VoteFiles extends StoredVotes {
   /** Resolves when the content is on disk. Calls do not overlap. */
   saveStarts(content: Uint8Array): Promise<void>;
   /** Returns when the content would outlast this process, but not yet a power cut. */
@@ -50,6 +53,19 @@ const startsFile = record({
 });
 const votesFile = list(maxHistories, record({ start: uint, reached: position }));
 
+export function readHistories(stored: StoredVotes | undefined): {
+  readonly histories: readonly History[];
+  readonly forgetful: NodeId | undefined;
+} {
+  const saved = stored?.starts && decoded(startsFile, stored.starts);
+  const votes = (stored?.votes && decoded(votesFile, stored.votes)) ?? [];
+  const histories = (saved?.histories ?? []).map((one) => {
+    const vote = votes.find(({ start }) => start === lastIdOf(one));
+    return { ...one, reached: furthest(one.reached, vote?.reached ?? origin) };
+  });
+  return { histories, forgetful: saved?.isForked === true ? saved.forgetful : undefined };
+}
+
 export class VoteMemory {
   readonly #self: NodeId;
   readonly #runtime: Runtime;
@@ -67,13 +83,9 @@ export class VoteMemory {
     this.#runtime = runtime;
     this.#files = files;
     this.#sync = new Alarm(runtime.clock, () => this.#inBackground(async () => files?.syncVotes()));
-    const saved = files?.starts && decoded(startsFile, files.starts);
-    const votes = (files?.votes && decoded(votesFile, files.votes)) ?? [];
-    for (const one of saved?.histories ?? []) {
-      const vote = votes.find(({ start }) => start === lastIdOf(one));
-      this.#histories.set(one.node, { ...one, reached: furthest(one.reached, vote?.reached ?? origin) });
-    }
-    if (saved?.isForked === true) this.#forgetful = saved.forgetful;
+    const { histories, forgetful } = readHistories(files);
+    for (const one of histories) this.#histories.set(one.node, one);
+    this.#forgetful = forgetful;
   }
 
   get own(): History {
