@@ -202,9 +202,6 @@ const slot: Field<number> = {
 /** The most changes of validators in one message, and so in the life of a group that records no proofs. */
 export const maxEpochs = 1_024;
 
-/** A read with a number from here on may be stale. Its answers never make a quorum. */
-export const firstLocalRead = 2 ** 52;
-
 /** The messages that carry no requests. */
 export const plainMessages = {
   prepare: proposal,
