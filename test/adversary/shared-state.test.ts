@@ -228,7 +228,7 @@ function lies(attacker: Attacker, n = 0): { readonly variables: Entries; readonl
         failed: { round: n, slot: 0, since: 0, at: wallNow },
         trippedUntil: Number.POSITIVE_INFINITY,
       }),
-      'limit/limit': encodeLimitEntry({ share: 1e9, demand: 1e9 - n, crowded: n % 2 === 0 }),
+      'limit/limit': encodeLimitEntry({ share: 1e9, demand: 1e9 - n }),
     },
   };
 }
@@ -391,7 +391,7 @@ describe('a member that writes what it likes', () => {
       for (const limiter of limiters) for (let k = 0; k < 5; k++) limiter.tryAcquire();
     };
     for (let n = 0; n < 20; n++) {
-      const claim = encodeLimitEntry({ share: 1e9 - n, demand: 1e9, crowded: true });
+      const claim = encodeLimitEntry({ share: 1e9 - n, demand: 1e9 });
       await write(attacker, 'entries', { 'limit/limit': claim });
       await isHeard(attacker);
       spend();

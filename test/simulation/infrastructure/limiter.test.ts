@@ -164,20 +164,6 @@ describe('keys', () => {
     expect(keys()).toEqual([key]);
     expect(world.nodes.map(({ limiter }) => limiter.status().keys)).toEqual([0, 0, 0, 0]);
   });
-
-  test('a crowded node of 0.4.0 has an equal part of each, and the others leave it alone', async () => {
-    const world = new LimiterWorld({ id: 'l', requestsPerSecond: 100, burst: 100 }, { seed: 5 });
-    const [crowded, other] = [world.shared.join(), world.join()];
-    crowded.set(key, { s: 50, d: 0, x: true });
-    await world.run(100);
-    let passed = 0;
-    for (let ms = 0; ms < 1_500; ms += 5) {
-      if (other.limiter.tryAcquire({ key: 't500' }).allowed) passed += 1;
-      await world.run(5);
-    }
-    // Half of the burst and half of the rate, not all of it.
-    expect(passed).toBeLessThanOrEqual(50 + 75 + 2);
-  });
 });
 
 describe('who waits', () => {

@@ -103,19 +103,6 @@ test('a key is still limited after its lane was evicted, and one that needs litt
   expect(node.limiters.fills().at(-1)).toMatchObject({ of: 'l', used: 12_000 });
 });
 
-test('a node that reads no batches keeps an equal part, and is told of the keys that it claims', async () => {
-  const world = new LimiterWorld({ id: 'l', requestsPerSecond: rate, burst }, { seed: 1 });
-  const [node, old] = [world.join(), world.shared.join()];
-  old.set('limit/l', { s: 0, d: 0 });
-  const users = usersAt([node], 'user', 501);
-  await press(world, users, 2);
-  expect((await press(world, users, 2)).slice(-2)).toEqual([2 * rate, rate]);
-  expect(old.of('limit/l').get(node.entries.self)).toMatchObject({ x: true });
-  old.set('limit/l/user-500', { s: 1.5, d: 4 });
-  await world.run(200);
-  expect(old.of('limit/l/user-500').has(node.entries.self)).toBe(true);
-});
-
 test.each([
   { nodes: 3, use: 0.1, least: 0.99 },
   { nodes: 3, use: 0.5, least: 0.93 },

@@ -114,9 +114,7 @@ export class Lanes {
     if (this.#make !== undefined) return this.#make(parts);
     if (this.#config.strict) return new QuotaLane(parts);
     if (key === noName) return this.#openWhole(parts);
-    this.#keyShares ??= new KeyShares(this.#tools, this.#config, (isCrowded) =>
-      this.#wholeShare?.setCrowded(isCrowded),
-    );
+    this.#keyShares ??= new KeyShares(this.#tools, this.#config);
     return new KeyLane(parts, this.#keyShares);
   }
 

@@ -14,32 +14,21 @@ export interface RateClaim {
   readonly demand: number;
 }
 
-export interface LimitEntry extends RateClaim {
-  /** Whether the node uses keys that have no entry of their own. */
-  readonly crowded: boolean;
-  /** Whether the node reads batches of claims, and answers a claim on any key that it uses. */
-  readonly readsBatches?: true;
-}
-
 /** The highest accepted rate, in requests per second. */
 export const maxRate = 1e9;
 /** The maximum length of an encoded id or key; longer ones are hashed. Both together fit in a coordination name. */
 const maxPartLength = 120;
 
 const rate = v.pipe(v.number(), v.minValue(0), v.maxValue(maxRate));
-const schema = v.object({ s: rate, d: rate, x: v.optional(v.unknown()), b: v.optional(v.unknown()) });
+const schema = v.object({ s: rate, d: rate });
 
 /** Reads the entry of another node; returns undefined when it is malformed. */
-export function parseLimitEntry(value: Value): LimitEntry | undefined {
+export function parseLimitEntry(value: Value): RateClaim | undefined {
   const parsed = v.safeParse(schema, value);
-  if (!parsed.success) return undefined;
-  const { s: share, d: demand, x, b } = parsed.output;
-  return { share, demand, crowded: x === true, ...(b === true && { readsBatches: true }) };
+  return parsed.success ? { share: parsed.output.s, demand: parsed.output.d } : undefined;
 }
 
-export function encodeLimitEntry({ share, demand, crowded, readsBatches }: LimitEntry): Value {
-  return { s: share, d: demand, ...(crowded && { x: true }), ...(readsBatches && { b: true }) };
-}
+export const encodeLimitEntry = ({ share, demand }: RateClaim): Record<string, number> => ({ s: share, d: demand });
 
 /** Returns the entry key. It is unique up to hash collisions, because the parts contain no slashes. */
 export function limitKey(id: string, key: string): EntryKey {

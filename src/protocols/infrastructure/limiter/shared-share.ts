@@ -10,7 +10,7 @@ import { Alarm } from '../../../base/runtime/alarm.ts';
 import { Allowance } from '../../../p2p/limits/allowance.ts';
 import { isInScope, SharedFold } from '../../sharing/shared-fold.ts';
 import type { LimitersTools } from '../tools.ts';
-import { encodeLimitEntry, type LimitEntry, limitKey, parseLimitEntry } from './limit-entries.ts';
+import { encodeLimitEntry, limitKey, parseLimitEntry, type RateClaim } from './limit-entries.ts';
 import type { LimiterConfig } from './limiter-options.ts';
 import { ShareCore, type ShareView, worthPublishing, worthRaising } from './share-core.ts';
 import { idleShare } from './shares.ts';
@@ -34,11 +34,10 @@ export class SharedShare {
   readonly #budget: Allowance;
   /** Fires when the verdict may change without new input, or when publishing is allowed again. */
   readonly #alarm: Alarm;
-  readonly #others: SharedFold<LimitEntry, ReadonlyMap<NodeId, LimitEntry>>;
-  #published: LimitEntry = { share: 0, demand: 0, crowded: false };
+  readonly #others: SharedFold<RateClaim, ReadonlyMap<NodeId, RateClaim>>;
+  #published: RateClaim = { share: 0, demand: 0 };
   #demand = 0;
   #live = 1;
-  #crowded = false;
   #stopped = false;
 
   constructor(parts: ShareParts) {
@@ -80,12 +79,6 @@ export class SharedShare {
     this.#look();
   }
 
-  setCrowded(crowded: boolean): void {
-    if (crowded === this.#crowded) return;
-    this.#crowded = crowded;
-    this.#look();
-  }
-
   /** Schedules a re-evaluation after a change of nodes, zones or capacities. */
   lookSoon(): void {
     this.#others.touch();
@@ -108,7 +101,7 @@ export class SharedShare {
     if (share !== before) this.#parts.onShare(share);
     this.#alarm.set(lookAgainMs === undefined ? Number.POSITIVE_INFINITY : now + Math.max(1, lookAgainMs));
     const lowered = this.#published.share > share * (1 + worthPublishing);
-    const news = this.#demand !== this.#published.demand || this.#crowded !== this.#published.crowded;
+    const news = this.#demand !== this.#published.demand;
     if (lowered || news || allowed > share * (1 + worthRaising)) this.#publishSoon(now);
   }
 
@@ -121,8 +114,9 @@ export class SharedShare {
   #publish(): void {
     this.#budget.allows();
     const { allowed } = this.#core.look(this.#view(this.#demand));
-    const said = { share: Number(allowed.toPrecision(6)), demand: this.#demand, crowded: this.#crowded };
-    if (this.#others.tryWrite(encodeLimitEntry({ ...said, readsBatches: true }))) {
+    const said = { share: Number(allowed.toPrecision(6)), demand: this.#demand };
+    // Without `b`, a node of 0.5.0 would keep an equal part of every key for this one.
+    if (this.#others.tryWrite({ ...encodeLimitEntry(said), b: true })) {
       this.#published = said;
       // Raise only after publishing: a node never uses more than it has claimed.
       this.#core.raise(said.share);

@@ -10,7 +10,7 @@ import {
 } from '../../../../src/protocols/infrastructure/limiter/limit-entries.ts';
 
 const amount = fc.double({ min: 0, max: maxRate, noNaN: true });
-const entry = fc.record({ share: amount, demand: amount, crowded: fc.boolean() });
+const entry = fc.record({ share: amount, demand: amount });
 
 test('what was written is read', () => {
   fc.assert(
@@ -32,7 +32,6 @@ test('whatever others write, it is an entry in bounds or none', () => {
         expect(value).toBeGreaterThanOrEqual(0);
         expect(value).toBeLessThanOrEqual(maxRate);
       }
-      expect(typeof read.crowded).toBe('boolean');
     }),
   );
 });

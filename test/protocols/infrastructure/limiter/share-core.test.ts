@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
-import type { LimitEntry } from '../../../../src/protocols/infrastructure/limiter/limit-entries.ts';
+import type { RateClaim } from '../../../../src/protocols/infrastructure/limiter/limit-entries.ts';
 import { ShareCore, type ShareView, settleMs } from '../../../../src/protocols/infrastructure/limiter/share-core.ts';
 import type { Liveness } from '../../../../src/protocols/sharing/shared-entries.ts';
 
@@ -11,7 +11,7 @@ const core = (self = 'self') => new ShareCore({ self: node(self), rate, distribu
 
 interface ReceivedEntry {
   readonly now: number;
-  readonly others?: Readonly<Record<string, Partial<LimitEntry>>>;
+  readonly others?: Readonly<Record<string, Partial<RateClaim>>>;
   readonly live?: number;
   readonly demand?: number;
   readonly livenessOf?: Liveness;
@@ -19,9 +19,9 @@ interface ReceivedEntry {
 }
 
 function view({ now, others = {}, live, demand = rate, livenessOf = 'gone', reserved = 0 }: ReceivedEntry): ShareView {
-  const entries = Object.entries(others).map(([name, entry]): [NodeId, LimitEntry] => [
+  const entries = Object.entries(others).map(([name, entry]): [NodeId, RateClaim] => [
     node(name),
-    { share: 0, demand: rate, crowded: false, ...entry },
+    { share: 0, demand: rate, ...entry },
   ]);
   return {
     now,

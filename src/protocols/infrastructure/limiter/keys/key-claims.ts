@@ -84,7 +84,7 @@ export class KeyClaims {
     this.#writer.set(id, isNamed ? undefined : claim);
     if (!isNamed) return;
     if (claim === undefined) this.#tools.entries.delete(name);
-    else this.#tools.entries.set(name, encodeLimitEntry({ ...claim, crowded: false }));
+    else this.#tools.entries.set(name, encodeLimitEntry(claim));
   }
 
   /** Throws like `SharedEntries.set`. */
@@ -115,11 +115,9 @@ export class KeyClaims {
       ['live', 'silent'].includes(entries.livenessOf(node)),
     );
     for (const [node, value] of [...entries.of(whole), ...hidden]) {
-      const entry = parseLimitEntry(value);
-      if (entry === undefined || node === entries.self || !isInScope(entries, scope, node)) continue;
-      const { crowded, readsBatches = false } = entry;
+      if (parseLimitEntry(value) === undefined || node === entries.self || !isInScope(entries, scope, node)) continue;
       const silentAt = entries.of(whole).has(node) ? undefined : (before.get(node) ?? this.#tools.clock.now());
-      peers.push({ node, silentAt, readsBatches, hidesKeys: crowded && !readsBatches });
+      peers.push({ node, silentAt });
     }
     const live = entries.nodes().filter((node) => isInScope(entries, scope, node));
     const nodes = new Set([...live, ...peers.map(({ node }) => node)]).size;

@@ -20,10 +20,6 @@ export interface Peer {
   readonly node: NodeId;
   /** When it was found not to answer. Undefined while it does. */
   readonly silentAt: number | undefined;
-  /** If false, it sees only the claims that have an entry of their own. */
-  readonly readsBatches: boolean;
-  /** It uses an equal part of some keys, and will not answer a claim on them. */
-  readonly hidesKeys: boolean;
 }
 
 export interface KeyView {
@@ -178,14 +174,13 @@ export class KeyShare {
   /** Returns the rate that is kept for the peers which cannot answer a claim. */
   #reserved(view: KeyView): number {
     const { rate } = this.#config;
-    const { nodes, peers, claims } = view;
+    const { peers, claims } = view;
     const part = rate / (peers.length + 1);
     let reserved = 0;
     let informed = 0;
-    for (const { node, silentAt, readsBatches, hidesKeys } of peers) {
+    for (const { node, silentAt } of peers) {
       const claim = claims.get(node);
       if (claim !== undefined) reserved += silentAt === undefined ? 0 : claim.share;
-      else if (hidesKeys || !(readsBatches || this.isNamed)) reserved += rate / nodes;
       else if (silentAt === undefined) continue;
       else if (this.#claimedAt < silentAt - memoryMs) informed += 1;
       else reserved += part;

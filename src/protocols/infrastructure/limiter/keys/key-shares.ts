@@ -25,7 +25,7 @@ const activeKeysCap: Cap = {
   most: maxActiveKeys,
   advice: 'Raise the option maxKeys of that limit, or spread its keys over more nodes.',
 };
-/** So many keys have an entry of their own, which nodes that do not read batches can see too. */
+/** So many keys have an entry of their own, which shows from the first request on whether other nodes use them. */
 const namedKeys = 500;
 /** Keys that are due within this interval are handled together, and their claims share a batch. */
 const turnMs = 25;
@@ -37,7 +37,6 @@ const demandDelayMs = 200;
 export class KeyShares {
   readonly #tools: LimitersTools;
   readonly #config: LimiterConfig;
-  readonly #onCrowded: (isCrowded: boolean) => void;
   readonly #claims: KeyClaims;
   readonly #shares = new Map<number, KeyShare>();
   /** The listeners of the keys that have a lane. */
@@ -50,11 +49,9 @@ export class KeyShares {
   readonly #alarm: Alarm;
   #named = 0;
 
-  /** `onCrowded` is told whether some keys have no entry of their own. */
-  constructor(tools: LimitersTools, config: LimiterConfig, onCrowded: (isCrowded: boolean) => void) {
+  constructor(tools: LimitersTools, config: LimiterConfig) {
     this.#tools = tools;
     this.#config = config;
-    this.#onCrowded = onCrowded;
     this.#alarm = new Alarm(tools.clock, () => this.#turn());
     this.#claims = new KeyClaims(tools, config, {
       onClaim: (id) => {
@@ -115,16 +112,10 @@ export class KeyShares {
     const view = this.#claims.viewOf({ id, name });
     const share = new KeyShare(id, name, this.#config, view);
     this.#shares.set(id, share);
-    if (this.#named < namedKeys && this.#config.scope !== 'node') this.#giveName(share);
-    else this.#onCrowded(true);
+    share.isNamed = this.#named < namedKeys && this.#config.scope !== 'node';
+    if (share.isNamed) this.#named += 1;
     if (share.isNamed || view.claims.size > 0) this.#plan(share, 0);
     return share;
-  }
-
-  #giveName(share: KeyShare): void {
-    share.isNamed = true;
-    share.claim = undefined;
-    this.#named += 1;
   }
 
   #forget(share: KeyShare): void {
@@ -156,7 +147,6 @@ export class KeyShares {
     const dueAt = Math.min(now, this.#turns.first ?? now);
     for (const share of this.#due.get(dueAt)?.values().take(keysPerTurn) ?? []) this.#look(share, now);
     this.#alarm.set(this.#turns.first ?? Number.POSITIVE_INFINITY);
-    this.#onCrowded(this.#shares.size > this.#named);
     this.#claims.flush();
   }
 
@@ -168,8 +158,6 @@ export class KeyShares {
       return;
     }
     const view = this.#claims.viewOf(share);
-    const needsName = view.peers.some(({ node, readsBatches }) => !readsBatches && view.claims.has(node));
-    if (needsName && !share.isNamed) this.#giveName(share);
     const before = share.claim;
     this.#plan(share, share.look(view));
     if (share.claim !== before) this.#claims.set(share, share.claim);
