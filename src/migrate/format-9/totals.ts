@@ -69,10 +69,10 @@ export class MemoryTotals implements Reducer<TotalsCommand> {
     this.#room.charge(client, more);
     const total = known ?? { by: client, spent: 0, endsAt: 0, shares: new Map<NodeId, Share>() };
     this.#totals.set(key, total);
-    advance(total, endsAt, context);
+    advance(total, endsAt, command, context);
     const { granted } = applyReport(total, command, client, time);
     context.schedule(key, Math.max(total.spent === 0 ? 0 : timeOfDate(endsAt, context), time + reservedMs));
-    return answerOf(total, granted);
+    return answerOf(total, granted, time);
   }
 
   query(): Answer {

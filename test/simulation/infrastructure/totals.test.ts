@@ -1,4 +1,4 @@
-/** The spending of a fleet on one key, while its processes crash and are cut off: no token too many, and none lost. */
+/** The spending of a fleet on one key, while its processes crash and are cut off: no token too many. */
 import { describe, expect, test } from 'vitest';
 import { isQuorateError } from '../../../src/base/errors.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
@@ -22,7 +22,8 @@ describe.each(seeds(1))('seed %i', (seed) => {
     await using mesh = await simulateMesh({ nodes: 6, seed });
     const rng = seededRng(seed);
     const all: Spent[] = [];
-    const lost: Spent[] = [];
+    /** The reservations that dead processes may have left behind. */
+    let lapsed = 0;
     let isUsedUp = false;
 
     /** An agent that asks a model again and again, four calls at a time. */
@@ -32,8 +33,7 @@ describe.each(seeds(1))('seed %i', (seed) => {
         while (!isUsedUp) {
           using reserved = await limiter.reserve({ tokens: estimate, timeoutMs: 120_000 });
           await mesh.advance(rng.below(8_000));
-          if (rng.below(5) === 0) continue; // The call has failed.
-          const tokens = 1 + rng.below(estimate);
+          const tokens = rng.below(5) === 0 ? 0 : 1 + rng.below(estimate); // One call in five fails.
           // In a process that is dead, this is never reached.
           if (by.status().state !== 'running') return;
           reserved.settle(tokens);
@@ -56,15 +56,15 @@ describe.each(seeds(1))('seed %i', (seed) => {
         continue;
       }
       mesh.crash(victim);
-      lost.push(...all.filter(({ by, at }) => by === victim && at > mesh.now - unreportedMs));
+      lapsed += estimate * (4 + all.filter(({ by, at }) => by === victim && at > mesh.now - unreportedMs).length);
       await mesh.advance(rng.below(3_000));
       const heir = await mesh.restart(victim);
       workers.push(...[1, 2, 3, 4].map(() => work(heir)));
     }
     await Promise.all(workers);
 
-    const sum = (spent: readonly Spent[]): number => spent.reduce((tokens, one) => tokens + one.tokens, 0);
-    expect(sum(all)).toBeGreaterThan(total - estimate);
-    expect(sum(all) - sum(lost)).toBeLessThanOrEqual(total);
+    const spent = all.reduce((sum, { tokens }) => sum + tokens, 0);
+    expect(spent + lapsed).toBeGreaterThan(total - estimate);
+    expect(spent).toBeLessThanOrEqual(total);
   });
 });

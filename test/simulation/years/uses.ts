@@ -45,6 +45,7 @@ const till = defineAgent({
 function usesOfUsers({ access, coordination, infrastructure }: Mesh): Uses {
   const limiters = [
     infrastructure.rateLimiter({ id: 'budget', total: 1_000, per: 'day' }),
+    infrastructure.rateLimiter({ id: 'strict budget', total: 1_000, per: 'day', strict: true }),
     infrastructure.rateLimiter({ id: 'shared', requestsPerSecond: 100 }),
     infrastructure.rateLimiter({ id: 'strict', requestsPerSecond: 100, strict: true }),
   ];

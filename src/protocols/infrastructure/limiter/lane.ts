@@ -67,8 +67,8 @@ export abstract class Lane {
   protected abstract waitMs(tokens: number, ahead: number, now: number): number;
   /** Estimates like `waitMs`, assuming that this node has the whole limit. */
   protected abstract soonestMs(tokens: number, ahead: number, now: number): number;
-  /** Returns tokens that were just taken and not used. */
-  abstract refund(tokens: number): void;
+  /** Returns tokens that were not used. By default they were taken just now. */
+  abstract refund(tokens: number, takenAt?: number): void;
   /** Adjusts an earlier reservation to the actual usage. Excess usage leaves a debt. */
   settle(reserved: number, used: number): void {
     if (used !== reserved) this.refund(reserved - used);
@@ -105,6 +105,10 @@ export abstract class Lane {
   /** How many tokens each waiting caller wants, in their order. */
   protected get wanted(): number[] {
     return [...this.#waiters].map(({ tokens }) => tokens);
+  }
+
+  protected get firstWanted(): number | undefined {
+    return this.#waiters.values().next().value?.tokens;
   }
 
   get demand(): number {

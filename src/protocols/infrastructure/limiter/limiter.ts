@@ -24,10 +24,15 @@ export interface RateLimiterOptions {
    *
    * @remarks
    * Without `strict`, each side of a partition can exceed the total by 5 %, and requests may continue briefly while the
-   * validators do not answer. In both modes, calls that run for over a minute without a quorum can exceed it.
+   * validators do not answer. Calls that run for over a minute without a quorum can exceed it further. The reservations
+   * of a dead process are released when its node restarts, or after a minute. Its running calls, and what it settled in
+   * its last 0.25 s, are not counted.
    *
-   * The reservations of a dead process are released when its node restarts, or after a minute. Its running calls, and
-   * what it settled in its last 0.25 s, are not counted. A clean stop charges unsettled reservations in full.
+   * With `strict`, the reservations of a dead or silent process count as spent instead, until the period ends or that
+   * process reports what it has used. A report counts in the period in which it arrives. If more than 64 nodes are
+   * silent with reservations for one key, the oldest ones stay spent.
+   *
+   * In both modes, a clean stop charges unsettled reservations in full.
    */
   readonly total?: number | undefined;
   /** The period of `total`. Default `day`. */
@@ -86,9 +91,12 @@ export interface RateLimiterOptions {
    * Reservations never exceed `total`; without `strict` they may exceed it by 5 %. Default false.
    *
    * @remarks
-   * No second admits more than `requestsPerSecond` + `burst`. Quotas expire within 0.25 s, so part of the rate may go
-   * unused, and `settle` returns no tokens to the rate. The first node to use the limit sets its rate. Nodes with
-   * another rate get `CONFLICT` until the limit has been idle for a minute and its burst has refilled.
+   * No second admits more than `requestsPerSecond` + `burst`. A request gets all its tokens or none. Tokens that a node
+   * has fetched and not used go back to the validators, unless it dies first. `settle` returns no tokens to the rate.
+   * If the validators take longer than 0.25 s to answer, a request also pays for the tokens that are added meanwhile.
+   *
+   * The first node to use the limit sets its rate. Nodes with another rate get `CONFLICT` until the limit has been idle
+   * for a minute and its burst has refilled.
    */
   readonly strict?: boolean | undefined;
 }

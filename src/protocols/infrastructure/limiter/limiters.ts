@@ -29,6 +29,11 @@ interface Token {
   readonly key: string;
 }
 
+interface Taken extends Token {
+  /** On the monotonic clock. */
+  readonly at: number;
+}
+
 export class Limiters {
   readonly #tools: LimitersTools;
   readonly #warn: Warn | undefined;
@@ -107,7 +112,7 @@ export class Limiters {
     const wanted: readonly Token[] = this.#onCalls
       .filter((limiter) => this.#applies(limiter, attempt) === true)
       .map((limiter) => ({ limiter, key: keyOf(limiter, attempt) }));
-    const taken: Token[] = [];
+    const taken: Taken[] = [];
     try {
       for (const token of wanted) {
         const { limiter, key } = token;
@@ -118,7 +123,7 @@ export class Limiters {
           const { retryAfterMs } = decision;
           throw rejected(attempt.agent, 'rate-limited', { limit: limiter.id, retryAfterMs });
         }
-        taken.push(token);
+        taken.push({ ...token, at: this.#tools.clock.now() });
       }
     } catch (error) {
       giveBack(taken);
@@ -151,19 +156,22 @@ export class Limiters {
     for (const limiter of this.#limiters.stop()) limiter[Symbol.dispose]();
   }
 
-  async #admitInTurn(attempt: AttemptInfo, wanted: readonly Token[], taken: Token[]): Promise<void> {
+  async #admitInTurn(attempt: AttemptInfo, wanted: readonly Token[], taken: Taken[]): Promise<void> {
     const reserved: Reservation[] = [];
+    /** The end of a reservation returns nothing to a strict rate. */
+    const strict: Taken[] = [];
     try {
       for (const { limiter, key } of wanted.slice(taken.length)) {
         const left = Math.max(0, Math.min(maxWaitMs, attempt.deadlineAt - this.#tools.clock.now()));
         const wait = limiter.config.whenExceeded === 'wait' && left > 0;
         reserved.push(await limiter.reserve({ key, ...(wait && { timeoutMs: left }), wait, signal: attempt.signal }));
+        if (limiter.config.strict && limiter.config.hasRate) strict.push({ limiter, key, at: this.#tools.clock.now() });
       }
       for (const one of reserved) one.settle(one.tokens);
       keep(taken);
     } catch (error) {
       for (const one of reserved) one[Symbol.dispose]();
-      giveBack(taken);
+      giveBack([...taken, ...strict]);
       if (!isQuorateError(error, 'RATE_LIMITED')) throw error;
       throw rejected(attempt.agent, 'rate-limited', error.data);
     }
@@ -202,6 +210,6 @@ function keep(taken: readonly Token[]): void {
   for (const { limiter } of taken) limiter.keep(1);
 }
 
-function giveBack(taken: readonly Token[]): void {
-  for (const { limiter, key } of taken) limiter.refund(1, key);
+function giveBack(taken: readonly Taken[]): void {
+  for (const { limiter, key, at } of taken) limiter.refund(1, key, at);
 }

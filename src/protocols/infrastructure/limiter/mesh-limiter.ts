@@ -236,9 +236,9 @@ export class MeshLimiter implements RateLimiter {
   }
 
   /** Returns tokens from `tryReserve`, for a call that another limit then rejected. */
-  refund(tokens: number, key: string): void {
+  refund(tokens: number, key: string, takenAt: number): void {
     if (this.#stopped) return;
-    this.#lanes.of(key).refund(tokens);
+    this.#lanes.of(key).refund(tokens, takenAt);
   }
 
   /** Fetches the usage of the total from the validators, for `status`. Times out after a second. */

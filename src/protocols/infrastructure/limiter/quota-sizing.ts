@@ -5,6 +5,9 @@
  * within `1 s + lifetime`, and number at most `capacity + rate × (1 + lifetime)`. With a capacity of
  * `burst − rate × lifetime`, that is `rate + burst`. Up to half of the burst is spent on the lifetime.
  *
+ * A quota can last longer if its node also takes, and does not use, the tokens that are added in the further time.
+ * The earliest quota that is used in a second has then paid for all that the longer span adds.
+ *
  * A bucket holds at least one token, so with `burst` below 2 the bound is exceeded by less than half a request.
  */
 /** Longer than a healthy round of agreement. */

@@ -5,6 +5,7 @@
  * One report is in flight at a time. It batches all tokens reserved, wanted and spent since the previous report.
  * Without `strict`, a small request need not wait: together, nodes may use 5 % of the total in advance, if the last
  * response showed tokens left. For a larger request that does not wait, tokens are reserved until it retries.
+ * With `strict`, a request passes only on a recent grant, and whatever is granted and not used is reported back.
  */
 
 import { isQuorateError } from '../../../base/errors.ts';
@@ -61,6 +62,13 @@ export class TotalLane extends Lane {
   /** Whether a waiting caller has not yet been reported to the validators. */
   #hasNews = false;
   #known: TotalState | undefined;
+  #answeredAt = Number.NEGATIVE_INFINITY;
+  /** The validators keep the last grant for this node at least until then. */
+  #grantedUntil = Number.NEGATIVE_INFINITY;
+  /** Whether the validators may hold a reservation of this lane. */
+  #mayHold = false;
+  /** Whether a call of a strict total has ended since the last report. */
+  #hasSettled = false;
 
   constructor(parts: LaneParts, config: TotalConfig) {
     super(parts);
@@ -92,13 +100,18 @@ export class TotalLane extends Lane {
     this.#calls -= 1;
     this.#reserved = this.#calls === 0 ? 0 : Math.max(0, this.#reserved - reserved);
     this.#spent += used;
-    this.#spare += reserved - used;
+    if (this.parts.config.strict) {
+      // The reservation may have lapsed in an earlier period, so only the validators can grant its rest again.
+      this.#spare -= Math.max(0, used - reserved);
+      this.#hasSettled = true;
+      this.#hasNews ||= used < reserved && this.waiting > 0;
+    } else this.#spare += reserved - used;
     this.wake();
     this.#plan();
   }
 
-  protected take(tokens: number): boolean {
-    if (tokens > this.atHand() + tolerance) return false;
+  protected take(tokens: number, now: number): boolean {
+    if (tokens > this.atHand(now) + tolerance) return false;
     this.#spare -= tokens;
     this.#reserved += tokens;
     this.#calls += 1;
@@ -106,7 +119,8 @@ export class TotalLane extends Lane {
     return true;
   }
 
-  atHand(): number {
+  atHand(now: number): number {
+    if (this.parts.config.strict && now >= this.#grantedUntil) return 0;
     return this.#spare + this.#unasked;
   }
 
@@ -123,19 +137,26 @@ export class TotalLane extends Lane {
   }
 
   /** Estimates the wait. Reserved tokens may be freed at any time; spent tokens only when the period ends. */
-  protected waitMs(tokens: number, ahead: number): number {
-    if (tokens + ahead <= this.atHand()) return 0;
-    return Math.max(askAgainMs, this.soonestMs(tokens));
+  protected waitMs(tokens: number, ahead: number, now: number): number {
+    if (tokens + ahead <= this.atHand(now)) return 0;
+    return Math.max(askAgainMs, this.soonestMs(tokens, ahead, now));
   }
 
-  protected soonestMs(tokens: number): number {
+  protected soonestMs(tokens: number, _ahead: number, now: number): number {
     if (this.#known === undefined || tokens <= this.#left) return 0;
-    return Math.max(0, this.#known.endsAt - this.parts.tools.clock.wallNow());
+    const periodMs = Math.max(0, this.#known.endsAt - this.parts.tools.clock.wallNow());
+    if (tokens > this.#left + this.#known.lapsed) return periodMs;
+    // The owner of a lapsed reservation may report at any time, so only a fresh answer refuses a request.
+    return now - this.#answeredAt < askAgainMs ? Math.min(periodMs, reservedMs) : 0;
   }
 
   protected override spentUp(tokens: number): string | undefined {
     if (this.#known === undefined || tokens <= this.#left) return undefined;
     const { per } = this.#config;
+    const { lapsed } = this.#known;
+    if (tokens <= this.#left + lapsed) {
+      return `its total of this ${per} is used up, counting ${lapsed} tokens that silent nodes have reserved`;
+    }
     return `its total of this ${per} is used up, and the next ${per} has not begun`;
   }
 
@@ -153,7 +174,7 @@ export class TotalLane extends Lane {
   /** Returns false until the period ends, because the last response lets the next request pass immediately. */
   protected isUnused(): boolean {
     const isSettled = !this.#isReporting && this.#calls === 0 && this.#spent === 0 && this.#spare === 0;
-    return isSettled && (this.#known?.endsAt ?? 0) <= this.parts.tools.clock.wallNow();
+    return isSettled && !this.#hasSettled && (this.#known?.endsAt ?? 0) <= this.parts.tools.clock.wallNow();
   }
 
   /** Stops the lane. Unsettled reservations count as fully spent. */
@@ -164,17 +185,23 @@ export class TotalLane extends Lane {
     this.#spent += this.#reserved;
     this.#reserved = 0;
     this.#calls = 0;
-    if (this.#spent > 0) void this.#report();
+    this.#missed.tokens = 0;
+    if (this.#spent > 0 || this.#mustRelease) void this.#report();
+  }
+
+  /** A strict reservation that is not released would count as spent. */
+  get #mustRelease(): boolean {
+    return this.parts.config.strict && this.#mayHold;
   }
 
   #plan(): void {
-    if (this.#isReporting) return;
+    if (this.#isReporting || this.#hasStopped) return;
     const now = this.parts.tools.clock.now();
     const again = Math.max(now, this.#reportedAt + askAgainMs);
     const notBefore = this.#isFailing ? again : now;
     if (this.#hasNews || this.#asking !== undefined) this.#alarm.setBy(notBefore);
     else if (this.waiting > 0) this.#alarm.setBy(now + askAgainMs);
-    else if (this.#spent > 0 || this.#spare !== 0) {
+    else if (this.#spent > 0 || this.#spare !== 0 || this.#hasSettled) {
       this.#alarm.setBy(Math.max(notBefore, this.#reportedAt + reportEveryMs));
     } else if (this.#missed.tokens > 0) this.#alarm.setBy(again);
     else if (this.#calls > 0) this.#alarm.setBy(this.#reportedAt + reservedMs / 3);
@@ -196,6 +223,7 @@ export class TotalLane extends Lane {
     this.#spent = 0;
     this.#spare = kept - unasked;
     this.#hasNews = false;
+    this.#hasSettled = false;
     this.#isReporting = true;
     this.#reportedAt = now;
     this.#alarm.cancel();
@@ -204,15 +232,28 @@ export class TotalLane extends Lane {
     const brief = this.briefAmong(maxWants);
     const asking = this.#asking;
     this.#asking = undefined;
-    // While the validators are away, the requests of evicted keys would pile up.
-    const isObsolete = (): boolean => this.#hasStopped && spent === 0 && clock.now() - now >= healthyReplyMs;
+    const { strict } = this.parts.config;
+    const [isLast, didHold] = [this.#hasStopped, this.#mayHold];
+    this.#mayHold ||= wants.length > 0;
+    // While the validators are away, the requests of evicted keys would pile up. The last report replaces the others.
+    const isObsolete = (mayHaveRun: boolean): boolean => {
+      if (!this.#hasStopped || spent > 0 || clock.now() - now < healthyReplyMs) return false;
+      if (isLast) return !this.#mustRelease;
+      this.#mayHold = didHold || (mayHaveRun && wants.length > 0);
+      return true;
+    };
     try {
-      this.#known = await quotas.report({ limit: this.#limit, ...this.#config, spent, reserved, wants }, isObsolete);
+      const report = { limit: this.#limit, ...this.#config, strict, spent, reserved, wants };
+      this.#known = await quotas.report(report, isObsolete);
+      this.#answeredAt = clock.now();
+      this.#grantedUntil = now + reservedMs;
+      this.#mayHold = reserved + this.#known.granted > 0;
       this.#spare += unasked + this.#known.granted;
       this.#isFailing = false;
     } catch (error) {
       if (isQuorateError(error, 'STOPPED')) return;
       this.#spent += spent;
+      this.#mayHold = didHold;
       this.refuseAll(error);
       // Report once per outage.
       if (!this.#isFailing) onError(error, `reporting '${this.#limit}'`);

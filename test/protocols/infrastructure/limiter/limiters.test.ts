@@ -332,7 +332,8 @@ describe('strict', () => {
     const clock = new ManualClock();
     const reported: unknown[] = [];
     const quotas: Quotas = {
-      take: (_request, { timeoutMs = 0 } = {}) =>
+      nextNumber: () => 1,
+      draw: (_request, { timeoutMs = 0 } = {}) =>
         new Promise((_resolve, reject) => {
           const silent = new QuorateError('UNKNOWN_OUTCOME', 'sent', { silent: ['v'] });
           clock.after(timeoutMs, () => reject(silent));
@@ -502,10 +503,11 @@ describe('a total', () => {
     const full = new QuorateError('LIMIT_EXCEEDED', 'full', {});
     let reports = 0;
     const quotas: Quotas = {
-      take: () => Promise.reject(new Error('no quotas')),
+      nextNumber: () => 1,
+      draw: () => Promise.reject(new Error('no quotas')),
       report: async () => {
         reports += 1;
-        if (reports === 10) return { granted: 0, spent: 1, reserved: 0, endsAt: Infinity };
+        if (reports === 10) return { granted: 0, spent: 1, reserved: 0, lapsed: 0, endsAt: Infinity };
         throw full;
       },
     };

@@ -3,23 +3,22 @@
  * bounds the combined usage of all nodes.
  *
  * Invariants:
- * - In any interval of agreed time, at most `rate × time + capacity` tokens of a limit are granted.
+ * - In any interval of agreed time, at most `rate × time + capacity` tokens of a limit are granted and kept.
  * - While a node that recently got fewer tokens wants more, half of the bucket is reserved for it.
  * - A limit is removed only when its bucket is full, which takes at most a day.
  */
 import * as v from 'valibot';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { TokenBucket } from '../../../../base/runtime/token-bucket.ts';
-import type { Value } from '../../../../base/value.ts';
 import { type Answer, done, name as limit, whole } from '../../../store/declare.ts';
 import { refused } from './refusals.ts';
 
 /** The most nodes tracked per limit. The least recently seen is evicted first. */
 export const maxClients = 64;
 /** The highest rate in tokens per second, and the largest capacity. */
-const maxQuotaRate = 1e9;
+export const maxQuotaRate = 1e9;
 /** A limit with a full bucket is removed after being unused this long. All times here are in agreed time. */
-const idleMs = 60_000;
+export const unusedLimitMs = 60_000;
 /** The longest time that an empty bucket may take to fill, so that no limit is kept forever. */
 export const maxFillMs = 86_400_000;
 /** The length of a counting window. A node's grants count for one to two windows. */
@@ -30,6 +29,7 @@ const throttledMs = 250;
 export const rate = v.pipe(v.number(), v.minValue(1e-6), v.maxValue(maxQuotaRate));
 export const capacity = whole(1, maxQuotaRate);
 
+/** Takes as many of the tokens as there are, and none come back. Up to format 10 there are no draws (`draws.ts`). */
 export const takeCommand = v.strictObject({
   kind: v.literal('quotas.take'),
   limit,
@@ -41,6 +41,7 @@ export const takeCommand = v.strictObject({
 export const configQuery = v.strictObject({ kind: v.literal('quotas.terms'), limit });
 
 export type QuotasCommand = v.InferOutput<typeof takeCommand>;
+type Terms = Pick<QuotasCommand, 'limit' | 'rate' | 'capacity'>;
 export type QuotasQuery = v.InferOutput<typeof configQuery>;
 
 export interface Client {
@@ -59,7 +60,10 @@ export interface StrictRate {
 }
 
 /** Returns a refusal if the command contradicts itself, or the limit as it is in use. */
-export function refusalOf(command: QuotasCommand, known: StrictRate | undefined): Answer | undefined {
+export function refusalOf(
+  command: Terms & { readonly want: number },
+  known: StrictRate | undefined,
+): Answer | undefined {
   const { rate, capacity } = command;
   if (command.want > capacity) return refused('INVALID_ARGUMENT', { reason: 'above-capacity' });
   if (capacity * 1_000 > rate * maxFillMs) return refused('INVALID_ARGUMENT', { reason: 'rate-too-low' });
@@ -68,7 +72,7 @@ export function refusalOf(command: QuotasCommand, known: StrictRate | undefined)
   return refused('CONFLICT', { name: command.limit, rate: inUse.rate, capacity: inUse.capacity });
 }
 
-export function fullRate({ rate, capacity }: QuotasCommand, time: number): StrictRate {
+export function fullRate({ rate, capacity }: Terms, time: number): StrictRate {
   return { bucket: new TokenBucket({ rate, capacity, tokens: capacity, now: time }), clients: new Map() };
 }
 
@@ -80,14 +84,26 @@ export function termsOf(known: StrictRate | undefined): Answer {
 /** Returns when a limit that was used at `time` can be removed. */
 export function unusedAt({ bucket }: StrictRate, time: number): number {
   const fullInMs = Math.ceil(bucket.waitMs(bucket.state.capacity, 0, time));
-  return time + Math.max(idleMs, fullInMs + 1);
+  return time + Math.max(unusedLimitMs, fullInMs + 1);
 }
 
 /** Returns true while the grants of a node can affect later ones. */
 export const isRecent = ({ window }: Client, time: number): boolean => Math.floor(time / windowMs) <= window + 1;
 
-/** Grants tokens, and returns `[granted, retryAfterMs]`. */
-export function grant({ bucket, clients }: StrictRate, node: NodeId, want: number, time: number): Value {
+type Grant = [granted: number, retryAfterMs: number];
+
+/** Grants as many of the wanted tokens as are free. */
+export const grant = (limit: StrictRate, node: NodeId, want: number, time: number): Grant =>
+  grantSome(limit, node, want, time, (free) => Math.max(0, Math.min(want, Math.floor(free))));
+
+/** Grants the part of `want` that `partOf` chooses, given the tokens that are free for this node. */
+export function grantSome(
+  { bucket, clients }: StrictRate,
+  node: NodeId,
+  want: number,
+  time: number,
+  partOf: (free: number) => number,
+): Grant {
   const client = clients.get(node) ?? { granted: 0, grantedBefore: 0, window: 0, throttledUntil: 0 };
   clients.delete(node);
   clients.set(node, client);
@@ -103,7 +119,7 @@ export function grant({ bucket, clients }: StrictRate, node: NodeId, want: numbe
     someoneHasLess ||= counts.granted + counts.grantedBefore < mine;
   }
   const kept = someoneHasLess ? capacity / 2 : 0;
-  const granted = Math.max(0, Math.min(want, Math.floor(bucket.level(time) - kept)));
+  const granted = partOf(bucket.level(time) - kept);
   bucket.spend(granted, time);
   client.granted += granted;
   client.throttledUntil = granted < want ? time + throttledMs : 0;

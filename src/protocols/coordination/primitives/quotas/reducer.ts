@@ -1,4 +1,5 @@
-/** Keeps the bucket of each strict rate in one row, with one deadline. The rules are in `buckets.ts`. */
+/** Keeps the bucket of each strict rate in one row, with one deadline. The rules are in `buckets.ts` and `draws.ts`. */
+import * as v from 'valibot';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { TokenBucket } from '../../../../base/runtime/token-bucket.ts';
 import {
@@ -19,7 +20,6 @@ import {
   grant,
   isRecent,
   maxClients,
-  type QuotasCommand,
   type QuotasQuery,
   refusalOf,
   type StrictRate,
@@ -28,6 +28,15 @@ import {
   unusedAt,
 } from './buckets.ts';
 import { countRow, payerOf, quotaClassOfName } from './charges.ts';
+import { applyDraw, closeOldDraws, type Draw, drawCommand, noteRoom } from './draws.ts';
+
+const commands = v.variant('kind', [takeCommand, drawCommand]);
+type QuotasCommand = v.InferOutput<typeof commands>;
+
+interface DrawnRate extends StrictRate {
+  /** The open draws, oldest first. */
+  readonly draws?: Draw[];
+}
 
 type StoredClient = readonly [
   node: NodeId,
@@ -37,14 +46,23 @@ type StoredClient = readonly [
   throttledUntil: number,
 ];
 
+type StoredDraw = readonly [node: NodeId, epoch: number, number: number, at: number, tokens: number, room: number];
+
 const buckets = table<
   [limit: string],
-  readonly [rate: number, capacity: number, tokens: number, now: number, clients: StoredClient[]]
+  readonly [
+    rate: number,
+    capacity: number,
+    tokens: number,
+    now: number,
+    clients: StoredClient[],
+    ...draws: StoredDraw[],
+  ]
 >('quotas.bucket');
 
 export class QuotasReducer implements RowReducer<QuotasCommand, QuotasQuery> {
   readonly name = 'quotas';
-  readonly commands = takeCommand;
+  readonly commands = commands;
   readonly queries = configQuery;
 
   quotaClassOf({ limit }: QuotasCommand): QuotaClass {
@@ -54,10 +72,15 @@ export class QuotasReducer implements RowReducer<QuotasCommand, QuotasQuery> {
   apply(command: QuotasCommand, context: RowCommandContext): Answer {
     const { rows, time, client } = context;
     const known = read(command.limit, rows);
-    const refusal = refusalOf(command, known);
+    const want = command.kind === 'quotas.take' ? command.want : 0;
+    const refusal = refusalOf({ ...command, want }, known);
     if (refusal !== undefined) return refusal;
-    const rate = known ?? fullRate(command, time);
-    const answer = grant(rate, client, command.want, time);
+    const rate = known ?? { ...fullRate(command, time), draws: [] };
+    noteRoom(rate.draws, rate.bucket, time);
+    const answer =
+      command.kind === 'quotas.take'
+        ? grant(rate, client, want, time)
+        : applyDraw(rate, rate.draws, command, client, time);
     if (known !== undefined || countRow(rows, 'quotas', command.limit, 1)) context.waiveQuota();
     // An existing deadline stays, and is moved when it comes. So a busy limit writes only its row.
     if (known === undefined) retainRate(command.limit, rate, context);
@@ -80,7 +103,7 @@ export class QuotasReducer implements RowReducer<QuotasCommand, QuotasQuery> {
 }
 
 /** Stores a limit that has no deadline, and gives it one. Deletes the limit if it is full and unused. */
-export function retainRate(limit: string, rate: StrictRate, context: RowContext): void {
+export function retainRate(limit: string, rate: DrawnRate, context: RowContext): void {
   const at = unusedAt(rate, rate.bucket.state.now);
   if (at <= context.time) {
     context.rows.delete(buckets, [limit]);
@@ -91,22 +114,25 @@ export function retainRate(limit: string, rate: StrictRate, context: RowContext)
   write(limit, rate, context);
 }
 
-function read(limit: string, rows: RowReader): StrictRate | undefined {
+function read(limit: string, rows: RowReader): Required<DrawnRate> | undefined {
   const found = rows.get(buckets, [limit]);
   if (found === undefined) return undefined;
-  const [rate, capacity, tokens, now, stored] = found;
+  const [rate, capacity, tokens, now, stored, ...open] = found;
   const clients = new Map<NodeId, Client>();
   for (const [node, granted, grantedBefore, window, throttledUntil] of stored) {
     clients.set(node, { granted, grantedBefore, window, throttledUntil });
   }
-  return { bucket: new TokenBucket({ rate, capacity, tokens, now }), clients };
+  const draws = open.map(([node, epoch, number, at, tokens, room]) => ({ node, epoch, number, at, tokens, room }));
+  return { bucket: new TokenBucket({ rate, capacity, tokens, now }), clients, draws };
 }
 
-function write(limit: string, { bucket, clients }: StrictRate, { rows, time }: RowContext): void {
+function write(limit: string, { bucket, clients, draws = [] }: DrawnRate, { rows, time }: RowContext): void {
   const { rate, capacity, tokens, now } = bucket.state;
   const stored = [...clients]
     .filter(([, client]) => isRecent(client, time))
     .slice(-maxClients)
     .map(([node, one]): StoredClient => [node, one.granted, one.grantedBefore, one.window, one.throttledUntil]);
-  rows.put(buckets, [limit], [rate, capacity, tokens, now, stored], payerOf(limit));
+  closeOldDraws(draws, bucket, time);
+  const open = draws.map((one): StoredDraw => [one.node, one.epoch, one.number, one.at, one.tokens, one.room]);
+  rows.put(buckets, [limit], [rate, capacity, tokens, now, stored, ...open], payerOf(limit));
 }

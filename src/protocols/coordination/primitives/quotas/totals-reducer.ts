@@ -1,9 +1,9 @@
 /**
  * Keeps each total in one row, with one deadline. The rules are in `totals.ts`.
  *
- * A row names only the nodes that have reported in the last minute or two. After that it holds just what was spent,
- * until its period ends. No answer depends on when a row is deleted, so the deadlines are retentions: a million that
- * are due at once delay no lease, and a correction of the date need not visit them.
+ * A row names only the nodes that have reported in the last minute or two, and those whose reservations have lapsed.
+ * It lasts until its period ends. No answer depends on when a row is deleted, so the deadlines are retentions: a
+ * million that are due at once delay no lease, and a correction of the date need not visit them.
  */
 
 import * as v from 'valibot';
@@ -28,11 +28,15 @@ import {
   applyReport,
   hasSpending,
   keyOf,
+  longestMs,
+  mayCount,
   otherPeriod,
   periodEndOf,
+  periodOf,
   reportCommand,
   reservedMs,
   type Share,
+  spendOldestLapsed,
   type Total,
   type TotalsCommand,
 } from './totals.ts';
@@ -44,6 +48,7 @@ type StoredShare = readonly [
   reserved: number,
   granted: number,
   until: number,
+  isStrict?: true,
 ];
 
 const totals = table<[key: string], readonly [spent: number, endsAt: number, dueAt: number, shares: StoredShare[]]>(
@@ -66,14 +71,17 @@ export class TotalsReducer implements RowReducer<TotalsCommand> {
     const endsAt = periodEndOf(known, command, context);
     if (endsAt === undefined) return otherPeriod(date);
     const total = known ?? { spent: 0, endsAt, shares: new Map<NodeId, Share>() };
-    advance(total, endsAt, context);
-    if (!admitReport([client, command.epoch], command.number, context)) return answerOf(total, 0);
+    advance(total, endsAt, command, context);
+    const before = total.shares.get(client);
+    // A strict share knows the number of its last report, so the floor cannot void the report that settles it.
+    const isOwner = before?.isStrict && before.epoch === command.epoch;
+    if (!admitReport([client, command.epoch], command.number, context) && !isOwner) return answerOf(total, 0, time);
     if (known !== undefined || countRow(rows, 'totals', key, 1)) context.waiveQuota();
 
-    const before = total.shares.get(client);
     if (before !== undefined && before.epoch < command.epoch)
       raiseFloor([client, before.epoch], before.number, context);
     const { granted } = applyReport(total, command, client, time);
+    for (const [node, { epoch, number }] of spendOldestLapsed(total, time)) raiseFloor([node, epoch], number, context);
 
     // An earlier deadline stays, so a busy total writes only its row.
     const dueAt = Math.min(known?.dueAt ?? Infinity, time + reservedMs);
@@ -82,7 +90,7 @@ export class TotalsReducer implements RowReducer<TotalsCommand> {
       context.schedule(deadlineOf(key, dueAt), payerOf(key));
     }
     write(key, total, dueAt, context);
-    return answerOf(total, granted);
+    return answerOf(total, granted, time);
   }
 
   query(): Answer {
@@ -108,9 +116,10 @@ export class TotalsReducer implements RowReducer<TotalsCommand> {
 /** Stores what still matters of a total that has no deadline, and gives it one. Deletes the total if nothing does. */
 export function retainTotal(key: string, total: Total, context: RowContext): void {
   const { shares } = total;
-  for (const [node, { epoch, number, until }] of shares) {
-    if (until > context.time) continue;
-    raiseFloor([node, epoch], number, context);
+  const per = periodOf(key);
+  for (const [node, share] of shares) {
+    if (share.until > context.time || mayCount(share, total, per, context)) continue;
+    raiseFloor([node, share.epoch], share.number, context);
     shares.delete(node);
   }
   if (shares.size === 0 && !hasSpending(total, context.date)) {
@@ -118,7 +127,9 @@ export function retainTotal(key: string, total: Total, context: RowContext): voi
     countRow(context.rows, 'totals', key, -1);
     return;
   }
-  const dueAt = [...shares.values()].at(-1)?.until ?? timeOfDate(total.endsAt, context);
+  const until = [...shares.values()].at(-1)?.until ?? 0;
+  const endsAt = total.endsAt > context.date ? total.endsAt : total.endsAt + longestMs[per];
+  const dueAt = until > context.time ? until : timeOfDate(endsAt, context);
   context.schedule(deadlineOf(key, dueAt), payerOf(key));
   write(key, total, dueAt, context);
 }
@@ -130,16 +141,17 @@ function read(key: string, rows: RowReader): (Total & { readonly dueAt: number }
   if (found === undefined) return undefined;
   const [spent, endsAt, dueAt, stored] = found;
   const shares = new Map<NodeId, Share>();
-  for (const [node, epoch, number, reserved, granted, until] of stored) {
-    shares.set(node, { epoch, number, reserved, granted, until });
+  for (const [node, epoch, number, reserved, granted, until, isStrict = false] of stored) {
+    shares.set(node, { epoch, number, reserved, granted, until, isStrict });
   }
   return { spent, endsAt, dueAt, shares };
 }
 
 function write(key: string, { spent, endsAt, shares }: Total, dueAt: number, { rows }: RowContext): void {
   const stored: StoredShare[] = [];
-  for (const [node, { epoch, number, reserved, granted, until }] of shares) {
-    stored.push([node, epoch, number, reserved, granted, until]);
+  for (const [node, { epoch, number, reserved, granted, until, isStrict }] of shares) {
+    const share = [node, epoch, number, reserved, granted, until] as const;
+    stored.push(isStrict ? [...share, true] : share);
   }
   rows.put(totals, [key], [spent, endsAt, dueAt, stored], payerOf(key));
 }

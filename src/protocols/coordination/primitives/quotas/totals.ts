@@ -4,14 +4,15 @@
  *
  * Intuition: each node reports what it has spent since its last report, and what its running calls have reserved.
  * It is granted more while the sum over all nodes stays within the total. A node's reservations end when it restarts,
- * or when it has not reported for a minute.
+ * or when it has not reported for a minute. Those of a strict total then *lapse* instead: the calls may have run, so
+ * they count as spent in that period, until the same process reports again.
  *
  * Invariants:
  * - A report counts once, however often it arrives.
  * - Nothing is granted beyond the total. Only calls that cost more than they reserved, and amounts that nodes reserved
  *   without a grant, can exceed it.
- * - Only reservations carry over into the next period.
- * - A total with nothing spent is removed a minute after its last report.
+ * - Only reservations that have not lapsed carry over into the next period.
+ * - A total with nothing spent or lapsed is removed a minute after its last report.
  */
 
 import * as v from 'valibot';
@@ -40,6 +41,9 @@ export const maxTotal = 1e12;
 /** A node's reservations end this long after its last report, in milliseconds of agreed time. */
 export const reservedMs = 60_000;
 
+/** The most nodes whose lapsed reservations a total tells apart. Those of the others are spent for good. */
+export const maxLapsed = 64;
+
 /** The most amounts that one report can request. */
 export const maxWants = 256;
 
@@ -59,6 +63,7 @@ export const reportCommand = v.strictObject({
   /** Further amounts to reserve. Each is granted in full or not at all, strictly in order. */
   wants: v.pipe(v.array(amount), v.maxLength(maxWants)),
   span: since(6, v.optional(v.strictTuple([whole(), whole()]))),
+  strict: since(11, v.optional(v.literal(true))),
 });
 
 export type TotalsCommand = v.InferOutput<typeof reportCommand>;
@@ -71,6 +76,7 @@ export interface Share {
   /** Part of `reserved`: what the last report was granted. */
   readonly granted: number;
   readonly until: number;
+  readonly isStrict?: boolean;
 }
 
 export interface Total {
@@ -81,6 +87,7 @@ export interface Total {
 }
 
 export const keyOf = ({ per, limit }: TotalsCommand): string => `${per} ${limit}`;
+export const periodOf = (key: string): Period => key.slice(0, key.indexOf(' ')) as Period;
 
 /** Returns the end of the period in which a report counts, or undefined if the report names another. */
 export function periodEndOf(
@@ -90,32 +97,57 @@ export function periodEndOf(
 ): number | undefined {
   // A period that began under a clock that was ahead ends with the present one. What was spent still counts.
   const mayBeAhead = setBack !== undefined && date < setBack[0];
-  return known !== undefined && known.endsAt > date && !mayBeAhead ? known.endsAt : endOf(command, date);
+  return known !== undefined && known.endsAt > date && !mayBeAhead ? known.endsAt : spanOf(command, date)?.[1];
 }
 
 export const otherPeriod = (date: number): Answer =>
   refused('INVALID_ARGUMENT', { reason: 'other-period', time: date });
 
-/** Moves a total to the period that ends at `endsAt`, and releases the reservations that have expired. */
-export function advance(
-  total: Total,
-  endsAt: number,
-  { time, date }: { readonly time: number; readonly date: number },
-): void {
-  if (total.endsAt <= date) total.spent = 0;
+type Now = { readonly time: number; readonly date: number };
+
+/** Moves a total to the period that ends at `endsAt`, and releases the reservations that no longer count. */
+export function advance(total: Total, endsAt: number, command: TotalsCommand, now: Now): void {
+  const isOver = total.endsAt <= now.date;
+  const startsAt = isOver ? Math.max(total.endsAt, spanOf(command, now.date)?.[0] ?? 0) : Number.NEGATIVE_INFINITY;
+  if (isOver) total.spent = 0;
   total.endsAt = endsAt;
   for (const [node, share] of total.shares) {
+    if (share.until > now.time) continue;
+    const counts = share.isStrict && lapseDateOf(share, now) > startsAt;
     // Keep the report number, because the same report may arrive again.
-    if (share.until <= time) total.shares.set(node, { ...share, reserved: 0, granted: 0 });
+    total.shares.set(node, { ...share, reserved: counts ? share.reserved : 0, granted: 0 });
   }
 }
+
+const lapseDateOf = ({ until }: Share, { time, date }: Now): number => until + (date - time);
+
+/** Returns true if an expired share may still count, in the total's period or in the one to which it carried over. */
+export function mayCount(share: Share, { endsAt }: Total, per: Period, now: Now): boolean {
+  if (!share.isStrict || share.reserved === 0) return false;
+  return now.date < (lapseDateOf(share, now) > endsAt ? endsAt + longestMs[per] : endsAt);
+}
+
+/** Counts the oldest lapsed reservations beyond `maxLapsed` as spent, and returns their shares, which it removes. */
+export function spendOldestLapsed(total: Total, time: number): [NodeId, Share][] {
+  const oldest = lapsedIn(total, time).slice(0, -maxLapsed);
+  for (const [node, { reserved }] of oldest) {
+    total.spent += reserved;
+    total.shares.delete(node);
+  }
+  return oldest;
+}
+
+const lapsedIn = ({ shares }: Total, time: number): [NodeId, Share][] =>
+  [...shares].filter(([, { until, reserved }]) => until <= time && reserved > 0);
 
 /** Returns true if something was spent in a period that has not ended. */
 export const hasSpending = ({ spent, endsAt }: Total, date: number): boolean => spent > 0 && endsAt > date;
 
-/** Answers `[granted, spent, reserved, endsAt]`. The last three apply to all nodes together. */
-export const answerOf = (total: Total, granted: number): Answer =>
-  done([granted, total.spent, reservedOf(total), total.endsAt]);
+/** Answers `[granted, spent, reserved, endsAt]`, and how much of `reserved` has lapsed, if any. */
+export function answerOf(total: Total, granted: number, time: number): Answer {
+  const lapsed = lapsedIn(total, time).reduce((sum, [, { reserved }]) => sum + reserved, 0);
+  return done([granted, total.spent, reservedOf(total), total.endsAt, ...(lapsed > 0 ? [lapsed] : [])]);
+}
 
 /** Applies a report, and grants what the remaining budget allows. A duplicate or older report changes nothing. */
 export function applyReport(total: Total, command: TotalsCommand, node: NodeId, time: number): Share {
@@ -124,6 +156,8 @@ export function applyReport(total: Total, command: TotalsCommand, node: NodeId, 
   if (before !== undefined && (before.epoch > epoch || (before.epoch === epoch && before.number >= number))) {
     return before.epoch === epoch && before.number === number ? before : { ...before, granted: 0 };
   }
+  // The node's earlier process will never say what its calls have cost.
+  if (before?.isStrict && before.epoch < epoch) total.spent += before.reserved;
   total.spent += spent;
   total.shares.delete(node);
   const free = command.total - total.spent - reservedOf(total) - reserved;
@@ -132,21 +166,30 @@ export function applyReport(total: Total, command: TotalsCommand, node: NodeId, 
     if (granted + want > free) break;
     granted += want;
   }
-  const share = { epoch, number, reserved: reserved + granted, granted, until: time + reservedMs };
+  const share = {
+    epoch,
+    number,
+    reserved: reserved + granted,
+    granted,
+    until: time + reservedMs,
+    isStrict: command.strict === true,
+  };
   total.shares.set(node, share);
   return share;
 }
 
 const reservedOf = ({ shares }: Total): number => [...shares.values()].reduce((sum, { reserved }) => sum + reserved, 0);
 
-/** Returns the end of the period that contains `time`, or undefined if the report names another. */
-function endOf({ per, span }: TotalsCommand, time: number): number | undefined {
+/** Returns the period that contains `time`, or undefined if the report names another. */
+function spanOf({ per, span }: TotalsCommand, time: number): Span | undefined {
   if (span !== undefined) {
     const [startsAt, endsAt] = span;
-    return startsAt <= time && time < endsAt && endsAt - startsAt <= longestMs[per] ? endsAt : undefined;
+    return startsAt <= time && time < endsAt && endsAt - startsAt <= longestMs[per] ? span : undefined;
   }
   const date = new Date(time);
-  if (per === 'month') return Date.UTC(date.getUTCFullYear(), date.getUTCMonth() + 1);
+  const [year, month] = [date.getUTCFullYear(), date.getUTCMonth()];
+  if (per === 'month') return [Date.UTC(year, month), Date.UTC(year, month + 1)];
   const length = per === 'day' ? 24 * hourMs : hourMs;
-  return (Math.floor(time / length) + 1) * length;
+  const startsAt = Math.floor(time / length) * length;
+  return [startsAt, startsAt + length];
 }
