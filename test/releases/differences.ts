@@ -13,7 +13,14 @@ interface Difference {
   readonly reason: string;
 }
 
-export const differences: readonly Difference[] = [];
+export const differences: readonly Difference[] = [
+  {
+    file: 'test/simulation/infrastructure/totals.test.ts',
+    tests: ['seed 1 > a strict total is used up and not exceeded, whoever crashes with running calls'],
+    kind: 'corrected result',
+    reason: 'The reservations of a dead process count as spent in a strict budget. They were granted again.',
+  },
+];
 
 /** Returns what is wrong with these outcomes of tests, if exactly the `known` ones should fail. */
 export function judge(states: ReadonlyMap<string, TestState>, known: readonly string[]): string[] {
