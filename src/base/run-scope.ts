@@ -5,7 +5,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Chain } from './chain.ts';
 import type { Dependent } from './dependent.ts';
-import { copyPayload } from './encoding/payload-copy.ts';
+import { copyToStore } from './encoding/codec.ts';
 import type { LoadControl } from './load/load-control.ts';
 
 /** As much of a run as the layers below workflows need. */
@@ -84,7 +84,7 @@ export function beforeEffect(): Promise<void> | undefined {
 export function heldCopyOf<T>(value: T): Promise<T> | undefined {
   const storing = beforeEffect();
   if (storing === undefined) return undefined;
-  const copy = copyPayload(value) as T;
+  const copy = copyToStore('A stored value', value);
   return storing.then(() => copy);
 }
 

@@ -38,6 +38,20 @@ export type Value =
  */
 export const maxDepth = 64;
 
+/** These bound the memory of a decoded value. 64 MiB of embeddings or of ordinary records have fewer. */
+export const maxStored = {
+  /**
+   * Strings, numbers and other values in one stored value. More are refused with `PAYLOAD_TOO_LARGE`.
+   * @limit Values
+   */
+  items: 2 ** 25,
+  /**
+   * Objects, arrays, maps, dates and byte arrays in one stored value. More are refused with `PAYLOAD_TOO_LARGE`.
+   * @limit Values
+   */
+  objects: 2 ** 22,
+} as const;
+
 /** The name of an agent: 1 to 256 bytes of UTF-8, unique in its mesh. */
 export type AgentId = string;
 

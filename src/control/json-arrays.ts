@@ -1,6 +1,7 @@
 /** An array with the hint `array DTYPE SHAPE…` is little-endian bytes on a client's line, and nested lists in the mesh. */
-import { maxStored } from '../base/encoding/payload-reader.ts';
+
 import { QuorateError } from '../base/errors.ts';
+import { maxStored } from '../base/value.ts';
 
 const views = {
   bool: Uint8Array,

@@ -2,9 +2,9 @@
  * Measures a text of JSON before it is parsed. Three bytes can become an object of 64, so a limit on bytes alone does
  * not bound the memory, and a full heap ends the process. The text need not be valid: the parser says so later.
  */
-import { maxStored } from '../base/encoding/payload-reader.ts';
+
 import { QuorateError } from '../base/errors.ts';
-import { maxDepth } from '../base/value.ts';
+import { maxDepth, maxStored } from '../base/value.ts';
 
 export interface JsonSize {
   /** An estimate of the heap that the parsed values take, without the characters of their strings. */

@@ -3,10 +3,10 @@
  * of their keys, and may have extensions (`extensions.ts`); `same-value.ts` compares them.
  */
 
-import type { Value } from '../value.ts';
+import { maxStored, type Value } from '../value.ts';
 import { EncodedError, gettersField, type Raise } from './extensions.ts';
-import { lower, raise } from './payload-copy.ts';
-import { MalformedFrame, maxStored, PayloadReader, type Reading } from './payload-reader.ts';
+import { copyPayload, lower, metered, raise } from './payload-copy.ts';
+import { MalformedFrame, PayloadReader, type Reading } from './payload-reader.ts';
 import { type Form, PayloadWriter } from './payload-writer.ts';
 import { maxLargeValueBytes } from './value-reference.ts';
 
@@ -82,6 +82,13 @@ export function decoded(bytes: Uint8Array, reading?: Reading): Decoded {
  */
 export const encodeLarge = (subject: string, value: unknown, limit: number = maxLargeValueBytes): Uint8Array =>
   encoded(value, limit, { subject, lower }, true);
+
+/** Copies a value that will be stored. If it is far too large, this throws as `encodeLarge` does, and copies little. */
+export const copyToStore = <T>(subject: string, value: T): T =>
+  metered(
+    () => copyPayload(value) as T,
+    () => encodeLarge(subject, value),
+  );
 
 /** Decodes whatever `encodeLarge` accepts. */
 export const decodeLarge = (bytes: Uint8Array): Decoded => decoded(bytes, stored);

@@ -1,11 +1,14 @@
 /**
  * Copies a user's value for a receiver in the same process. The copy equals what the network would deliver, and neither
  * side can modify the other's value. Copying costs about as much as building the object.
+ *
+ * A copy can be far larger than its original, because it fills the holes of lists and repeats shared parts. So a
+ * *metered* copy that has grown large pauses until the value is known to be within the limits of storage.
  */
 
 import { isError } from '../errors.ts';
 import { describeThrown, reviveThrown, type Thrown } from '../thrown.ts';
-import { maxDepth, type Value } from '../value.ts';
+import { maxDepth, maxStored, type Value } from '../value.ts';
 import {
   EncodedError,
   type Fields,
@@ -18,9 +21,57 @@ import {
 } from './extensions.ts';
 import { copyNamed, copyFields as copyOwnFields } from './field-names.ts';
 import { getterNames, readGetters, withGetters } from './getters.ts';
-import { explained, refuseBuiltIn, refuseColliding, Unsupported, within } from './unsupported.ts';
+import { explained, refuseBuiltIn, refuseColliding, TooSparse, Unsupported, within } from './unsupported.ts';
 
-/** Returns a deep copy of the value. Throws `UNSUPPORTED_VALUE`. */
+/** The estimated bytes of heap that a copy may take before its value is measured. */
+const unmeasuredBytes = 16 * 2 ** 20;
+
+/** The estimated bytes of heap for each part. Byte arrays lie outside the heap, and so count less. */
+export const heapBytes = { item: 8, entry: 32, object: 64, byte: 1 / 8 } as const;
+
+interface Meter {
+  leftBytes: number;
+  readonly measure: () => unknown;
+  /** The copy of a getter catches errors, so a refusal is kept. */
+  refusal?: unknown;
+}
+
+let meter: Meter | undefined;
+
+/** Runs `copy`. If that grows large, `measure` is called once, and may throw. It must not copy the value. */
+export function metered<T>(copy: () => T, measure: () => unknown): T {
+  const outer = meter;
+  meter = { leftBytes: unmeasuredBytes, measure };
+  try {
+    return copy();
+  } finally {
+    meter = outer;
+  }
+}
+
+/** Call it before a copy allocates. */
+export function charge(bytes: number): void {
+  const running = meter;
+  if (running === undefined || bytes <= 0) return;
+  running.leftBytes -= bytes;
+  if (running.leftBytes >= 0) return;
+  if (running.refusal !== undefined) throw running.refusal;
+  running.leftBytes = Number.POSITIVE_INFINITY;
+  try {
+    running.measure();
+  } catch (error) {
+    running.leftBytes = 0;
+    running.refusal = error;
+    throw error;
+  }
+}
+
+/** One assignment can make a list whose gaps would fill the memory once they are copied or encoded. */
+export function refuseSparse(list: readonly unknown[]): void {
+  if (list.length > maxStored.items && list.includes(undefined)) throw new TooSparse(list.length);
+}
+
+/** Returns a deep copy of the value. Throws `UNSUPPORTED_VALUE`, and `PAYLOAD_TOO_LARGE` for a huge sparse list. */
 export function copyPayload(value: unknown): unknown {
   try {
     return copyAt(value, 1);
@@ -44,13 +95,17 @@ const needsCopy = (value: unknown): boolean =>
 
 function copyObject(value: object, depth: number): unknown {
   if (depth > maxDepth) throw new Unsupported();
-  if (Array.isArray(value)) return copyItems(value.constructor === Array ? value.slice() : Array.from(value), depth);
+  charge(heapBytes.object);
+  if (Array.isArray(value)) return copyList(value, depth);
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === Object.prototype ? copyFields(copyOwnFields(value), depth) : copyInstance(value, depth);
 }
 
-/** Copies the items of a list, and fills its holes with undefined. */
-function copyItems(list: unknown[], depth: number): unknown[] {
+/** Fills the holes of the list with undefined. */
+function copyList(given: unknown[], depth: number): unknown[] {
+  refuseSparse(given);
+  charge(given.length * heapBytes.item);
+  const list = given.constructor === Array ? given.slice() : Array.from(given);
   let index = 0;
   try {
     for (; index < list.length; index++) {
@@ -66,6 +121,7 @@ function copyItems(list: unknown[], depth: number): unknown[] {
 function copyFields(fields: Record<string, unknown>, depth: number): unknown {
   let hasGetters = false;
   for (const name in fields) {
+    charge(heapBytes.entry);
     const field = fields[name];
     if (!needsCopy(field)) continue;
     try {
@@ -79,7 +135,10 @@ function copyFields(fields: Record<string, unknown>, depth: number): unknown {
 }
 
 function copyInstance(value: object, depth: number): unknown {
-  if (value instanceof Uint8Array) return new Uint8Array(value);
+  if (value instanceof Uint8Array) {
+    charge(value.length * heapBytes.byte);
+    return new Uint8Array(value);
+  }
   if (value instanceof Date) return new Date(value);
   if (value instanceof Map) return copyMap(value, depth);
   if (isError(value)) {
@@ -95,6 +154,7 @@ function copyInstance(value: object, depth: number): unknown {
 }
 
 function copyMap(value: ReadonlyMap<unknown, unknown>, depth: number): unknown {
+  charge(value.size * heapBytes.entry);
   refuseColliding(value);
   const map = new Map<unknown, unknown>();
   for (const [key, entry] of value) {

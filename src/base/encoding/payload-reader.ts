@@ -27,19 +27,6 @@ export class MalformedFrame extends Error {
  * @limit Values
  */
 export const maxItems = 500_000;
-/** These bound the memory of a decoded value. 64 MiB of embeddings or of ordinary records have fewer. */
-export const maxStored = {
-  /**
-   * Strings, numbers and other values in one stored value. More are refused with `PAYLOAD_TOO_LARGE`.
-   * @limit Values
-   */
-  items: 2 ** 25,
-  /**
-   * Objects, arrays, maps, dates and byte arrays in one stored value. More are refused with `PAYLOAD_TOO_LARGE`.
-   * @limit Values
-   */
-  objects: 2 ** 22,
-} as const;
 /** A byte string shorter than `below` counts as `items` items, because allocating it is much slower than a number. */
 export const shortBytes = { below: 16, items: 4 } as const;
 

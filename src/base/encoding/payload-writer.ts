@@ -6,7 +6,7 @@
  * Values that `PayloadReader` would not restore exactly are rejected.
  */
 import { QuorateError } from '../errors.ts';
-import { maxDepth } from '../value.ts';
+import { maxDepth, maxStored } from '../value.ts';
 import { copyBytes } from './byte-fields.ts';
 import { halfOf, sortedKeys } from './canonical-forms.ts';
 import {
@@ -21,8 +21,8 @@ import {
   tags,
   weightOfError,
 } from './extensions.ts';
-import { maxItems, maxStored, shortBytes } from './payload-reader.ts';
-import { explained, refuseBuiltIn, refuseColliding, Unsupported, within } from './unsupported.ts';
+import { maxItems, shortBytes } from './payload-reader.ts';
+import { explained, refuseBuiltIn, refuseColliding, TooSparse, Unsupported, within } from './unsupported.ts';
 
 /** A buffer that grew beyond this size for one large message is released afterwards. */
 const keptBytes = 256 * 1024;
@@ -173,15 +173,16 @@ export class PayloadWriter {
     this.#isExtended = true;
   }
 
-  #checkStored(subject: string): void {
+  /** `coming` items are certain to follow. */
+  #checkStored(subject: string, coming = 0): void {
+    if (this.#objects <= maxStored.objects && this.#items + coming <= maxStored.items) return;
     const [items, limit, what] =
       this.#objects > maxStored.objects
         ? [this.#objects, maxStored.objects, 'arrays and objects']
-        : [this.#items, maxStored.items, 'numbers, texts and other values'];
-    if (items <= limit) return;
+        : [this.#items + coming, maxStored.items, 'numbers, texts and other values'];
     throw new QuorateError(
       'PAYLOAD_TOO_LARGE',
-      `${subject} can hold at most ${limit} ${what}; this has ${items}. Split it into several values, or pack numbers into a Uint8Array.`,
+      `${subject} can hold at most ${limit} ${what}; this has at least ${items}. Split it into several values, or pack numbers into a Uint8Array.`,
       { items, limit },
     );
   }
@@ -342,6 +343,8 @@ export class PayloadWriter {
   }
 
   #list(value: readonly unknown[], depth: number): void {
+    if (value.length > maxStored.items && value.includes(undefined)) throw new TooSparse(value.length);
+    if (this.#subject !== undefined) this.#checkStored(this.#subject, value.length);
     this.#room(9);
     this.#head(0x80, value.length);
     let index = 0;

@@ -9,7 +9,7 @@ import { sameBytes } from './byte-fields.ts';
 import { encodeHeld } from './codec.ts';
 import { type Fields, noteOf, withNote } from './extensions.ts';
 import { defineField, isNumbered, makeSparse, recordOf } from './field-names.ts';
-import { copyAt, copyPayload } from './payload-copy.ts';
+import { charge, copyAt, copyPayload, heapBytes, refuseSparse } from './payload-copy.ts';
 import { explained, refuseColliding, within } from './unsupported.ts';
 
 export type Shape = 'list' | 'record' | 'map';
@@ -122,6 +122,8 @@ type Changed<Container> = (
 ) => object | undefined;
 
 const changedList: Changed<Value[]> = (list, before, depth, withDates, hasNewNote) => {
+  refuseSparse(list);
+  charge((list.length - before.length) * heapBytes.item);
   let copy: Value[] | undefined = hasNewNote || list.length !== before.length ? [] : undefined;
   let index = 0;
   try {
@@ -141,6 +143,7 @@ const changedRecord: Changed<Fields> = (record, before, depth, withDates, hasNew
   let fields: [string, Value][] | undefined;
   let index = 0;
   for (const name in record) {
+    if (index >= names.length) charge(heapBytes.entry);
     const isInPlace = name === names[index];
     const earlier = isInPlace || Object.hasOwn(before, name) ? before[name] : undefined;
     let field = record[name];
@@ -158,6 +161,7 @@ const changedRecord: Changed<Fields> = (record, before, depth, withDates, hasNew
 };
 
 const changedMap: Changed<Entries> = (map, before, depth, withDates, hasNewNote) => {
+  charge((map.size - before.size) * heapBytes.entry);
   const hasSameKeys = isSameList([...map.keys()], [...before.keys()]);
   if (!hasSameKeys) refuseColliding(map);
   let copy: Entries | undefined = hasSameKeys && !hasNewNote ? undefined : new Map();

@@ -1,6 +1,6 @@
 /** Says what cannot be encoded or copied, and where it is. The path is collected only while a refusal unwinds. */
 import { QuorateError } from '../errors.ts';
-import { maxDepth } from '../value.ts';
+import { maxDepth, maxStored } from '../value.ts';
 import { collide } from './map-keys.ts';
 
 /** A cycle would give a path of `maxDepth` steps. */
@@ -31,15 +31,35 @@ export class Unsupported {
     return this;
   }
 
-  toError(): QuorateError {
+  protected get path(): string {
     const steps = this.#steps.toReversed();
-    const path = steps.slice(0, maxSteps).join('').replace(/^\./, '') + (steps.length > maxSteps ? '…' : '');
+    return steps.slice(0, maxSteps).join('').replace(/^\./, '') + (steps.length > maxSteps ? '…' : '');
+  }
+
+  toError(): QuorateError {
+    const { path } = this;
     if (this.#what === undefined) {
       const text = `This value nests deeper than ${maxDepth} levels, or contains itself, at ${path}; flatten it.`;
       return new QuorateError('UNSUPPORTED_VALUE', text, { maxDepth, path });
     }
     const text = `This value cannot be sent or stored: ${path === '' ? 'it' : path} is ${this.#what}. ${this.#advice}.`;
     return new QuorateError('UNSUPPORTED_VALUE', text, { path });
+  }
+}
+
+export class TooSparse extends Unsupported {
+  readonly #length: number;
+
+  constructor(length: number) {
+    super('a sparse array');
+    this.#length = length;
+  }
+
+  override toError(): QuorateError {
+    const { path } = this;
+    const limit = maxStored.items;
+    const text = `This value cannot be sent or stored: ${path || 'it'} is an array of length ${this.#length}, and its gaps count towards the limit of ${limit} values. To use large numbers as keys, use a Map or an object.`;
+    return new QuorateError('PAYLOAD_TOO_LARGE', text, { items: this.#length, limit, path });
   }
 }
 

@@ -1,6 +1,6 @@
 /** `mesh.streams`: the streams of all homes. A stream lives in the home that its name says. */
 import { checkCall } from '../../base/checks/arguments.ts';
-import { copyPayload } from '../../base/encoding/payload-copy.ts';
+import { copyToStore } from '../../base/encoding/codec.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { Homed } from '../homes/homed.ts';
 import { type Home, type Homes, PerHome } from '../homes/homes.ts';
@@ -105,7 +105,7 @@ export class HomeStreams implements Streams {
       pipeFrom: (source, options) =>
         stream.use(toWrite(options?.token), options, (one) => one.pipeFrom(source, options)),
       async append(given: T, options?: AppendOptions) {
-        const value = stream.isReady(toWrite()) ? given : (copyPayload(given) as T);
+        const value = stream.isReady(toWrite()) ? given : copyToStore(`An item of the stream '${name}'`, given);
         return stream.use(toWrite(), undefined, (one) => one.append(value, options));
       },
       read: (options) => reading(options, (one, given) => one.read(given)),

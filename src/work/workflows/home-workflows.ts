@@ -3,7 +3,7 @@
 import { checkCall } from '../../base/checks/arguments.ts';
 import { type CleanupOptions, type CleanupReport, cleanup } from '../../base/cleanup.ts';
 import { takeFirst } from '../../base/collections/take-first.ts';
-import { copyPayload } from '../../base/encoding/payload-copy.ts';
+import { copyToStore } from '../../base/encoding/codec.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { type FindSite, findSite } from '../../base/links/operations.ts';
 import type { Fill } from '../../base/reporting/caps.ts';
@@ -96,7 +96,7 @@ export class HomeWorkflows implements Workflows {
   ): Promise<WorkflowRun<Result>> {
     const id = options?.id;
     if (typeof id !== 'string' || inRun.getStore()?.step === undefined) return this.#start(workflow, given, options);
-    const input = copyPayload(given);
+    const input = copyToStore('The input of a workflow', given);
     const asked = { ...options };
     await this.patientSteps.send({
       id,
@@ -115,7 +115,7 @@ export class HomeWorkflows implements Workflows {
     const known = typeof id === 'string' ? this.#homes.known(id) : this.#homes.root;
     if (known !== undefined) return this.at(known).start<Result>(workflow, given, options);
     const { signal, timeoutMs } = checkCall('start', startArguments, options, { workflow });
-    const input = copyPayload(given);
+    const input = copyToStore('The input of a workflow', given);
     return this.at(await this.#homes.settle(id as string, { signal, timeoutMs })).start(workflow, input, options);
   }
 
@@ -155,7 +155,7 @@ export class HomeWorkflows implements Workflows {
       delete: (options) => run.use('find', options, (one) => one.delete(options)),
       rerun: (options) => run.use('find', options, (one) => one.rerun(options)),
       async signal(event, given, options) {
-        const value = run.isReady('find') ? given : copyPayload(given);
+        const value = run.isReady('find') ? given : copyToStore('The value of a signal or approval', given);
         return run.use('find', options, (one) => one.signal(event, value, options));
       },
       approve: (question, decision, options) =>

@@ -6,18 +6,22 @@
 import { freezeOne } from '../../../base/collections/frozen.ts';
 import { type Fields, noteOf, withNote } from '../../../base/encoding/extensions.ts';
 import { copyFields } from '../../../base/encoding/field-names.ts';
-import { readOnly, snapshotOf, thawed } from '../../../base/encoding/snapshot.ts';
+import { readOnly, thawed } from '../../../base/encoding/snapshot.ts';
+import type { AgentId } from '../../../base/value.ts';
+import { snapshotToStore } from '../states/state-store.ts';
 
 export class DraftState {
   /** A field that the code has not read yet is still the frozen one of the committed state, and so costs nothing. */
   fields: Fields;
+  readonly #agent: AgentId;
   readonly #base: Fields;
   readonly #isStrict: boolean;
   /** The objects that were copied. The code may add others, which stay its own. */
   readonly #copies: object[];
 
   /** `base` is a snapshot. Its dates are frozen only if the kind `isStrict`, so other kinds share none of it. */
-  constructor(base: object, isStrict: boolean) {
+  constructor(agent: AgentId, base: object, isStrict: boolean) {
+    this.#agent = agent;
     this.#base = base as Fields;
     this.#isStrict = isStrict;
     this.fields = (isStrict ? withNote(copyFields(base), noteOf(base)) : thawed(this.#base, [])) as Fields;
@@ -31,9 +35,9 @@ export class DraftState {
       Reflect.set(this.fields, name, thawed(field, this.#copies));
   }
 
-  /** Returns the base itself if nothing has changed. Throws `UNSUPPORTED_VALUE`. */
+  /** Returns the base itself if nothing has changed. Throws `UNSUPPORTED_VALUE` and `PAYLOAD_TOO_LARGE`. */
   snapshot(): object {
-    return snapshotOf(this.fields, this.#base, this.#isStrict) as object;
+    return snapshotToStore(this.#agent, this.fields, this.#base, this.#isStrict) as object;
   }
 
   /** Returns the fields for code that only reads them, once the call has returned. */

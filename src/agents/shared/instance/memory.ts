@@ -28,7 +28,7 @@ import { ListHandle, type ListParts } from '../lists/list-handle.ts';
 import { StoredLists } from '../lists/stored-lists.ts';
 import type { ListEdit } from '../states/commands.ts';
 import { FencedStore, type Made } from '../states/fenced-store.ts';
-import type { StateStore } from '../states/state-store.ts';
+import { type StateStore, snapshotToStore } from '../states/state-store.ts';
 import { missingIn, type OpenedState, openState, readVersioned, storedState } from '../states/stored-form.ts';
 import { decodeMetadata, type Metadata } from '../states/terms.ts';
 import { DraftState, forReaders, viewOf } from './draft-state.ts';
@@ -332,7 +332,11 @@ export class Memory {
 
   #stateOf(draft: Draft): DraftState {
     const { after, isRunning } = draft;
-    draft.state ??= new DraftState(after && isRunning() ? after.state : (this.#sealed as object), this.isStrict);
+    draft.state ??= new DraftState(
+      this.id,
+      after && isRunning() ? after.state : (this.#sealed as object),
+      this.isStrict,
+    );
     return draft.state;
   }
 
@@ -354,7 +358,7 @@ export class Memory {
 
   /** Returns a snapshot of the stored form of a state outside of drafts. */
   #snapshot(state: unknown): Value {
-    return snapshotOf(this.#stored(state), this.#saved ?? this.record?.snapshot);
+    return snapshotToStore(this.id, this.#stored(state), this.#saved ?? this.record?.snapshot);
   }
 
   #snapshotIfValid(): Value {

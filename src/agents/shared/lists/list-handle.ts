@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { checked, wholeFrom } from '../../../base/checks/arguments.ts';
 import { freezeAll } from '../../../base/collections/frozen.ts';
-import { copyPayload } from '../../../base/encoding/payload-copy.ts';
+import { copyToStore } from '../../../base/encoding/codec.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { Value } from '../../../base/value.ts';
 import type { AgentList } from '../../api/lists.ts';
@@ -42,7 +42,7 @@ export class ListHandle<T> implements AgentList<T> {
   }
 
   push(...items: readonly T[]): number {
-    const copies = freezeAll(copyPayload(items) as Value[]);
+    const copies = freezeAll(copyToStore(`What one save adds to the list '${this.#name}'`, items) as readonly Value[]);
     if (this.length === 0) this.#assertRoom();
     const change = this.#writable();
     for (const item of copies) change.items.push([item]);

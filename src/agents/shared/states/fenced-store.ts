@@ -24,7 +24,7 @@ import type { Claimed } from '../../../work/workflows/worker/owned-runs.ts';
 import { attendedSchema, type ListEdit, type Listing, withdrawnSchema } from './commands.ts';
 import { minPatchedBytes } from './patch-rows.ts';
 import { asPatch, type Encoded, type KnownSave, maxPatchedBytes } from './patching.ts';
-import { encodeState, SaveQueue, type StateStore } from './state-store.ts';
+import { encodeState, SaveQueue, type StateStore, snapshotToStore } from './state-store.ts';
 import { defaultZone } from './terms.ts';
 import { fencedAfter, includes, maxStateBytes, type SaveName } from './version-vector.ts';
 
@@ -167,7 +167,7 @@ export class FencedStore implements StateStore {
 
   /** Resolves when a quorum has this state or a later one. Without a quorum, it waits as long as the lease lasts. */
   async save(state: Value): Promise<void> {
-    const snapshot = snapshotOf(state, this.snapshot);
+    const snapshot = snapshotToStore(this.id, state, this.snapshot);
     // A state that is too large must not replace one that waits in the queue.
     this.bytesToWrite(snapshot);
     await this.write(() => ({ state: snapshot }));

@@ -1,6 +1,8 @@
 /** Where an instance of an agent saves. `FencedStore` admits one writer; `MergeableStore` works without a quorum. */
 import { whenSettled } from '../../../base/catching.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
+import { metered } from '../../../base/encoding/payload-copy.ts';
+import { snapshotOf } from '../../../base/encoding/snapshot.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
 
 export interface StateStore {
@@ -23,6 +25,13 @@ export interface StateStore {
 
 /** Throws `PAYLOAD_TOO_LARGE` or `UNSUPPORTED_VALUE`. */
 export const encodeState = (id: AgentId, state: Value): Uint8Array => encodeLarge(`The state of agent '${id}'`, state);
+
+/** Like `snapshotOf`, for a state that will be stored. If it is far too large, this throws and copies little. */
+export const snapshotToStore = (id: AgentId, state: Value, before: Value, withDates = false): Value =>
+  metered(
+    () => snapshotOf(state, before, withDates),
+    () => encodeState(id, state),
+  );
 
 /** Writes the states of one agent one at a time. Of the states that wait, only the latest is written. */
 export class SaveQueue<Save = Uint8Array, Result = void> {

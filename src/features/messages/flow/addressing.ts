@@ -2,7 +2,7 @@
 
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { didYouMean } from '../../../base/checks/known-names.ts';
-import { copyPayload } from '../../../base/encoding/payload-copy.ts';
+import { copyToStore } from '../../../base/encoding/codec.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { extraArgument, hasExtraArgument } from '../../../base/extra-argument.ts';
 import { type Addressed, type Messaging, messaging } from '../../../base/forwarding.ts';
@@ -57,7 +57,7 @@ function misfitOf(definition: AgentDefinition, agent: string, method: string, me
   const errorIn = (result: StandardSchemaV1.Result<unknown> | undefined): Error | undefined =>
     result?.issues && invalidMessage(agent, method, result.issues);
   // The schema gets a copy, because a transform in it may change its argument.
-  const result = methods?.[method]?.input?.['~standard'].validate(copyPayload(message));
+  const result = methods?.[method]?.input?.['~standard'].validate(copyToStore('A message', message));
   if (result instanceof Promise) return result.then(errorIn, (error: unknown) => handlerFailed(agent, method, error));
   return errorIn(result);
 }

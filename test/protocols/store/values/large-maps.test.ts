@@ -1,8 +1,8 @@
 import { describe, expect, test, vi } from 'vitest';
 import { decodeLarge, encodeLarge } from '../../../../src/base/encoding/codec.ts';
-import { maxStored } from '../../../../src/base/encoding/payload-reader.ts';
 import { maxLargeValueBytes } from '../../../../src/base/encoding/value-reference.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
+import { maxStored } from '../../../../src/base/value.ts';
 import { MapReducer } from '../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import { atomsOver } from '../../../../src/protocols/coordination/primitives/atoms/ordered-atoms.ts';
 import { LocalOrdering } from '../../../../src/protocols/store/client/local-ordering.ts';
