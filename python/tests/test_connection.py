@@ -139,3 +139,17 @@ async def test_finds_the_node_of_this_machine(inherited, node, monkeypatch, tmp_
     async with quorate.connect() as mesh, quorate.connect(token=await mesh.call("ts-grant", {"subject": "ada"})) as ada:
         with pytest.raises(quorate.NotPermittedError):
             await ada.call("echo")
+
+
+@pytest.mark.parametrize("limits", [None, {"openRequests": 3}])
+async def test_calls_keep_their_order_through_cuts_and_limits(link, name, limits):
+    grant = {"subject": name, "agents": [{"prefix": "ts-account/"}], **({"limits": limits} if limits else {})}
+    async with quorate.connect(link.url, token=await link.mesh.call("ts-grant", grant)) as mesh:
+        account = mesh.agents.get("ts-account", name)
+        calls = []
+        for number in range(40):
+            calls.append(asyncio.create_task(account.pay(1)))
+            if number % 15 == 10:
+                link.cut()
+                await asyncio.sleep(0.01)
+        assert await asyncio.gather(*calls) == list(range(1, 41))

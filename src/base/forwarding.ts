@@ -35,6 +35,9 @@ export const forClient: unique symbol = Symbol.for('quorate.forClient');
 /** The options of a call that has come over a link have its `Dependent` under this key. */
 export const sentBy: unique symbol = Symbol.for('quorate.sentBy');
 
+/** The options of a call that keeps its order have its `Place` under this key. */
+export const placed: unique symbol = Symbol('placed');
+
 export interface RunControl {
   /** Aborts when this node stops executing the run, which is after its undos. */
   readonly over: { readonly aborted: boolean; listen(listener: () => void): void };

@@ -20,6 +20,8 @@ export interface Ready {
   /** A node of 0.3.0 has neither of these. */
   readonly pulseMs?: number;
   readonly gateway?: string;
+  /** Whether a call may name the one before it. A node of 0.5.0 would refuse that. */
+  readonly after?: true;
   readonly keepKeysMs: number;
   readonly maxBytes: number;
 }

@@ -1,4 +1,5 @@
 /** Carries requests and streams across connections. It decides which are resent, and when a caller stops waiting. */
+import { CallOrder, nameOfCall, outOfTurn, type Place } from '../base/call-order.ts';
 import { isQuorateError, QuorateError } from '../base/errors.ts';
 import type { Backoff } from '../base/runtime/backoff.ts';
 import type { ClientCallOptions, RequestOptions } from './client.ts';
@@ -23,6 +24,7 @@ export class Requests {
   readonly #keyPrefix = Array.from(crypto.getRandomValues(new Uint8Array(11)), (byte) => hex(byte, 2)).join('');
   /** A lane keeps the writes to one resource in order. Its last write resolves with whether the next may follow. */
   readonly #lanes = new Map<string, Promise<unknown>>();
+  readonly #calls = new CallOrder();
   #count = 0;
 
   constructor(connection: Connection, offlineMs: number) {
@@ -54,6 +56,10 @@ export class Requests {
       { id, route, isWrite: key !== undefined, isPatient: route.endsWith('/result'), offlineMs: this.#offlineMs },
       options,
     );
+    const { agent, method } = args as { readonly agent?: unknown; readonly method?: string };
+    // Only an agent `KIND/KEY` has durable methods.
+    if (isCall && typeof agent === 'string' && agent.includes('/'))
+      exchange.place = this.#calls.join(agent, nameOfCall(method, key));
     try {
       if (turn !== undefined) await exchange.follow(turn);
       if (turn !== undefined && !(await turn)) {
@@ -61,7 +67,7 @@ export class Requests {
         throw new QuorateError('NOT_DELIVERED', text, { reason: 'cancelled' });
       }
       for (;;) {
-        while (!exchange.send(fields, isCall ? undefined : key)) await exchange.connected();
+        while (!exchange.send(fields, isCall ? undefined : key)) await exchange.due();
         const reply = await exchange.next();
         if (reply?.type === 'end') return reply.value as T;
         if (reply?.type === 'item')
@@ -70,6 +76,7 @@ export class Requests {
         if (isCall && reply === undefined) fields = write({ ...(read(fields) as object), again: true });
       }
     } catch (error) {
+      exchange.place?.leave();
       return (await exchange.lateAnswer(error)) as T;
     } finally {
       exchange.end();
@@ -122,6 +129,8 @@ interface Asked {
 
 /** One request, however often it is sent. Each of its waits ends with its signal, its deadline and the client. */
 class Exchange {
+  /** A call's place among those of its agent. */
+  place: Place | undefined;
   readonly #connection: Connection;
   readonly #asked: Asked;
   readonly #signal: AbortSignal | undefined;
@@ -156,14 +165,17 @@ class Exchange {
     });
   }
 
-  /** Sends the request, or returns false if there is no connection. */
+  /** Sends the request, or returns false if there is no connection or it is not due. */
   send(args: string, key?: string): boolean {
     this.#check();
     const connection = this.#connection;
-    if (connection.status !== 'connected') return false;
+    const { place } = this;
+    if (connection.status !== 'connected' || place?.isDue === false) return false;
     const { id, route, isWrite } = this.#asked;
-    const { maxBytes, keepKeysMs } = connection.terms as Ready;
-    const frame = `{"type":"request","id":${id},"op":${write(route)},${key === undefined ? '' : `"key":${write(key)},`}"args":${args}}`;
+    const { maxBytes, keepKeysMs, after: mayName } = connection.terms as Ready;
+    const before = mayName && place?.previous?.name;
+    const fields = before ? `${args.slice(0, -1)},"after":${write(before)}}` : args;
+    const frame = `{"type":"request","id":${id},"op":${write(route)},${key === undefined ? '' : `"key":${write(key)},`}"args":${fields}}`;
     // The node would close the connection, and so disturb the other requests.
     if (frame.length * 3 > maxBytes && new TextEncoder().encode(frame).length > maxBytes) {
       const text = `This request is too large: its grant allows ${maxBytes} bytes. Send less, or ask for a higher 'maxBytes'.`;
@@ -176,6 +188,7 @@ class Exchange {
     const line = connection.line as Line;
     const mayStay = isWrite && !ofSessions.test(route) && (this.#formerLine ?? this.#lateReply) === undefined;
     this.#line = line;
+    place?.onSent();
     line.open(id, frame, {
       onReply: (reply) => this.#receive(line, reply),
       onLeft: mayStay ? this.#onLeft : undefined,
@@ -187,7 +200,10 @@ class Exchange {
     if (line === this.#formerLine) {
       this.#formerLine = undefined;
       this.#lateReply = reply;
-    } else this.#replies.push(reply);
+    } else {
+      if (reply?.type !== 'end') this.place?.onReturned();
+      this.#replies.push(reply);
+    }
     this.#wake();
   }
 
@@ -228,11 +244,27 @@ class Exchange {
       if (!wasLost) this.#firstSentAt = undefined;
       this.#limitedAt ??= Date.now();
       if (!isPatient && Date.now() - this.#limitedAt > offlineMs) throw this.#outcome(error);
+    } else if (reason === outOfTurn && error.code === 'NOT_DELIVERED') {
+      if (!wasLost) this.#firstSentAt = undefined;
+      if (this.place?.isFirst) return;
     } else if (reason !== (isLimited ? 'unread' : 'in-flight')) throw error;
     this.#backoff ??= backoff(2_000);
     const timer = after(this.#backoff.next(), this.#wake);
+    // The end of the calls before this one may be what it has to wait for.
+    const { place } = this;
+    if (place?.isFirst === false) place.onChange = () => place.isFirst && this.#wake();
     await this.#change();
+    if (place !== undefined) place.onChange = undefined;
     clearTimeout(timer);
+  }
+
+  /** Waits for a connection, or else for a change of the call before this one. */
+  async due(): Promise<void> {
+    const { place } = this;
+    if (place === undefined || this.#connection.status !== 'connected') return this.connected();
+    place.onChange = this.#wake;
+    if (!place.isDue) await this.#statusChange();
+    place.onChange = undefined;
   }
 
   async follow(turn: Promise<unknown>): Promise<void> {
@@ -264,6 +296,7 @@ class Exchange {
   }
 
   end(): void {
+    this.place?.leave();
     clearTimeout(this.#deadline);
     this.#signal?.removeEventListener('abort', this.#onAbort);
     this.#connection.onShutOut.delete(this.#onShutOut);
@@ -307,6 +340,7 @@ class Exchange {
   readonly #onLeft = (): void => {
     if (this.#asked.isStreamed) return;
     this.#formerLine = this.#line;
+    this.place?.onReturned();
     this.#replies.push(undefined);
     this.#wake();
   };

@@ -21,6 +21,7 @@ export const mainTests: Readonly<Record<string, MainTest>> = {
   'with one recorded result': ['process/workflows', 'has the effect of each step once'],
   'a task or': ['protocols/coordination/primitives/tasks/reducer.property', 'loses no task'],
   'an alarm | at least once': ['simulation/agents/alarms', 'a handler that is killed runs again'],
+  'run in the order of those calls': ['simulation/agents/call-order', 'once and in order'],
   'its reply wait until it is stored': ['simulation/agents/lookahead', 'others hear only of results'],
   'gives up some of this for speed': ['simulation/workflows/optimistic', 'tells others only what its history keeps'],
 

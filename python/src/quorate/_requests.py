@@ -16,6 +16,7 @@ from ._background import post
 from ._connection import Connection, pauses
 from ._fields import Duration, seconds
 from ._line import LEFT, Line
+from ._order import Place
 from ._resuming import POSITIONS, Fields
 from ._values import dumps, has_hints, loads, strip_hints
 from .errors import (
@@ -56,6 +57,7 @@ class Requests:
         self.connection = connection
         self.offline_seconds = offline_seconds
         self._lanes: WeakValueDictionary[object, _Lane] = WeakValueDictionary()
+        self._calls: dict[object, Place] = {}
 
     async def connected(self, *, patient: bool = False) -> None:
         """Wait for a line. If `patient`, wait through any outage, once there has been one."""
@@ -88,6 +90,9 @@ class Requests:
         if route == "agents/call" and key is not None:
             fields, key = {"key": key, **fields}, None
         args = dumps(fields)
+        # Only an agent KIND/KEY has durable methods.
+        if route == "agents/call" and "key" in fields and "/" in str(fields.get("agent")):
+            exchange.join(self._calls, fields["agent"], f"{fields.get('method') or ''} {fields['key']}")
         if lane is None:
             return await exchange.answer(args, key, repeats=repeat != "never")
         turn = self._lanes.setdefault((asyncio.get_running_loop(), lane), _Lane())
@@ -176,7 +181,17 @@ class _Exchange:
         self._limited_since = inf
         self._was_lost = False
         self._pauses = pauses(2)
+        self._place: Place | None = None
         self._connection.start()
+
+    def join(self, lanes: dict[object, Place], agent: str, name: str) -> None:
+        """Take a place behind this event loop's open calls to the agent."""
+        self._place = Place(lanes, (self._loop, agent), name, self._wake)
+
+    def _leave_place(self) -> None:
+        if self._place:
+            self._place.leave()
+            self._place = None
 
     async def answer(self, args: str, key: str | None, *, repeats: bool) -> Any:
         try:
@@ -197,6 +212,7 @@ class _Exchange:
                         continue
                 await self.recover(reply)
         except UnknownOutcomeError:
+            self._leave_place()
             late = await self._late_reply()
             if late and late["type"] == "end":
                 return late.get("value")
@@ -239,7 +255,13 @@ class _Exchange:
         head = f'{{"type":"request","id":{self.id},"op":{json.dumps(self._route)},{keyed}"hints":true,"args":'
         while self._line is None:
             line = await self.connected()
-            frame = f"{head}{args}}}".encode()
+            if self._place and not self._place.is_due(line):
+                await self._change()
+                continue
+            # A node of 0.5.0 would refuse this field.
+            before = self._place.previous if self._place and line.terms.get("after") else None
+            fields = f'{args[:-1]},"after":{json.dumps(before.name)}}}' if before else args
+            frame = f"{head}{fields}}}".encode()
             # The node would close the line, and so disturb the other requests.
             if len(frame) > (limit := line.terms["maxBytes"]):
                 text = f"This request is too large: its token allows {limit} bytes. Send less, or raise 'maxBytes'."
@@ -265,6 +287,8 @@ class _Exchange:
         if line.open(self.id, frame, receive, stays=stays):
             self._line = line
             self._first_sent = self._first_sent or time()
+            if self._place:
+                self._place.on_sent(line)
 
     async def next(self, *, moves_on: bool = False) -> Fields | None:
         """Return the next frame, or None if the line is lost. With `moves_on`, also if the client has left it."""
@@ -288,11 +312,14 @@ class _Exchange:
 
     async def recover(self, reply: Fields | None) -> None:
         """Return when the request may be sent again after this reply, or raise its error."""
+        if self._place:
+            self._place.on_returned()
         if reply is None:
             self._was_lost = True
             return
         error = from_problem(reply["error"])
         is_limited = isinstance(error, RateLimitedError)
+        is_out_of_turn = isinstance(error, NotDeliveredError) and error.reason == "out-of-turn"
         # Open watches do not end by themselves. But after a reconnect, those of the lost line may still count.
         passes = error.reason == "client-limit" and not (self._is_patient and error.data.get("limit") == "openRequests")
         if is_limited and (self._was_lost or passes):
@@ -301,15 +328,18 @@ class _Exchange:
             self._limited_since = min(self._limited_since, monotonic())
             if not self._is_patient and monotonic() - self._limited_since > self._offline_seconds:
                 raise self._outcome(error)
-        elif self._connection.is_too_early(error):
+        elif is_out_of_turn or self._connection.is_too_early(error):
             self._first_sent = self._first_sent if self._was_lost else None
         elif error.reason != ("unread" if is_limited else "in-flight"):
             raise error
         until = monotonic() + next(self._pauses)
-        while monotonic() < until:
+        # The end of the calls before this one may be what it has to wait for.
+        behind = self._place if self._place and (self._place.previous or is_out_of_turn) else None
+        while monotonic() < until and not (behind and behind.previous is None):
             await self._change(until)
 
     def end(self) -> None:
+        self._leave_place()
         self._cancel_attempt()
         if self._former:
             self._line, _ = self._former

@@ -48,9 +48,9 @@ const durableArguments = v.object({ optimistic: v.optional(v.boolean('must be tr
  *
  * @remarks
  * - The host cannot be a browser.
- * - Calls run in the order in which they were stored, unless the kind's `order` lets users take turns.
- *   To fix that order even through a crash, await each `start` before
- *   the next. To pass options without a message, write `start(undefined, options)`.
+ * - Calls run in the order in which they were stored, unless the kind's `order` lets users take turns. The calls that one
+ *   node or client makes for one subject are stored in the order in which they were made, also through a crash.
+ * - To pass options without a message, write `start(undefined, options)`.
  * - Outside durable methods, and inside steps, changing the state throws a `TypeError` or `NOT_PERMITTED`. A step that
  *   changes it through an older reference is logged.
  * - The agent can sleep while a call waits for an approval, an event, a time or a child.

@@ -1,7 +1,8 @@
 /**
  * The reference of `agents.get`. Each message starts or wakes its agent, if that is needed. A durable call has a key
  * that makes it safe to repeat, so the reference sends it again when its host is lost. In a step, it also
- * waits for as long as the agent's home cannot be reached, or no node hosts its kind.
+ * waits for as long as the agent's home cannot be reached, or no node hosts its kind. Through all that, it keeps its
+ * place among this node's calls for its subject.
  */
 
 import * as v from 'valibot';
@@ -13,11 +14,14 @@ import {
   runIdOf,
   startSuffix,
 } from '../../base/access/owned-ids.ts';
+import { nameOfCall, type Place } from '../../base/call-order.ts';
 import { neverUnhandled, whenSettled } from '../../base/catching.ts';
 import { checkCall, checked, text } from '../../base/checks/arguments.ts';
+import { copyToStore } from '../../base/encoding/codec.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { extraArgument, hasExtraArgument } from '../../base/extra-argument.ts';
+import { placed } from '../../base/forwarding.ts';
 import { heldCopyOf } from '../../base/run-scope.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { openedLater } from '../../base/runtime/closable.ts';
@@ -132,7 +136,9 @@ export function keyedTarget(
       (kinds.mayBeDurable(kind) || kinds.hosts.of(kind).length === 0 || isLinked()
         ? callPatiently(callee, message, options)
         : callee.send(message, options)) as Promise<Reply>,
-    cast: neverUnhandled((_, message, options) => send(message, options, (...sent) => messaging.cast(id, ...sent))),
+    cast: neverUnhandled((_, message, options = {}) =>
+      inOrder(callee, options, (asked) => send(message, asked, (...sent) => messaging.cast(id, ...sent))),
+    ),
     stream: <Item>(_: unknown, message: unknown, options?: StreamOptions) => {
       const copies = [copyPayload(message), copyOptions(options)] as const; // The stream opens when it is read.
       return openedLater(async () => (await open<Item>(...copies))[Symbol.asyncIterator]());
@@ -207,6 +213,13 @@ function durableCalls(callee: Callee, method: string): DurableCalls<unknown, unk
   };
 }
 
+/** Only the message of a durable call has the limits of a stored value. */
+function copyOfMessage({ parts, kind, defined }: Callee, method: string, message: unknown): unknown {
+  const { actions } = parts.kinds.factsOf(kind) ?? defined ?? {};
+  const isStored = method.endsWith(startSuffix) || actions?.includes(method);
+  return isStored ? copyToStore('The message of a durable call', message) : copyPayload(message);
+}
+
 /** In a step, a call with a key also waits while another home refuses it for now. */
 function callPatiently(callee: Callee, message: unknown, options: CallOptions): Promise<unknown> {
   const { idempotencyKey: key } = options;
@@ -221,7 +234,7 @@ async function callInStep(callee: Callee, message: unknown, options: CallOptions
   const action = defined?.actions?.includes(method) ? { input: defined.methods?.[method]?.input } : undefined;
   const call: KeyedCall = {
     run: parts.workflows.get(runIdAt(callee, agent, method, key)),
-    message: copyPayload(message),
+    message: copyOfMessage(callee, sent, message),
     isDurable: method !== sent || action !== undefined || parts.kinds.factsOf(kind)?.actions?.includes(method) === true,
     action,
   };
@@ -248,18 +261,41 @@ function withGeneratedKey(callee: Callee, method: string, options: CallOptions):
 function callMaybeDurable(callee: Callee, message: unknown, options: CallOptions): Promise<unknown> {
   const { method = '' } = options;
   const sent = options.idempotencyKey === undefined ? withGeneratedKey(callee, method, options) : { ...options };
-  if (!method.endsWith(startSuffix)) return resent(callee, message, sent, [method + startSuffix]);
-  return resent(callee, message, sent, []).catch((error: unknown) => {
+  const first = method.endsWith(startSuffix) ? [] : [method + startSuffix];
+  const calling = inOrder(callee, sent, (asked, place) => resent(callee, message, asked, first, place));
+  if (first.length > 0) return calling;
+  return calling.catch((error: unknown) => {
     // No code of the method has run, so the cause is a refusal by the validators.
     throw isQuorateError(error, 'HANDLER_FAILED') && isQuorateError(error.cause) ? error.cause : error;
   });
 }
 
+/** Gives a message a place behind the open ones of its subject, unless its method is known not to be durable. */
+function inOrder<Result>(
+  { parts, kind, id, defined }: Callee,
+  options: CallOptions,
+  send: (options: CallOptions, place?: Place) => Promise<Result>,
+): Promise<Result> {
+  const { method = '', subject = '', idempotencyKey, signal } = options;
+  const facts = parts.kinds.factsOf(kind) ?? defined;
+  // A node that is just learning of the kind, or whose peer has it, knows nothing of its methods.
+  if (facts !== undefined && !mayBeDurableMethod(facts, `${method}`)) return send(options);
+  const place = parts.messaging.sendQueues.order.join(`${id}\t${subject}`, nameOfCall(method, idempotencyKey));
+  const asked = { ...options, ...(signal && { signal }), [placed]: place };
+  return send(asked, place).finally(() => place.leave());
+}
+
 /** Sends a call again whenever its host is lost, after calling the methods `first` with the same message. */
-async function resent(callee: Callee, given: unknown, asked: CallOptions, first: string[]): Promise<unknown> {
+async function resent(
+  callee: Callee,
+  given: unknown,
+  asked: CallOptions,
+  first: string[],
+  place: Place | undefined,
+): Promise<unknown> {
   const { parts, kind, id, send } = callee;
   const { store } = parts.workflows.root.worker;
-  const message = copyPayload(given);
+  const message = copyOfMessage(callee, asked.method ?? '', given);
   const beganAt = store.clock.now();
   // If the caller cancels meanwhile, the first attempt below throws the fitting error.
   const briefly = (wait: Promise<void>) =>
@@ -289,6 +325,7 @@ async function resent(callee: Callee, given: unknown, asked: CallOptions, first:
     try {
       if (unknown === undefined) return await send(message, options);
       for (const method of first) await send(message, { ...rest(), method });
+      if (first.length > 0) place?.leave(); // The call is stored, so only its result is missing.
       return await send(message, rest());
     } catch (error) {
       if (isQuorateError(error, 'HANDLER_FAILED')) throw error;
@@ -297,10 +334,12 @@ async function resent(callee: Callee, given: unknown, asked: CallOptions, first:
       if (isExcused && isQuorateError(error, 'NOT_DELIVERED')) continue;
       // A later attempt that was not delivered says nothing about the first.
       unknown ??= error;
-      if (!(isExcused || isHostLost(error)) || isPlain || !parts.kinds.mayBeDurable(kind) || leftMs() <= againMs)
-        throw mayBeDurableMethod(parts.kinds.factsOf(kind) ?? {}, asked.method ?? '')
-          ? await parts.explain(id, unknown)
-          : unknown;
+      if ((isExcused || isHostLost(error)) && !isPlain && parts.kinds.mayBeDurable(kind) && leftMs() > againMs)
+        continue;
+      place?.leave();
+      throw mayBeDurableMethod(parts.kinds.factsOf(kind) ?? {}, asked.method ?? '')
+        ? await parts.explain(id, unknown)
+        : unknown;
     }
   }
 }

@@ -3,6 +3,8 @@
 import * as v from 'valibot';
 import type { Principal } from '../../base/access/access.ts';
 import { callKeyOf, peerKeyOf, runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
+import { CallTurns, nameOfCall } from '../../base/call-order.ts';
+import { getOrInsert } from '../../base/collections/maps.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { extraArgument } from '../../base/extra-argument.ts';
 import { forClient, sentBy } from '../../base/forwarding.ts';
@@ -138,7 +140,7 @@ export const calls: readonly Operation[] = [
   operation({
     name: 'agents call',
     access: calling,
-    acrossLinks: ['agent', 'method', 'message', 'noMessage', 'key', 'timeoutMs'],
+    acrossLinks: ['agent', 'method', 'message', 'noMessage', 'key', 'after', 'timeoutMs'],
     reply: replies.result,
     summary: 'call an agent and return its reply',
     input: {
@@ -153,22 +155,34 @@ export const calls: readonly Operation[] = [
         'marks a retry, which is accepted only if the method is durable or in retryQueries',
         flag,
       ),
+      after: option(
+        '--after <call>',
+        "'METHOD KEY' of an unanswered call that this one follows; refused if this node has not taken that call",
+        text,
+      ),
       inStep: stepField,
       askedBy: askerField,
     },
     check(asked) {
       checkTarget(asked);
       if (asked.again && asked.key === undefined) throw refused('--again needs the --key of the first attempt.');
+      if (asked.after !== undefined && (asked.key === undefined || asked.agent === undefined))
+        throw refused('--after needs --key and --agent.');
     },
-    async run(mesh, { key, again, inStep, askedBy, ...asked }, context) {
+    async run(mesh, { key, again, after, inStep, askedBy, ...asked }, context) {
       const [target, message, plain] = callOf(asked, context);
       const options = { ...plain, ...keyOption(asked, key, context.client), ...linkOptions(asked, context) };
       if (again) await untilHosted(mesh, asked, context.signal);
       // Only now may this node know which methods the kind opens.
       if (again && context.client) demand(context.client, calling.needs(asked)[0]);
       const ofKind = messagingOf(mesh, asked);
-      const call = (): Promise<Value> =>
+      const callNow = (): Promise<Value> =>
         again ? callAgain(ofKind, target, message, options) : (ofKind ?? mesh).call(target, message, options);
+      const scoped = (name: string): string => callKeyOf(context.client?.subject, `${asked.agent}\t${name}`);
+      const call = (): Promise<Value> =>
+        key === undefined
+          ? callNow()
+          : turnsOf(mesh).take(scoped(nameOfCall(asked.method, key)), after && scoped(after), callNow);
       const send = askedBy === undefined ? call : () => askedByRun(askedBy, context.client, call);
       const request = { inStep, timeoutMs: asked.timeoutMs, isLinked: ofKind?.isLinked };
       const sending = inStep === undefined ? send() : withinStep(mesh, request, context, send);
@@ -231,6 +245,9 @@ export const calls: readonly Operation[] = [
     },
   }),
 ];
+
+const turns = new WeakMap<Mesh['access'], CallTurns>();
+const turnsOf = ({ access }: Mesh): CallTurns => getOrInsert(turns, access, () => new CallTurns());
 
 function checkTarget({ agent, where }: { readonly agent?: unknown; readonly where?: unknown }): void {
   if (agent === undefined && where === undefined) throw refused('Which agent? Give its id, or --where terms.');

@@ -220,6 +220,7 @@ class Requests implements Speaker {
         keepKeysMs,
         maxBytes,
         marks: true,
+        after: true,
         hints: true,
       }),
     );

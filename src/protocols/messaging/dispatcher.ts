@@ -4,7 +4,9 @@
  */
 
 import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { CallOrder, type Place } from '../../base/call-order.ts';
 import { ignorePromise, isThenable } from '../../base/catching.ts';
+import { SetMap } from '../../base/collections/maps.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import { passive } from '../../base/forwarding.ts';
 import type { OnThrown } from '../../base/reporting/log.ts';
@@ -30,7 +32,7 @@ import { findMethod } from './methods.ts';
 import { handlerFailed, invalidMessage, noSuchMethod, rejected, streamedReply, unknownOutcome } from './outcome.ts';
 import type { SendOn } from './outgoing.ts';
 import type { Receipts } from './receipts.ts';
-import { awaitsResult, type OpenCall, type WaitingCalls } from './waiting-calls.ts';
+import { awaitsResult, laneOf, type OpenCall, type WaitingCalls } from './waiting-calls.ts';
 
 export interface DispatcherOptions extends AgentQueuesOptions {
   /** Creates the `context.mesh` of a handler. */
@@ -71,6 +73,9 @@ export class Dispatcher implements RunHost {
   readonly #handlers: LocalHandlers;
   readonly #options: DispatcherOptions;
   readonly #results = new ResultWaits();
+  /** The durable calls whose schema is asynchronous, and those behind them. */
+  readonly #unchecked = new SetMap<AgentId, Invocation>();
+  readonly #order = new CallOrder();
   /**
    * The asynchronous context of all handlers. Otherwise a handler would inherit the `AsyncLocalStorage` of whichever
    * call happened to schedule it, or to open its connection.
@@ -163,19 +168,43 @@ export class Dispatcher implements RunHost {
 
   async #runDurably(invocation: Invocation, method: string, call: OpenCall | undefined): Promise<void> {
     invocation.arm();
+    const turn =
+      invocation.verdict !== undefined || this.#unchecked.has(invocation.agent)
+        ? this.#takeTurn(invocation)
+        : undefined;
     try {
       for (let check = this.#nextCheck(invocation); check !== undefined; check = this.#nextCheck(invocation)) {
         if (!(await check) || !invocation.isWanted) return;
       }
+      if (turn?.place.isFirst === false) {
+        await turn.place.until('isFirst');
+        if (!invocation.isWanted) return;
+      }
       const parts = { runs: this.durable as DurableRuns, results: this.#results, call };
-      await answerDurably(parts, invocation, method, invocation.confirmedSender);
+      const answering = answerDurably(parts, invocation, method, invocation.confirmedSender);
+      turn?.end();
+      await answering;
     } catch (error) {
       this.#refuse(invocation, handlerFailed(invocation.agent, method, error));
     } finally {
+      turn?.end();
       if (call !== undefined) this.waiting?.onEnded(invocation, call);
       invocation.disarm();
       invocation.end();
     }
+  }
+
+  /** Keeps later calls behind one that is being checked, at most until its deadline. */
+  #takeTurn(invocation: Invocation): { readonly place: Place; end(): void } {
+    const place = this.#order.join(laneOf(invocation));
+    const end = (): void => {
+      timer.cancel();
+      place.leave();
+      this.#unchecked.remove(invocation.agent, invocation);
+    };
+    const timer = this.clock.after(invocation.remainingMs(), end);
+    this.#unchecked.add(invocation.agent, invocation);
+    return { place, end };
   }
 
   #tryAdd(queue: AgentQueue, invocation: Invocation, direct: boolean): void {
@@ -309,6 +338,7 @@ export class Dispatcher implements RunHost {
   /** Refuses the messages that wait for an agent. Only with `agent-gone` do they follow it. */
   refuseWaiting(agent: AgentId, reason: 'agent-gone' | 'agent-deleted'): void {
     this.waiting?.release(agent, (waiting) => this.#refuse(waiting, rejected(agent, reason)));
+    for (const waiting of this.#unchecked.get(agent) ?? []) this.#refuse(waiting, rejected(agent, reason));
     for (const waiting of this.queues.byAgent.get(agent)?.mailbox.clear() ?? []) {
       this.#refuse(waiting, rejected(agent, reason));
       this.#ended();

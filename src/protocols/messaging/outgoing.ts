@@ -1,12 +1,13 @@
 /** An outgoing message with its options, and the validation of those options. */
 
 import { isGeneratedKey } from '../../base/access/owned-ids.ts';
+import type { Place } from '../../base/call-order.ts';
 import type { Chain } from '../../base/chain.ts';
 import { invalid, type OptionNames, type Problems, refuseUnknown } from '../../base/checks/arguments.ts';
 import type { Dependent } from '../../base/dependent.ts';
 import { defensiveCopy } from '../../base/encoding/payload-copy.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { forClient, sentBy } from '../../base/forwarding.ts';
+import { forClient, placed, sentBy } from '../../base/forwarding.ts';
 import type { TraceContext } from '../../base/reporting/telemetry.ts';
 import { causeFor, currentChain, currentDependent, isInRunOf, isInWork } from '../../base/run-scope.ts';
 import { type AgentId, maxAgentIdBytes } from '../../base/value.ts';
@@ -14,6 +15,9 @@ import type { CallAllOptions, CallOptions, CastAllOptions, CastOptions, StreamOp
 import type { Invocation, TimedHeader } from './invocation.ts';
 import { maxKeyBytes, maxMethodBytes, maxTimeoutMs, maxTraceBytes } from './limits.ts';
 import type { CallerNode } from './messaging.ts';
+
+export const placeIn = (options: object | undefined): Place | undefined =>
+  (options as { readonly [placed]?: Place } | undefined)?.[placed];
 
 export class Outgoing implements TimedHeader {
   readonly agent: AgentId;
@@ -27,6 +31,8 @@ export class Outgoing implements TimedHeader {
   /** The `claimedAt` of the only registration that may take the message. `SendQueues` sets it, and `seq`. */
   claim: number | undefined = undefined;
   seq = 0;
+  /** Its place among its caller's calls, which all its attempts share. */
+  readonly place: Place | undefined;
   /** How many hosts were lost while they had this message. */
   hostsLost = 0;
   /** True if the wake of the agent may have stored a copy of this call. */
@@ -62,6 +68,7 @@ export class Outgoing implements TimedHeader {
     this.beganAt = beganAt;
     this.deadlineAt = deadlineAt;
     this.scope = scope;
+    this.place = placeIn(options);
     this.subject = options?.subject;
     this.hasBegun = this.subject === undefined ? isInWork() : isInRunOf(this.subject);
     this.cause = causeFor(this.subject);

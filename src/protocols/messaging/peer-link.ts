@@ -108,9 +108,9 @@ export class PeerLink {
     if (this.draining) this.#closeIfIdle();
   }
 
-  /** Sends a frame on the channel for its size. Returns false if that channel's queue is full. */
-  send(frame: Uint8Array, owner: FrameOwner): boolean {
-    const channel = frame.length > this.#options.limits.bulkThresholdBytes ? this.bulk : this.call;
+  /** Sends a frame, by default on the channel for its size. Returns false if that channel's queue is full. */
+  send(frame: Uint8Array, owner: FrameOwner, isBulk = frame.length > this.#options.limits.bulkThresholdBytes): boolean {
+    const channel = isBulk ? this.bulk : this.call;
     if (this.#idleCheck === undefined) this.#checkIdleLater();
     else this.#wasUsed = true;
     return channel.send(frame, owner);

@@ -1,5 +1,6 @@
 /** A call or cast to an agent of another node, from sending until its promise is settled. */
 
+import type { Place } from '../../base/call-order.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
@@ -10,7 +11,7 @@ import { encodeRequest, frameType, type ReplyHead } from './frames.ts';
 import type { MessagingLimits } from './limits.ts';
 import { castHere, LocalCall } from './local-calls.ts';
 import { noAnswer, notDelivered, rejected, unknownOutcome } from './outcome.ts';
-import { isLibraryId, linkCancellation, type Outgoing } from './outgoing.ts';
+import { isLibraryId, linkCancellation, Outgoing } from './outgoing.ts';
 import type { LinkedCall, PeerLink } from './peer-link.ts';
 
 interface PendingCounter {
@@ -54,6 +55,11 @@ export interface RemoteCallHost {
    */
   follow(agent: AgentId, from: NodeId, hint: string | undefined): PeerLink | undefined;
 }
+
+/** The calls that were last sent on the bulk channel. The next in their order must follow them there. */
+const sentInBulk = new WeakSet<Place>();
+/** No agent has this id, so any node refuses a call to it at once. */
+const nobody = 'quorate\tnobody';
 
 export class RemoteCall implements LinkedCall {
   linkId = -1;
@@ -130,7 +136,34 @@ export class RemoteCall implements LinkedCall {
       this.#fail(error as QuorateError);
       return;
     }
-    if (!link.send(frame, this)) this.#fail(rejected(outgoing.agent, 'overloaded', { node: link.peer }));
+    const { place } = outgoing;
+    const isLarge = frame.length > this.#host.limits.bulkThresholdBytes;
+    const followsBulk = place?.previous !== undefined && sentInBulk.has(place.previous);
+    if (isLarge && place?.isFirst === false && !followsBulk) this.#sendAfterSmallCalls(frame, place);
+    else this.#sendFrame(frame, isLarge || followsBulk);
+  }
+
+  #sendFrame(frame: Uint8Array, isBulk: boolean): void {
+    const { agent, place } = this.outgoing;
+    const link = this.#link;
+    if (place !== undefined && isBulk) sentInBulk.add(place);
+    else if (place !== undefined) sentInBulk.delete(place);
+    if (!link.send(frame, this, isBulk)) this.#fail(rejected(agent, 'overloaded', { node: link.peer }));
+  }
+
+  /** The bulk channel could overtake the other one. The refusal of a probe shows that all before it has arrived. */
+  #sendAfterSmallCalls(frame: Uint8Array, place: Place): void {
+    const { callerNode, agent, beganAt, deadlineAt } = this.outgoing;
+    const onAnswer = (error?: QuorateError): void => {
+      if (this.#settled) return;
+      if (error?.data['reason'] === 'no-such-agent' && place.isDue) {
+        place.onSent();
+        this.#sendFrame(frame, true);
+      } else this.#fail(notDelivered(agent, 'connection-lost', this.#link.peer, error));
+    };
+    place.onReturned();
+    const probe = new Outgoing(callerNode, nobody, undefined, beganAt, deadlineAt, undefined, undefined);
+    new RemoteCall(this.#host, this.#link, probe, { count: 0 }, false, onAnswer, onAnswer).send();
   }
 
   #giveUpAfter(ms: number): Timer {

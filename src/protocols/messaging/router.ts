@@ -28,7 +28,7 @@ import { castHere, LocalCall } from './local-calls.ts';
 import { LocalStream } from './local-stream.ts';
 import { ManagedAgents } from './managed-agents.ts';
 import { invitesRetry, isUndelivered, notDelivered, rejected } from './outcome.ts';
-import { checkAgentId, isCancelled, Outgoing, type SendOn } from './outgoing.ts';
+import { checkAgentId, isCancelled, Outgoing, placeIn, type SendOn } from './outgoing.ts';
 import type { KeyedCall } from './repeats.ts';
 import { type QueuedMessage, SendQueues } from './send-queues.ts';
 import type { AgentFinder } from './to-all.ts';
@@ -93,6 +93,13 @@ const longestPauseMs = 1_000;
 /** Whether the caller takes an agent on any node. Nobody knows yet where a sleeping one will wake. */
 const isAnywhere = ({ scope = 'cluster', strategy }: ResolveOptions = {}): boolean =>
   scope === 'cluster' && strategy !== 'sameZone' && typeof strategy !== 'function';
+
+/** Later calls may pass one that overload has refused. So it is retried behind them only if its caller asks for that. */
+const hasLostTurn = (error: unknown, options: CallOptions | undefined): boolean =>
+  isQuorateError(error, 'REJECTED') &&
+  error.data['reason'] === 'overloaded' &&
+  options?.retries === undefined &&
+  placeIn(options)?.isFollowed === true;
 
 /** The state that the attempts of one message share. */
 class Progress {
@@ -499,7 +506,8 @@ export class Router {
           continue;
         }
         const hasKey = isBindingKey(options?.idempotencyKey);
-        if (attempt >= retries || !invitesRetry(error, hasKey) || !this.#budget.take(this.calls)) throw lastError;
+        const mayRetry = attempt < retries && invitesRetry(error, hasKey) && !hasLostTurn(error, options);
+        if (!mayRetry || !this.#budget.take(this.calls)) throw lastError;
         this.retries += 1;
         if (mayMove) {
           failed.push(agent);

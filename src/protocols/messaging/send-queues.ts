@@ -3,11 +3,13 @@
  *
  * Intuition: a message names the registration that it is meant for, and a registration that has refused one message
  * refuses all later ones. So after a refusal the sender collects those too, has the agent woken, and sends them all again
- * in their first order. New messages wait behind them.
+ * in their first order. New messages wait behind them. A call whose host is lost goes back to its caller, who may repeat
+ * it. Its `Place` holds up that caller's later calls meanwhile.
  *
  * Invariant: an agent has a queue only while a message to it waits here, or is on its way to another node.
  */
 
+import { CallOrder, type Place } from '../../base/call-order.ts';
 import { getOrInsert } from '../../base/collections/maps.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { type ErrorData, isQuorateError, QuorateError } from '../../base/errors.ts';
@@ -98,13 +100,15 @@ export interface SendQueuesHost extends Omit<ManagedAgentsHost, 'isRegistered'> 
 class SendQueue {
   /** Each with the function that ends its timer. */
   readonly waiting = new Map<QueuedMessage, () => void>();
-  readonly inFlight = new Set<QueuedMessage>();
+  /** Each with the number of its dispatch. */
+  readonly inFlight = new Map<QueuedMessage, number>();
   /** The address to which the last message went. */
   address: AgentAddress | undefined;
   isFinding = false;
   isForNewWork = true;
-  /** The `seq` of the first message that `address` has refused. */
-  refusedSeq = Number.POSITIVE_INFINITY;
+  dispatches = 0;
+  /** The number of the first dispatch that `address` has refused. */
+  firstRefused = Number.POSITIVE_INFINITY;
   why: string | undefined;
   /** Called when a message has left the queue. */
   readonly watchers = new Set<() => void>();
@@ -113,10 +117,13 @@ class SendQueue {
 /** A query may be what ends its hosts, so it fails when it has lost this many. */
 const maxHostsLost = 3;
 
+const behindEarlierCall = { why: 'an earlier call to it waits for a limit, or to be sent again' };
+
 const isNewWork = ({ hasBegun, callerAgent }: Outgoing): boolean => !hasBegun && callerAgent === undefined;
 
 export class SendQueues {
   waker: Waker | undefined;
+  readonly order = new CallOrder();
   readonly #host: SendQueuesHost;
   readonly #queues = new Map<AgentId, SendQueue>();
   #lastSeq = 0;
@@ -141,6 +148,7 @@ export class SendQueues {
     if (caller?.agent === agent && this.waker?.known.waitsForHome(agent, outgoing.method)) caller.needsOwnAgent = true;
     const mayBeRefused = outgoing.seq === 0 && queued.kind !== 'cast' && isNewWork(outgoing);
     outgoing.seq ||= ++this.#lastSeq;
+    outgoing.place?.onReturned();
     const queue = this.#queues.get(agent);
     // An agent of this process that has ended hands a message back at once, so its old address must not be used again.
     const needsLookup = queue === undefined || queue.address?.node === this.#host.self;
@@ -188,7 +196,7 @@ export class SendQueues {
   async handedOver(agent: AgentId): Promise<void> {
     const queue = this.#queues.get(agent);
     if (queue === undefined) return;
-    await until(queue, () => ![...queue.waiting.keys(), ...queue.inFlight].some(({ kind }) => kind === 'cast'));
+    await until(queue, () => ![...queue.waiting.keys(), ...queue.inFlight.keys()].some(({ kind }) => kind === 'cast'));
   }
 
   stop(): void {
@@ -201,23 +209,29 @@ export class SendQueues {
 
   #onChange(agent: AgentId, queue: SendQueue): void {
     for (const watcher of queue.watchers) watcher();
-    const isOver = !queue.isFinding && queue.inFlight.size === 0;
+    const isOver = !queue.isFinding && queue.inFlight.size + queue.waiting.size === 0;
     if (isOver && this.#queues.get(agent) === queue) this.#queues.delete(agent);
   }
 
   #dispatch(queued: QueuedMessage, address: AgentAddress): void {
     const { outgoing, kind } = queued;
-    const { agent } = outgoing;
+    const { agent, place } = outgoing;
     if (kind === 'wait') {
       queued.resolve(undefined as never);
       return;
     }
+    if (place?.isDue === false) {
+      this.#holdBack(queued, place);
+      return;
+    }
+    place?.onSent();
     outgoing.claim = address.claim;
     // A mailbox of this process takes or refuses a message at once.
     const queue = address.node === this.#host.self ? undefined : this.#queueOf(agent);
+    const number = queue === undefined ? 0 : ++queue.dispatches;
     if (queue !== undefined) {
       queue.address = address;
-      queue.inFlight.add(queued);
+      queue.inFlight.set(queued, number);
     }
     const resolve = (value: never): void => {
       if (queue?.inFlight.delete(queued)) this.#onChange(agent, queue);
@@ -225,9 +239,10 @@ export class SendQueues {
     };
     const reject = (error: QuorateError): void => {
       queue?.inFlight.delete(queued);
+      place?.onReturned();
       if (isQuorateError(error) && isUndelivered(error)) {
         if (queue?.address === address && error.code === 'REJECTED')
-          queue.refusedSeq = Math.min(queue.refusedSeq, outgoing.seq);
+          queue.firstRefused = Math.min(queue.firstRefused, number);
         this.#wait(queued, address);
       } else if (kind === 'call' && isHostLost(error)) this.#onHostLost(queued, address, error);
       else queued.reject(error);
@@ -256,7 +271,28 @@ export class SendQueues {
     this.#wait({ ...queued, reject }, address);
   }
 
+  /** Lets a message wait until the call before it is on its way again, or has ended. */
+  #holdBack(queued: QueuedMessage, place: Place): void {
+    const queue = this.#enqueue(queued, undefined);
+    if (queue === undefined) return;
+    place.onChange = () => {
+      // A search sends all waiting messages when it ends.
+      if (!place.isDue || queue.isFinding || !queue.waiting.has(queued)) return;
+      this.#dequeue(queue, queued);
+      this.send(queued);
+      this.#onChange(queued.outgoing.agent, queue);
+    };
+  }
+
   #wait(queued: QueuedMessage, refused: AgentAddress | undefined): void {
+    const queue = this.#enqueue(queued, refused);
+    if (queue === undefined) return;
+    queue.isForNewWork &&= isNewWork(queued.outgoing);
+    if (!queue.isFinding) void this.#find(queued.outgoing.agent, queue, refused);
+  }
+
+  /** Returns the queue in which the message now waits, or undefined if it has failed. */
+  #enqueue(queued: QueuedMessage, refused: AgentAddress | undefined): SendQueue | undefined {
     const { outgoing, kind } = queued;
     const { agent, signal, scope, beganAt, deadlineAt } = outgoing;
     const { clock, timeoutFor, checkOpen, self } = this.#host;
@@ -266,7 +302,7 @@ export class SendQueues {
       if (kind === 'call' && (refused?.node ?? self) === self) outgoing.message = copyPayload(outgoing.message);
     } catch (error) {
       queued.reject(error as QuorateError);
-      return;
+      return undefined;
     }
     const queue = this.#queueOf(agent);
     const fail = (error: QuorateError): void => {
@@ -275,9 +311,10 @@ export class SendQueues {
       queued.reject(error);
     };
     const lastAt = Number.isFinite(deadlineAt) ? deadlineAt : beganAt + timeoutFor(agent);
-    const timer = clock.after(lastAt - clock.now(), () =>
-      fail(notBack(agent, notReady(agent, (this.waker as Waker).obstacle(agent, queue), lastAt - beganAt))),
-    );
+    const timer = clock.after(lastAt - clock.now(), () => {
+      const obstacle = (this.waker as Waker).obstacle(agent, queue.isFinding ? queue : behindEarlierCall);
+      fail(notBack(agent, notReady(agent, obstacle, lastAt - beganAt)));
+    });
     const unlink = linkCancellation(signal, kind === 'cast' ? undefined : scope, () =>
       fail(notDelivered(agent, 'cancelled')),
     );
@@ -285,8 +322,7 @@ export class SendQueues {
       timer.cancel();
       unlink?.();
     });
-    queue.isForNewWork &&= isNewWork(outgoing);
-    if (!queue.isFinding) void this.#find(agent, queue, refused);
+    return queue;
   }
 
   #dequeue(queue: SendQueue, queued: QueuedMessage): void {
@@ -321,13 +357,13 @@ export class SendQueues {
     } catch (error) {
       this.#failAll(queue, isQuorateError(error, 'AGENT_FAILED') ? givenUp(agent, error) : (error as QuorateError));
     }
-    const isCollected = (): boolean => !queue.inFlight.values().some(({ outgoing }) => outgoing.seq > queue.refusedSeq);
+    const isCollected = (): boolean => !queue.inFlight.values().some((number) => number > queue.firstRefused);
     if (!isCollected()) await until(queue, isCollected);
     const inOrder = waitingIn(queue);
     for (const queued of inOrder) this.#dequeue(queue, queued);
     queue.address = address;
     queue.isFinding = false;
-    queue.refusedSeq = Number.POSITIVE_INFINITY;
+    queue.firstRefused = Number.POSITIVE_INFINITY;
     queue.why = undefined;
     for (const queued of inOrder) {
       if (!queue.isFinding && queue.address?.node === this.#host.self) this.#dispatch(queued, queue.address);
@@ -345,6 +381,7 @@ function firstCallIn(queue: SendQueue): Outgoing | undefined {
   const [first] = waitingIn(queue);
   if (first?.kind !== 'call' || first.outgoing.mayBeStored || queue.inFlight.size > 0) return undefined;
   const { outgoing, reject } = first;
+  if (outgoing.place?.isFirst === false) return undefined;
   first.reject = (error) => reject(outgoing.mayBeStored ? inDoubt(outgoing.agent, error) : error);
   return outgoing;
 }

@@ -11,8 +11,10 @@ import {
   runIdOf,
   startSuffix,
 } from '../../../../base/access/owned-ids.ts';
+import { outOfTurn, type Place } from '../../../../base/call-order.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { hubName } from '../../../../base/links/links.ts';
+import type { Backoff } from '../../../../base/runtime/backoff.ts';
 import { delay, every } from '../../../../base/runtime/clock.ts';
 import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
 import type { AgentId } from '../../../../base/value.ts';
@@ -24,6 +26,7 @@ import {
   isCancelled,
   linkCancellation,
   type Outgoing,
+  placeIn,
 } from '../../../../protocols/messaging/outgoing.ts';
 import { heldUp } from '../../../../work/workflows/handles/delays.ts';
 import { inRun, type PlaceInRun } from '../../../../work/workflows/run/tenure.ts';
@@ -50,15 +53,43 @@ function linkDown(link: string, agent: AgentId): QuorateError {
 }
 
 function askedBy(peers: Peers, outgoing: Outgoing, leftMs: number): Asked {
-  const { agent, method, message, idempotencyKey: key, subject, isForClient, dependent } = outgoing;
+  const { agent, method, message, idempotencyKey: key, subject, isForClient, dependent, place } = outgoing;
   const timeoutMs = Math.min(dayMs, Math.ceil(leftMs - Math.min(replyMs, leftMs / 10)));
   return {
     name: 'agents call',
     input: { agent, method, message, noMessage: message === undefined, key, timeoutMs },
     user: peers.userOf(subject),
     isForClient,
+    ...(place?.previous !== undefined && { after: place.previous.name }),
     step: dependent && { home: dependent.home, run: dependent.run, token: dependent.token, call: dependent.call },
   };
+}
+
+/** Waits for `ms`, or until the calls before this one have ended, which may be what it was refused for. */
+async function pauseInPlace({ clock }: Peers, place: Place | undefined, ms: number, over: AbortSignal): Promise<void> {
+  if (place?.isFirst !== false) return void (await delay(clock, ms, over));
+  using deadline = new Deadline(clock, ms);
+  await place.until('isFirst', firstOf(deadline.signal, over));
+}
+
+/** Sends a call when the one before it is on its way, and again if the peer has not taken that one first. */
+async function sendInTurn(peers: Peers, peer: string, outgoing: Outgoing, over: AbortSignal): Promise<unknown> {
+  const { agent, place, beganAt, deadlineAt } = outgoing;
+  const options = { signal: over, timeoutMs: Number.POSITIVE_INFINITY };
+  for (let backoff: Backoff | undefined; ; await pauseInPlace(peers, place, backoff.next(), over)) {
+    while (place?.isDue === false && !over.aborted) await place.until('isDue', over);
+    const leftMs = deadlineAt - peers.clock.now();
+    if (isCancelled(outgoing)) throw notDelivered(agent, 'cancelled');
+    if (over.aborted || leftMs <= 0) throw noAnswer(agent, false, deadlineAt - beganAt);
+    place?.onSent();
+    try {
+      return (await peers.run(peer, askedBy(peers, outgoing, leftMs), resultReply, options)).result;
+    } catch (error) {
+      place?.onReturned();
+      if (!isQuorateError(error, 'NOT_DELIVERED') || error.data['reason'] !== outOfTurn) throw error;
+    }
+    backoff ??= peers.backoff();
+  }
 }
 
 /** Sends a call once. */
@@ -78,8 +109,7 @@ export async function attemptCall(peers: Peers, peer: string, outgoing: Outgoing
     over.abort(unknownOutcome(agent, 'cancelled')),
   );
   try {
-    const options = { signal: over.signal, timeoutMs: Number.POSITIVE_INFINITY };
-    const { result } = await peers.run(peer, askedBy(peers, outgoing, leftMs), resultReply, options);
+    const result = await sendInTurn(peers, peer, outgoing, over.signal);
     const called = calledMethod(outgoing);
     if (called === method) return result;
     // The caller will read or cancel this run, so the peer must not choose it.
@@ -121,7 +151,7 @@ export async function callPatiently(peers: Peers, peer: string, call: LinkedCall
       const isAway = isPatient && peers.isAway(peer);
       const why = isAway ? `There is no connection to ${peerInWords(peer)}.` : `${obstacle?.message}`;
       using _holding = step && holdUp(peers, step, `Agent '${agent}' is not ready. ${why}`, deadline);
-      await (isAway ? peers.whenBack(peer, over) : delay(clock, backoff.next(), over));
+      await (isAway ? peers.whenBack(peer, over) : pauseInPlace(peers, placeIn(options), backoff.next(), over));
       if (step !== undefined) deadline.signal.throwIfAborted();
       if (deadline.signal.aborted) throw unknown ?? obstacle ?? linkDown(peer, agent);
     }

@@ -114,7 +114,8 @@ async function* repliesTo(
   asked: Asked,
   { peer, signal }: LinkContext,
 ): AsyncGenerator<Reply, void> {
-  const { name, input, step } = asked;
+  const { name, after, step } = asked;
+  const input = after === undefined ? asked.input : { ...asked.input, after };
   try {
     const run = await parts.operations();
     const client = clientOf(parts, peer, asked);
