@@ -1,6 +1,6 @@
 /** The parts that features add to the journal. */
 
-import { ConvertingJournalReducer } from '../migrate/failure-index.ts';
+import { ListingJournalReducer } from '../migrate/noted-waits.ts';
 import { pausesPart } from '../work/workflows/journal/pauses/part.ts';
 import type { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import type { Declared } from '../work/workflows/journal/rows/change.ts';
@@ -15,4 +15,4 @@ export const declared: Declared = {
   waits: waitKinds,
 };
 
-export const createJournal = (): JournalReducer => new ConvertingJournalReducer(declared);
+export const createJournal = (): JournalReducer => new ListingJournalReducer(declared);

@@ -6,7 +6,7 @@
  *   So a vote, auction or barrier disregards a deletion that came before it, unless the kind has `staysDeleted`.
  * - It is `unknown` if no node has ever hosted its kind. An agent that sleeps, moves or has lost its hosts is not gone.
  *
- * An agent that has stored nothing is not gone either. It answers as a *guest*: no search finds it, and its record ends
+ * An agent that has stored nothing, or has expired, is not gone either. It answers as a *guest*: no search finds it, and its record ends
  * with its sleep.
  */
 import { hash } from 'node:crypto';

@@ -3,12 +3,13 @@ import { expect, it, onTestFinished } from 'vitest';
 import { httpHandler } from '../../src/http.ts';
 import { createMesh, defineAgent } from '../../src/index.ts';
 
-async function scene() {
+async function scene(options: { idleMs?: number; deleteAfterIdleMs?: number } = {}) {
   const mesh = await createMesh();
   onTestFinished(() => mesh.stop());
   const notes = mesh.agents.host(
     defineAgent({
       name: 'note',
+      ...options,
       state: { text: '' },
       actions: { write: ({ state }, text: string) => Object.assign(state, { text }).text },
       queries: { read: ({ state }) => state.text },
@@ -47,6 +48,15 @@ it.each(['delete', 'deleteAll'])(
     expect(await Array.fromAsync(mesh.coordination.map('quorate/http/keys').entries())).toEqual([]);
   },
 );
+
+it('an expiry frees the keys of an agent', async () => {
+  const { mesh, withMethods } = await scene({ idleMs: 50, deleteAfterIdleMs: 1_000 });
+  const call = await withMethods('write');
+  expect(await call('key', 'write', 'old')).toBe('old');
+  await expect.poll(() => mesh.agents.inspect('note/ada'), { timeout: 60_000 }).toBeUndefined();
+  expect(await Array.fromAsync(mesh.coordination.map('quorate/http/expiries').entries())).toEqual([]);
+  expect(await call('key', 'write', 'new')).toBe('new');
+});
 
 it('a token that may only read stores nothing', async () => {
   const { mesh, notes, withMethods } = await scene();

@@ -105,7 +105,7 @@ export interface AgentDetails extends Pick<KeyedAgent, 'id' | 'node' | 'bytes' |
   readonly importedAt?: number;
   /** With `deleteAfterIdleMs`: about when it will be deleted, unless it is used first. Milliseconds since 1970. */
   readonly expiresAt?: number;
-  /** Or else what keeps it: `activity` while it is awake, `runs`, `alarms`, `messages`, `subscriptions`, `pause` or `ban`. */
+  /** Or else what keeps it: `activity` while it is awake, `runs`, `waits`, `alarms`, `messages`, `subscriptions`, `pause` or `ban`. */
   readonly keptBy?: string;
   /** The length of each list. */
   readonly lists: Readonly<Record<string, number>>;

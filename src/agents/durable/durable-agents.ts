@@ -27,6 +27,7 @@ import { refusalInWords } from '../shared/placement/explain.ts';
 import { CallCycles } from './calls/call-cycles.ts';
 import { DurableHost } from './calls/durable-host.ts';
 import { Deploys } from './deploys/deploys.ts';
+import { isNamedIn } from './expiry/survey.ts';
 import { AgentSearch } from './search/agent-search.ts';
 import type { SleepingKinds } from './sleep/kinds.ts';
 import { awakeAnswer, type awakeRequest, hostId, type SleepOptions } from './sleep/requests.ts';
@@ -37,7 +38,7 @@ import { defaultTimeoutMs } from './sleep/waker.ts';
 import { serveViews } from './views/view-host.ts';
 import { ViewWatches } from './views/view-watches.ts';
 
-export interface DurableAgentsParts extends Omit<SleepParts, 'durable' | 'attachRunner'> {
+export interface DurableAgentsParts extends Omit<SleepParts, 'durable' | 'attachRunner' | 'namingQueries'> {
   readonly client: CommandClient;
   readonly features: AgentFeatures;
   readonly deadlocks: Deadlocks;
@@ -63,6 +64,7 @@ export class DurableAgents {
   readonly deploys: Deploys;
   readonly views: ViewWatches;
   readonly search: AgentSearch;
+  readonly #namingQueries: readonly string[];
   readonly #parts: DurableAgentsParts;
 
   constructor(parts: DurableAgentsParts) {
@@ -73,7 +75,9 @@ export class DurableAgents {
     messaging.dispatcher.durable = durable;
     messaging.watchCall = new CallCycles({ ...parts, workflows: this.runs }).watch;
     this.attachRunner = (...instance) => durable.attach(...instance);
-    this.sleep = new Sleep({ ...parts, durable, attachRunner: this.attachRunner });
+    const namingQueries = workflows.root.waitKinds.flatMap(({ namedBy }) => namedBy ?? []);
+    this.#namingQueries = namingQueries;
+    this.sleep = new Sleep({ ...parts, durable, namingQueries, attachRunner: this.attachRunner });
     const { kinds } = this.sleep;
     this.kinds = kinds;
     messaging.unheard = new StoredKinds({ ...parts, kinds });
@@ -246,6 +250,14 @@ export class DurableAgents {
       records.contentOf(id, largeValues || record.bytes <= maxValueBytes, options),
       this.sleep.lastErrors.find(record.kind, id),
     ]);
-    return { ...record, ...content, lastError };
+    const { expiresAt, ...lasting } = content;
+    // A new wait gets its keep only with the next tick, which may be hours away.
+    const isAwaited = expiresAt !== undefined && (await this.#isAwaited(id, options));
+    return { ...record, ...(isAwaited ? { ...lasting, keptBy: 'waits' } : content), lastError };
+  }
+
+  async #isAwaited(id: AgentId, options: OrderingOptions): Promise<boolean> {
+    const { store } = await this.#parts.homes.find(id, options);
+    return isNamedIn(store, this.#namingQueries, id, options);
   }
 }

@@ -18,6 +18,9 @@ const short = (text: string): string => (/^[\w.@-]{1,40}$/.test(text) ? text : d
 export const agentInIds = (agent: AgentId): string =>
   agent.length <= maxAgentLength ? agent : agent.slice(0, 100).toWellFormed() + digestOf(agent);
 
+/** Returns whether `agentInIds` shortens an id, or may have made it. */
+export const isLongId = (agent: AgentId): boolean => agent.length > maxAgentLength;
+
 /** The id of a person is this and a subject. Any node that serves them may speak for them. */
 export const personPrefix = 'subject:';
 
@@ -101,6 +104,8 @@ export const isNamedAfter = (name: string, subject: string): boolean =>
 
 /** The map of the answers that are kept for a repeat. The keys of one subject are alike up to their dot. */
 export const answersMap = 'quorate/http/keys';
+/** Its keys are the time at which a record of that map ends, and the record's key. So the first are those to delete. */
+export const answerEndsMap = 'quorate/http/expiries';
 
 export const isAnswersMap = (map: string): boolean => map.replace(/^zone\/[^/]+\//, '') === answersMap;
 

@@ -19,6 +19,8 @@ export const callWait: WaitKind = {
   },
   // A call with a delay first sleeps.
   meaningOfNote: (note) => (noteHas('until', note, maxSleepBytes) ? 'sleeps' : undefined),
+  // The name is `AGENT.ACTION`, perhaps with a tag. Neither of those two has a dot.
+  agentOfNote: (name) => /^([^/]+\/.+)\.[^.]+$/s.exec(name)?.[1],
   timeout: 'chosen',
   searchedBy: 'owner',
   readGathering: undefined,
@@ -26,6 +28,8 @@ export const callWait: WaitKind = {
   step: { kind: 'call', show: ({ input }) => ({ input: undefined, child: input }) },
   // A call may also have closed a deadlock, or have been refused by its schema.
   rerun: { freedBy: undefined, blamedFor: { done: [], failed: ['TIMED_OUT', abortCode, 'CONFLICT', 'REJECTED'] } },
+  // Once the call has left, its run keeps the callee.
+  namedBy: 'journal.named',
   onDeletion: 'rejects',
   acrossHomes: 'direct',
   acrossLink: 'works',

@@ -41,6 +41,7 @@ export const roundWait: WaitKind = {
   },
   // The validators tell the asker about its round in notes.
   meaningOfNote: (note) => (noteHas('id', note, maxToldBytes) ? 'waits' : undefined),
+  agentOfNote: undefined,
   timeout: 'deadline',
   searchedBy: 'nobody',
   async readGathering({ id, lacks = Number.POSITIVE_INFINITY }, { client }, options) {
@@ -69,6 +70,7 @@ export const roundWait: WaitKind = {
     blamedFor: { done: [], failed: ['TIMED_OUT', abortCode] },
     asking: { ownSteps: () => [planStep, sizedPlanStep], outageIn },
   },
+  namedBy: 'rounds.named',
   onDeletion: 'resolves',
   acrossHomes: 'direct',
   acrossLink: 'works',

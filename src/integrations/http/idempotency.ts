@@ -7,7 +7,7 @@
  */
 import { createHash, randomUUID } from 'node:crypto';
 import { isLimitReached } from '../../base/access/limit-reached.ts';
-import { agentInIds, answersMap } from '../../base/access/owned-ids.ts';
+import { agentInIds, answerEndsMap, answersMap } from '../../base/access/owned-ids.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import { isFields, tagged } from '../../control/json-form.ts';
 import type { Fields, Input, Operation } from '../../control/operation.ts';
@@ -28,6 +28,8 @@ interface KeyRecord {
   /** The agent that was called. When it is deleted, the validators remove the answer and set `isDeleted`. */
   readonly agent?: string | undefined;
   readonly isDeleted?: true;
+  /** Its key in `answerEndsMap`. The agent's expiry deletes both, so that the next record of this key lasts as long. */
+  readonly end?: string | undefined;
   readonly replies?: readonly Reply[];
   readonly problem?: Problem | undefined;
 }
@@ -44,8 +46,6 @@ export interface KeyedRequest {
   readonly onReplay: (() => void) | undefined;
 }
 
-/** Its keys are the time of expiry and the key of the record, so the first ones are those to delete. */
-const expiriesName = 'quorate/http/expiries';
 const sweepEveryMs = 60_000;
 const deletedAtOnce = 100;
 /** No entry can hold more. */
@@ -84,7 +84,7 @@ export class IdempotencyKeys {
     this.#coordination = coordination;
     this.#settings = settings;
     this.#records = coordination.map(this.#prefix + answersMap);
-    this.#expiries = coordination.map(this.#prefix + expiriesName);
+    this.#expiries = coordination.map(this.#prefix + answerEndsMap);
     this.#sweepLater();
     mesh.on('stopped', () => clearTimeout(this.#sweeper));
   }
@@ -112,8 +112,9 @@ export class IdempotencyKeys {
     const lock = await this.#lock(key);
     try {
       const agent = asked.agent && agentInIds(asked.agent);
-      const record: KeyRecord = { request, id: seen?.value.id ?? randomUUID(), state: 'begun', agent };
       const expiry = `${String(Date.now() + this.#settings.keepKeysMs).padStart(16, '0')} ${key}`;
+      const end = seen === undefined ? expiry : seen.value.end;
+      const record: KeyRecord = { request, id: seen?.value.id ?? randomUUID(), state: 'begun', agent, end };
       if (seen === undefined) await this.#expiries.set(expiry, null);
       // This fails if the former holder of the lock has changed the record since it was read.
       const { ok, version } = await this.#records

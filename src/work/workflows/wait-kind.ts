@@ -40,6 +40,11 @@ export interface WaitKind extends JournalWait<Change> {
     /** Set if the wait asks many, and ends well even if none of them answers. */
     readonly asking?: Asking;
   };
+  /**
+   * The kind of the query that lists the agents which open waits of this kind name (`primitives/named.ts`). None of them
+   * expires meanwhile. Undefined if the wait names no agent.
+   */
+  readonly namedBy: string | undefined;
   /** What the wait does when the one agent that it waits for is deleted, with the default options. */
   readonly onDeletion: 'keepsWaiting' | 'resolves' | 'rejects';
   /** Whether a run in a home needs a stand-in in the root to wait for an agent of another home. */

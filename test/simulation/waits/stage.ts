@@ -22,6 +22,11 @@ export interface Scenario {
   readonly cycle: 'cut' | 'reported' | 'unseen';
 }
 
+/** A wait that names the helper for `ms`, while that has nothing to do. Scenario files export a record of these as `idle`. */
+export type IdleWait = (flow: MeshFlow, ms: number) => Promise<unknown>;
+/** A person who never responds. */
+export const absentee = 'subject:eve';
+
 export interface Placement {
   /** The agent that lives on the second node. The other is in the root. */
   readonly inShop?: 'lead' | 'helper';

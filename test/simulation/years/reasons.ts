@@ -21,7 +21,7 @@ export const mayLast: Reasons = {
   ),
   'A fixed number of the latest calls and agents, by which late or repeated messages are recognised': memory(
     ...['DurableHost.#recent', 'KeyedRuns.#deletedAt', 'Repeats.#takers', 'PendingCalls.#counters'],
-    ...['KnownAgents.#all', 'KnownAgents.#tombstones'],
+    ...['KeyedRuns.#expiredAt', 'KnownAgents.#all', 'KnownAgents.#tombstones'],
   ),
   'A fixed number of records of unlisted agents, which expire when the next one comes': memory(
     ...['ToldRecords.#kept', 'Tallies.#byNode', 'Tally.ids'],
@@ -67,7 +67,15 @@ export const mayLast: Reasons = {
 export const mayBeIdle: Reasons = {
   'It has only queries': reducers('rounds', 'exports'),
   'Only for data of an earlier format': tables(
-    ...['states.run', 'journal.id', 'journal.subject', 'journal.unindexed', 'documents.prefix', 'documents.exempt'],
+    ...[
+      'states.run',
+      'journal.id',
+      'journal.subject',
+      'journal.unindexed',
+      'journal.unlistedNotes',
+      'documents.prefix',
+      'documents.exempt',
+    ],
   ),
   'Only after a restore, or a correction of the date': tables(
     ...['grant.grace', 'standIns.term', 'standIns.report', 'standIns.fence', 'homes.debt', 'channels.loss'],
@@ -84,10 +92,16 @@ export const mayBeIdle: Reasons = {
     ...tables('ledger.index', 'ledger.changed'),
   ],
   'Only while a device waits for an operator': tables('links.pending', 'links.pendingByKey'),
+  'Only while a wait names an agent. The tests of expiry check that no row is left': tables(
+    'expiry.keep',
+    'journal.noted',
+    'journal.notedFor',
+    'rounds.held',
+  ),
   'Simulated validators have no disk to measure': tables('storage.quota'),
   'Only while a change is too large for one command': tables(
     ...['journal.dropping', 'journal.sweep', 'journal.staged', 'journal.release', 'documents.floor'],
-    ...['channels.droppedUpTo', 'states.answersUpTo'],
+    ...['channels.droppedUpTo', 'states.answersUpTo', 'states.answersOfIdle', 'journal.droppedAsIdle'],
   ),
   'Only while work is refused, lags, or lacks a worker or a participant': tables(
     ...['journal.free', 'journal.doubt', 'schedules.stalled', 'schedules.failed', 'streams.gap', 'states.withdrawn'],

@@ -8,6 +8,7 @@ import { isOwed } from '../../../work/workflows/journal/rows/run.ts';
 import { pauses } from '../../../work/workflows/journal/rows/tables.ts';
 import type { AgentRows } from '../../shared/states/agent-rows.ts';
 import { subjectOfBase } from '../../shared/states/saves.ts';
+import { isKept } from './keeps.ts';
 import type { CheckedRuns } from './stamps.ts';
 
 /** The most runs that one request reads. */
@@ -23,16 +24,28 @@ interface Verdict {
 export const isKindPaused = (rows: RowReader, kind: string): boolean =>
   rows.get(pauses, ['kind', kind])?.isPaused === true;
 
-export function judge(rows: ChargedRows, id: string, agentRows: readonly AgentRows[], checked?: CheckedRuns): Verdict {
+export interface Keepers {
+  readonly agentRows: readonly AgentRows[];
+  /** Whether an ended call keeps its agent while a step in another home may send its key again. */
+  readonly awaitedKeys: boolean;
+}
+
+export function judge(
+  rows: ChargedRows,
+  id: string,
+  { agentRows, awaitedKeys }: Keepers,
+  checked?: CheckedRuns,
+): Verdict {
   const keptBy = keeperOf(rows, id, agentRows);
-  return keptBy === undefined ? checkRuns(rows, id, checked) : { keptBy, runsRead: 0 };
+  return keptBy === undefined ? checkRuns(rows, id, awaitedKeys, checked) : { keptBy, runsRead: 0 };
 }
 
 function keeperOf(rows: ChargedRows, id: string, agentRows: readonly AgentRows[]): string | undefined {
   if (isKindPaused(rows, kindAbove(id))) return 'pause';
   if (isOfBannedUser(rows, id)) return 'ban';
   for (const { keepsAs, exist, keep = exist } of agentRows) if (keepsAs !== undefined && keep(rows, id)) return keepsAs;
-  return isHeldOrOrphan(rows, kindAbove(id), id) ? 'activity' : undefined;
+  if (isHeldOrOrphan(rows, kindAbove(id), id)) return 'activity';
+  return isKept(rows, id) ? 'waits' : undefined;
 }
 
 /** An agent is a user's if its state is charged to her, or if a segment of its key is her name. */
@@ -47,13 +60,14 @@ const percentDecoded = (text: string): string =>
   text.replace(/(%[\dA-F]{2})+/g, (escapes) => Buffer.from(escapes.replaceAll('%', ''), 'hex').toString());
 
 /** No index has an agent's open children or owed messages, so this reads its kept runs, a portion at a time. */
-function checkRuns(rows: RowReader, id: string, checked: CheckedRuns | undefined): Verdict {
+function checkRuns(rows: RowReader, id: string, awaitedKeys: boolean, checked: CheckedRuns | undefined): Verdict {
   const [newest] = historyOf(rows, 'agent', id).next().value ?? [0];
   let runsRead = 0;
   for (const [number, run] of historyOf(rows, 'agent', id, checked?.[0] === newest ? checked[1] : undefined)) {
     runsRead += 1;
     if (run !== undefined && run.ended === undefined) return { keptBy: 'runs', runsRead };
     if (run !== undefined && isOwed(run)) return { keptBy: 'messages', runsRead };
+    if (awaitedKeys && run?.dependent !== undefined) return { keptBy: 'waits', runsRead };
     if (runsRead === maxCheckedRuns) return { checked: [newest, number], runsRead };
   }
   return { runsRead };

@@ -7,8 +7,10 @@
  * Invariants:
  * - One command finds an agent idle and deletes it. A call that is ordered before it keeps the agent, and a later one
  *   reaches a new agent.
+ * - An expired agent leaves nothing by which a call or a wait could tell it from one that was never created.
  * - Each agent of a kind with a period has a stamp, or lies beyond `unstampedAfter`. No other id has a stamp.
  */
+import { isLongId } from '../../../base/access/owned-ids.ts';
 import {
   type Answer,
   type ChargedRows,
@@ -27,11 +29,14 @@ import { descriptions } from '../../../work/gone.ts';
 import { kindAbove } from '../../../work/host-lists.ts';
 import type { AgentRows } from '../../shared/states/agent-rows.ts';
 import { staleTopic } from '../../shared/states/commands.ts';
-import { countOf, exists, pageOfSaves, type StoredSave, savesOf } from '../../shared/states/saves.ts';
-import { commands, type ExpiryCommand, type ExpiryQuery, type NextTick, queries } from './commands.ts';
+import { countOf, pageOfSaves, savesOf } from '../../shared/states/saves.ts';
+import { commands, type ExpiryCommand, type ExpiryQuery, keepsPerPage, type NextTick, queries } from './commands.ts';
 import { isKindPaused, judge, maxCheckedRuns } from './idleness.ts';
+import { hasKeeps, isKeyedAgent, keeps, keepsOfKind, unkeptAmong } from './keeps.ts';
 import { removeAgent, removeRest } from './removal.ts';
 import { hasStamps, longestIdle, payerOfKind, putStamp, stamps, timeLeft } from './stamps.ts';
+
+type CommandOf<Verb extends string> = ExpiryCommand & { kind: `expiry.${Verb}` };
 
 /** The most agents that one tick judges, and the most whose stamps it only adds or removes. */
 const judgedPerTick = 20;
@@ -47,23 +52,28 @@ export class ExpiryReducer implements RowReducer<ExpiryCommand, ExpiryQuery> {
     this.#agentRows = agentRows;
   }
 
-  /** Expiry is a way out of a full storage. */
-  quotaClassOf(): QuotaClass {
-    return 'end';
+  /** Expiry is a way out of a full storage. Only the keep of a long id is stored without finding its agent. */
+  quotaClassOf(command: ExpiryCommand): QuotaClass {
+    return command.kind === 'expiry.keep' && command.ids.some(isLongId) ? 'open' : 'end';
   }
 
   apply(command: ExpiryCommand, context: RowContext): Answer {
-    if (command.kind === 'expiry.tick') return done(this.#tick(command.of, command.afterMs, context));
-    reset(command.id, context);
+    if (command.kind === 'expiry.tick') return done(this.#tick(command, context));
+    if (command.kind === 'expiry.keep') keep(command, context);
+    else if (command.kind === 'expiry.release') release(command, context);
+    else reset(command.id, context);
     return done();
   }
 
   query(query: ExpiryQuery, rows: ChargedRows): Answer {
     if (query.kind === 'expiry.count') return done(rows.get(expiryRules, [query.of])?.expired ?? 0);
+    if (query.kind === 'expiry.unkept') return done(unkeptAmong(rows, query));
+    if (query.kind === 'expiry.keeps')
+      return done(keepsOfKind(rows, query.of, query.after).take(keepsPerPage).toArray());
     const { id } = query;
     const rule = rows.get(expiryRules, [kindAbove(id)]);
     if (rule?.afterMs === undefined || !isKeyedAgent(id, savesOf(rows, id))) return done();
-    const { keptBy } = judge(rows, id, this.#agentRows);
+    const { keptBy } = judge(rows, id, { agentRows: this.#agentRows, awaitedKeys: query.awaitedKeys === true });
     if (keptBy !== undefined) return done({ keptBy });
     const { afterMs } = rule;
     const [stamped, wasKept] = rows.get(stamps, [id]) ?? [0];
@@ -81,18 +91,19 @@ export class ExpiryReducer implements RowReducer<ExpiryCommand, ExpiryQuery> {
       rows.put(expiryRules, [kind], { ...rule, countsFrom: rule.uptime }, payerOfKind(kind));
   }
 
-  #tick(kind: string, afterMs: number | undefined, context: RowContext): NextTick {
+  #tick({ of: kind, afterMs, hasSurveyed }: CommandOf<'tick'>, context: RowContext): NextTick {
     const { rows } = context;
     // Ticks pass the quota, so they must not be able to store rules for arbitrary names.
     if (!rows.has(descriptions, [kind])) return 'never';
     const rule = advanced(rows, kind, afterMs, Math.floor(context.time));
     if (afterMs === undefined) return retire(rows, kind, rule);
     const hasWorked =
+      (hasSurveyed || !context.features.awaitedAgents) &&
       !isKindPaused(rows, kind) &&
       timeLeft(rule, afterMs, 0) <= 0 &&
       (this.#judgeDue(kind, rule, afterMs, context) || stampOlderAgents(rows, kind, rule));
     rows.put(expiryRules, [kind], rule, payerOfKind(kind));
-    if (countOf(rows, kind) === 0) return 'never';
+    if (countOf(rows, kind) === 0 && !hasKeeps(rows, kind)) return 'never';
     return hasWorked ? 'now' : 'later';
   }
 
@@ -101,10 +112,11 @@ export class ExpiryReducer implements RowReducer<ExpiryCommand, ExpiryQuery> {
     const { rows } = context;
     const oldest = longestIdle(rows, kind).take(judgedPerTick).toArray();
     const due = oldest.filter(({ uptime }) => timeLeft(rule, afterMs, uptime) <= 0);
+    const keepers = { agentRows: this.#agentRows, awaitedKeys: context.features.awaitedAgents };
     let runsLeft = maxCheckedRuns;
     for (const { id, uptime } of due) {
       const [, wasKept = false, checkedBefore] = rows.get(stamps, [id]) ?? [];
-      const { keptBy, checked, runsRead } = judge(rows, id, this.#agentRows, checkedBefore);
+      const { keptBy, checked, runsRead } = judge(rows, id, keepers, checkedBefore);
       if (keptBy !== undefined) putStamp(rows, id, [rule.uptime, true]);
       else if (checked !== undefined) putStamp(rows, id, [uptime, wasKept, checked]);
       // A ban or a pause may have ended a moment ago, so the agent gets a whole period.
@@ -120,9 +132,14 @@ export class ExpiryReducer implements RowReducer<ExpiryCommand, ExpiryQuery> {
   }
 }
 
-/** An agent of another kind may have an id that looks like `KIND/KEY`. */
-const isKeyedAgent = (id: string, saves: readonly StoredSave[]): boolean =>
-  saves.some((save) => exists(save) && save.kind === kindAbove(id));
+function keep(command: CommandOf<'keep'>, { rows }: RowContext): void {
+  for (const id of unkeptAmong(rows, command)) rows.put(keeps, [id, command.home], true, payerOfKind(command.of));
+}
+
+/** The agent gets a whole period, so a release that has crossed a new wait is mended by the next survey. */
+function release({ of: kind, home, ids }: CommandOf<'release'>, context: RowContext): void {
+  for (const id of ids) if (kindAbove(id) === kind && context.rows.delete(keeps, [id, home])) reset(id, context);
+}
 
 function reset(id: string, { rows, emit }: RowContext): void {
   const kind = kindAbove(id);
@@ -161,10 +178,11 @@ function stampOlderAgents(rows: Rows, kind: string, rule: ExpiryRule): boolean {
   return true;
 }
 
-/** Removes a portion of the stamps of a kind that has lost its period, and the rule with the last of them. */
+/** Removes a portion of the stamps and keeps of a kind that has lost its period, and the rule with the last of them. */
 function retire(rows: Rows, kind: string, rule: ExpiryRule): NextTick {
   for (const { id } of longestIdle(rows, kind).take(stampedPerTick)) putStamp(rows, id, undefined);
-  if (!hasStamps(rows, kind)) {
+  for (const key of keepsOfKind(rows, kind).take(stampedPerTick)) rows.delete(keeps, key);
+  if (!hasStamps(rows, kind) && !hasKeeps(rows, kind)) {
     rows.delete(expiryRules, [kind]);
     return 'never';
   }

@@ -13,7 +13,7 @@ type Rest = readonly [id: string, commands: readonly PagedDeletion[]];
 
 export function removeAgent(id: string, agentRows: readonly AgentRows[], context: RowContext): void {
   const paged = agentRows.flatMap(({ exist, deletion }) => (deletion && exist(context.rows, id) ? [deletion(id)] : []));
-  const command = { kind: 'states.delete', id };
+  const command = { kind: 'states.delete', id, ...(context.features.freshAfterExpiry && { hasExpired: true }) };
   forward(id, command, context);
   deletePages([id, paged], context);
 }

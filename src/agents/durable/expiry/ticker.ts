@@ -5,10 +5,13 @@ import { isExpected, parseReply, type Store, unwrap } from '../../../protocols/s
 import { shortestExpiryMs, tickMsOf } from '../../../work/expiring-kinds.ts';
 import { indexerAmong, type KindHost } from '../../shared/hosts/kind-hosts.ts';
 import { type NextTick, nextTickSchema } from './commands.ts';
+import { surveyOwn } from './survey.ts';
 
 export interface TickerParts {
   readonly store: Store;
   readonly kind: string;
+  /** The queries that list the agents which the waits of the home name. */
+  readonly queries: readonly string[];
   /** Returns the live hosts of the kind in the home. */
   readonly hosts: () => readonly KindHost[];
   /** Whether callers in the mesh could wake an agent of the home on this node now. Other time does not count as idle. */
@@ -22,6 +25,8 @@ interface StoredRule {
 
 /** The pause between the ticks of a backlog, which leaves the validators time for calls. Milliseconds. */
 const backlogPauseMs = 50;
+/** The longest time for which they share a survey. Milliseconds. */
+const longestShareMs = 10_000;
 
 /** While hosts differ, as during a deploy, the one that would keep an agent longest is followed. */
 function periodAmong(hosts: readonly KindHost[]): number | undefined {
@@ -32,6 +37,7 @@ function periodAmong(hosts: readonly KindHost[]): number | undefined {
 export class ExpiryTicker {
   readonly #parts: TickerParts;
   readonly #alarm: Alarm;
+  #surveyedAt = Number.NEGATIVE_INFINITY;
   #phase: 'resting' | 'waiting' | 'sending' | 'stopped' = 'resting';
 
   constructor(parts: TickerParts) {
@@ -72,8 +78,26 @@ export class ExpiryTicker {
       return 'never';
     }
     if (indexerAmong(hosts())?.node !== store.self || !isServing()) return 'never';
+    const surveyed = (await this.#survey()) && { hasSurveyed: true };
+    if (this.#phase === 'stopped') return 'never';
     // A tick is never resent, because a deploy may have changed the period by then.
-    const answer = await store.client.submit({ kind: 'expiry.tick', of: kind, afterMs: periodAmong(hosts()) });
+    const answer = await store.client.submit({
+      kind: 'expiry.tick',
+      of: kind,
+      afterMs: periodAmong(hosts()),
+      ...surveyed,
+    });
     return parseReply(nextTickSchema, unwrap(answer));
+  }
+
+  /** Resolves with true if the keeps of the home's own waits are up to date. The ticks of a backlog share a survey. */
+  async #survey(): Promise<boolean> {
+    const { store, kind, hosts, queries } = this.#parts;
+    const afterMs = periodAmong(hosts());
+    if (afterMs === undefined || !(await store.client.supports('awaitedAgents'))) return false;
+    if (store.clock.now() - this.#surveyedAt < Math.min(tickMsOf(afterMs), longestShareMs)) return true;
+    await surveyOwn(store, queries, kind);
+    this.#surveyedAt = store.clock.now();
+    return true;
   }
 }

@@ -50,6 +50,8 @@ export interface SleepParts
     Pick<ReachParts, 'membership'> {
   readonly records: HomeRecords;
   readonly messaging: LocalMessaging;
+  /** The queries that list the agents which open waits name. */
+  readonly namingQueries: readonly string[];
 }
 
 type Keeper = Orphans | Indexer | ExpiryTicker;
@@ -274,6 +276,7 @@ export class Sleep {
         const ticker = new ExpiryTicker({
           store: home.store,
           kind,
+          queries: this.#parts.namingQueries,
           hosts: () => hosts.serving(kind, home.name),
           isServing: () => this.#isServing(kind, home),
         });

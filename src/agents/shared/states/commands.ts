@@ -170,7 +170,8 @@ const ofRecords = v.variant('kind', [
   /** Asks the validators to do so now. */
   v.strictObject({ kind: since(10, v.literal('states.demand')), id: name }),
   v.strictObject({ kind: since(10, v.literal('states.replace')), id: name, ...replacement, subject: v.optional(name) }),
-  v.strictObject({ kind: v.literal('states.delete'), id: name }),
+  /** With `hasExpired`, the agent leaves no tombstone, and its idempotency keys are free again. */
+  v.strictObject({ kind: v.literal('states.delete'), id: name, hasExpired: since(11, v.optional(v.literal(true))) }),
   v.strictObject({ kind: v.literal('states.clear'), of: name, prefix, after: v.optional(name) }),
 ]);
 

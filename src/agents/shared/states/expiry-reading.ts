@@ -17,7 +17,8 @@ export async function expiryOf(
   options?: OrderingOptions,
 ): Promise<Pick<AgentDetails, 'expiresAt' | 'keptBy'>> {
   if (!(await client.supports('idleExpiry', options))) return {};
-  const prospect = parseReply(prospectSchema, unwrap(await client.query({ kind: 'expiry.agent', id }, options)));
+  const query = { kind: 'expiry.agent', id, ...(client.isKnownToSupport('awaitedAgents') && { awaitedKeys: true }) };
+  const prospect = parseReply(prospectSchema, unwrap(await client.query(query, options)));
   if (prospect === undefined || 'keptBy' in prospect) return { ...prospect };
   const { afterMs, tickedOn, leftMs } = prospect;
   // The date recedes for as long as no host ticks.

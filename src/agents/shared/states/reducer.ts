@@ -154,7 +154,7 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
       case 'states.replace':
         return replace(command, context);
       case 'states.delete':
-        return done(erase(command.id, savesOf(context.rows, command.id), this.#agentRows, context));
+        return done(erase(command.id, savesOf(context.rows, command.id), this.#agentRows, context, command.hasExpired));
       case 'states.clear':
         return clear(command, this.#agentRows, context);
       case 'states.describe':
@@ -331,16 +331,21 @@ function moveRun(agent: string, how: 'lost' | 'left', context: RowCommandContext
   if (isDue(context.rows, agent)) context.forward(command, context.client);
 }
 
-function deleteBelongings(agent: string, agentRows: readonly AgentRows[], context: RowCommandContext): void {
+function deleteBelongings(
+  agent: string,
+  agentRows: readonly AgentRows[],
+  context: RowCommandContext,
+  hasExpired = false,
+): void {
   const sent = new Set<string>();
   for (const { exist, droppedBy: kind } of [{ exist: hasRuns, droppedBy: 'journal.drop' }, ...agentRows]) {
     if (kind === undefined || sent.has(kind) || !exist(context.rows, agent)) continue;
     sent.add(kind);
-    const command = { kind, agent };
+    const command = { kind, agent, ...(hasExpired && kind === 'journal.drop' && { hasExpired }) };
     context.forward(command, context.client);
   }
   deleteLists(agent, asHolder(context.client), context);
-  deleteAnswers(agent, context);
+  deleteAnswers(agent, hasExpired, context);
 }
 
 function asIncarnation(
@@ -498,12 +503,13 @@ function erase(
   before: readonly StoredSave[],
   agentRows: readonly AgentRows[],
   context: RowCommandContext,
+  hasExpired = false,
 ): boolean {
   const wasHeld = withdraw(id, context);
-  deleteBelongings(id, agentRows, context);
+  deleteBelongings(id, agentRows, context, hasExpired);
   if (context.rows.has(newcomers, [id])) context.rows.delete(newcomers, [id]);
   if (context.features.gone && isOfKnownKind(context.rows, id)) {
-    putTombstone(id, context);
+    if (!hasExpired) putTombstone(id, context);
     // An agent without a record may have been due.
     forgetOrphan(kindAbove(id), id, context);
   }

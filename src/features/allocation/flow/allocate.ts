@@ -12,6 +12,7 @@ import type { FlowRun } from '../../../work/workflows/flow/flow-run.ts';
 import { defineVerb, servedCall } from '../../../work/workflows/flow/verb.ts';
 import { needsOfMessage } from '../../messages/flow/grants.ts';
 import { keepForClient } from '../../rounds/flow/served.ts';
+import { asWritten } from '../../rounds/validator/opening.ts';
 import type { Allocation } from '../api/allocation.ts';
 import { bidSchema } from '../planning/bids.ts';
 import { Ledger, type Reply, type Win } from '../planning/ledger.ts';
@@ -63,6 +64,9 @@ async function allocate<Lot>(run: FlowRun, tender: Tender<Lot>): Promise<Allocat
   const schema = bidSchema(lots.length);
   const asked = flow.ask(name, { participants: bidders, question: lots, schema, deadlineMs, sealed });
   const round = await asked;
+  // Any bidder may still get a unit that another declines, so none must expire before the decision.
+  if (run.store.client.isKnownToSupport('awaitedAgents'))
+    run.piggyback(asWritten({ kind: 'round', act: 'holds', id: round.id }));
   const bids = round.answers.map((answer) => ({
     agent: answer.agent as AgentId,
     bid: answer.state === 'answered' ? answer.value : undefined,

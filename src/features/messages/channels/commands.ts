@@ -2,6 +2,7 @@
 import * as v from 'valibot';
 import { refusalReasons } from '../../../base/reporting/link-refusals.ts';
 import type { Value } from '../../../base/value.ts';
+import { namedQuery } from '../../../protocols/coordination/primitives/named.ts';
 import { name, since, whole } from '../../../protocols/store/declare.ts';
 import { defineRefusals } from '../../../protocols/store/store.ts';
 import { rootName } from '../../../work/homes/names.ts';
@@ -192,6 +193,8 @@ export const queries = v.variant('kind', [
   v.strictObject({ kind: since(10, v.literal('channels.dropped')) }),
   /** A page of the messages that are delayed beyond this date. */
   v.strictObject({ kind: v.literal('channels.delayed'), date: whole(), after: v.optional(whole()) }),
+  /** The senders and receivers of delayed messages. */
+  namedQuery('channels.named'),
   /** The first delayed messages from and to an agent. */
   v.strictObject({ kind: since(10, v.literal('channels.delayedOf')), agent: name }),
   /** Whether `channels.return` would find a call at this date. */

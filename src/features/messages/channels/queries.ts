@@ -2,6 +2,7 @@
 
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import type { Value } from '../../../base/value.ts';
+import { pageOfNamedIn } from '../../../protocols/coordination/primitives/named.ts';
 import { type Fill, type RowReader, referencesIn } from '../../../protocols/store/declare.ts';
 import { withoutChain } from '../migrate/without-chain.ts';
 import { delayedOf } from './by-agent.ts';
@@ -20,7 +21,19 @@ import { isQueued, oldestIn, queues } from './queue.ts';
 import { droppedHere, droppedTo } from './reading-rows.ts';
 import { refusalAhead, summaryOfAside } from './refused.ts';
 import { largeBacklogs, roomOfLink } from './room.ts';
-import { cursors, heads, held, heldByAge, heldCount, losses, noParcel, type Parcel, parcels, sent } from './rows.ts';
+import {
+  cursors,
+  delayed,
+  heads,
+  held,
+  heldByAge,
+  heldCount,
+  losses,
+  noParcel,
+  type Parcel,
+  parcels,
+  sent,
+} from './rows.ts';
 import { countUnacknowledged, stateOfQueue } from './turns.ts';
 import { overdueCalls } from './unknown-kinds.ts';
 
@@ -39,6 +52,8 @@ export function answerTo(query: ChannelQuery, rows: RowReader, fill: Fill): Valu
       const parcel = isQueued(rows, id) ? rows.get(parcels, [id]) : undefined;
       return parcel && envelopeOf(parcel, refusalAhead(rows, channel[0], id, parcel));
     }
+    case 'channels.named':
+      return pageOfNamedIn(rows, delayed, query);
     case 'channels.cursor':
       return rows.get(cursors, query.source);
     case 'channels.held': {

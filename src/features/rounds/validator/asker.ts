@@ -13,6 +13,7 @@ import {
   decisionDigests,
   decisions,
   findRound,
+  heldRounds,
   idOf,
   indexOfPerson,
   isOpen,
@@ -60,6 +61,7 @@ export function openRound(change: Change, run: Run, wait: WholeEntry, opening: O
 export function actOnRound(change: Change, run: Run, entry: RoundEntry): void {
   if (entry.act === 'prepares') prepare(change, run, entry);
   else if (entry.act === 'decides') noteDecision(change, run, entry);
+  else if (entry.act === 'holds') hold(change, run, entry);
   else steer(change, roundAt(change.rows, run.number, entry.call), entry);
 }
 
@@ -124,10 +126,17 @@ function addParticipants({ rows }: Change, draft: RoundHead, { seats }: Pick<Ope
   }
 }
 
+function hold({ rows }: Change, run: Run, { id }: Act<'holds'>): void {
+  const round = findRound(rows, id);
+  if (round?.asker.number === run.number && round.decisions === 0)
+    rows.put(heldRounds, [round.number], true, payerOfRound(round));
+}
+
 /** Records a decision once, although every replay sends it. A rerun under another id cannot add any. */
 function noteDecision({ rows }: Change, run: Run, { id, value }: Act<'decides'>): void {
   const round = findRound(rows, id);
   if (round?.ended === undefined || round.asker.roundKey !== run.roundKey) return;
+  if (rows.has(heldRounds, [round.number])) rows.delete(heldRounds, [round.number]);
   if (round.isRedacted || round.decisions === maxDecisions) return;
   const digest = Buffer.from(digestOfStored(value)).toString('base64');
   if (rows.has(decisionDigests, [round.number, 'digest', digest])) return;

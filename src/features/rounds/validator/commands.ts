@@ -1,6 +1,7 @@
 /** The entries, commands and queries of rounds. They are part of the journal's, and `replies.ts` has their answers. */
 
 import * as v from 'valibot';
+import { namedQuery } from '../../../protocols/coordination/primitives/named.ts';
 import { maxNameLength, name, node, since, storedValue, trace, whole } from '../../../protocols/store/declare.ts';
 import { roundId, signing } from '../../../work/workflows/journal/rows/attestation.ts';
 import { agent, homeName, maxMethodLength } from '../../../work/workflows/journal/rows/message.ts';
@@ -99,6 +100,8 @@ export const roundEntry = v.variant('act', [
     misfit: v.optional(v.pipe(v.string(), v.maxLength(maxMisfitLength))),
     value: none,
   }),
+  /** The round goes on naming its participants after its end, until it has a decision or its run ends. */
+  v.strictObject({ kind, act: since(11, v.literal('holds')), id: roundId, value: none }),
   /** The value is a `RoundDecision`. */
   v.strictObject({ kind, act: v.literal('decides'), id: roundId, value: storedValue }),
 ]);
@@ -150,6 +153,7 @@ export const roundQueries = v.variant('kind', [
     open: v.optional(v.boolean()),
     after,
   }),
+  namedQuery('rounds.named'),
   /** The validators certify the answer, which covers this many of the first decisions. */
   v.strictObject({
     kind: since(9, v.literal('rounds.statement')),

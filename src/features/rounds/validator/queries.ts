@@ -3,6 +3,7 @@
 import * as v from 'valibot';
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import type { Value } from '../../../base/value.ts';
+import { pageOfNamed } from '../../../protocols/coordination/primitives/named.ts';
 import {
   type Answer,
   done,
@@ -13,6 +14,7 @@ import {
 import { refused } from '../../../work/workflows/journal/refusals.ts';
 import { findRun, readRun } from '../../../work/workflows/journal/rows/run.ts';
 import { type RoundQuery, roundQueries } from './commands.ts';
+import { participantsIn } from './named.ts';
 import type { ParticipantView, RoundSummaryView, RoundView } from './replies.ts';
 import {
   allParticipants,
@@ -62,6 +64,7 @@ export class RoundsReducer implements RowReducer<never, RoundQuery> {
 
   query(query: RoundQuery, rows: RowReader): Answer {
     if (query.kind === 'rounds.list') return done(pageOfRounds(rows, query));
+    if (query.kind === 'rounds.named') return done(pageOfNamed(query, participantsIn(rows, query)));
     const round = findRound(rows, query.id);
     if (round === undefined) return refused('NOT_FOUND', { id: query.id });
     switch (query.kind) {

@@ -11,6 +11,7 @@ import type { Budget } from '../../../work/workflows/journal/rows/part.ts';
 import type { Run } from '../../../work/workflows/journal/rows/run.ts';
 import { endRound } from './progress.ts';
 import {
+  heldRounds,
   isOpen,
   keptRounds,
   payerOfRound,
@@ -86,6 +87,7 @@ export function dropRound(change: Change, number: number): void {
   if (expiry !== undefined) context.unschedule(deadlineOf(number, expiry));
   rows.delete(keptRounds, [asker.roundKey, number]);
   rows.delete(roundOfCall, [asker.number, asker.call]);
+  if (rows.has(heldRounds, [number])) rows.delete(heldRounds, [number]);
   round.isDropped = true;
   // It may still be open, because a stopped run withdraws its rounds in portions.
   if (isOpen(round)) endRound(change, round, 'withdrawn');

@@ -85,6 +85,8 @@ export const unscreened = table<
 >(ofRounds);
 
 export const openRounds = table<[round: number]>('rounds.open');
+/** The ended rounds whose askers may still call the participants. A row lasts until the round's first decision. */
+export const heldRounds = table<[round: number]>('rounds.held');
 /** The round of each call, from its draft to the end of its wait. */
 export const roundOfCall = table<[run: number, call: number], number>('rounds.call');
 /** The rounds that go when a run is forgotten. */

@@ -32,6 +32,7 @@ const commonReasons = {
   'lives-elsewhere': 'it lives on another node',
   'value-expired': 'a large value in it is no longer reserved',
   'value-released': 'the value was replaced or deleted while it was being read. Read it again',
+  'not-listed': 'the validators are still listing the open waits after an upgrade. Try again',
   'not-folded': 'the state has patches, which the validators are about to fold. Try again',
 } as const;
 

@@ -95,6 +95,7 @@ export class RowStore {
       range: (table, prefix, options) => tables.range(table, prefix, options),
       put: (table, key, value, payer) => this.#put(reducer, table, key, value, payer),
       subjectOf: (table, key) => this.#shares.subjectOf(Math.floor((tables.markOf(table, key) ?? 0) / 2)),
+      payerOf: (table, key) => tables.get(accounts, [Math.floor((tables.markOf(table, key) ?? 0) / 2)])?.[0],
       delete: (table, key) => this.#replace(tables.textOf(table, key), undefined),
     };
   }

@@ -91,6 +91,8 @@ export interface ChargedRows extends RowReader {
  * as a row refers to it. A command that writes a reference to an unknown value is refused.
  */
 export interface Rows extends ChargedRows {
+  /** Returns the node that pays for a row, unless that is a subject's share. */
+  payerOf<K extends Key>(table: Table<K, unknown>, key: NoInfer<K>): NodeId | undefined;
   put<K extends Key, V>(table: Table<K, V>, key: NoInfer<K>, value: NoInfer<V>, payer: Payer): void;
   /** Returns false if there was no such row. */
   delete<K extends Key>(table: Table<K, unknown>, key: NoInfer<K>): boolean;

@@ -8,7 +8,7 @@ import { forget } from './retention.ts';
 import { type Change, maxRunsAtOnce } from './rows/change.ts';
 import { historyOf } from './rows/history.ts';
 import { payerWith, type Run } from './rows/run.ts';
-import { dropped, dropping, queued, spent } from './rows/tables.ts';
+import { dropped, droppedAsIdle, dropping, queued, spent } from './rows/tables.ts';
 import { droppedUpTo, firstOpenOf } from './rows/turns.ts';
 
 export const droppedPrefix = 'dropped ';
@@ -26,7 +26,7 @@ export function followRecord(change: Change, agent: string, how: Loss): void {
 const payerFor = (run: Run | undefined): Payer => (run ? payerWith(run) : { node: '' as NodeId, name: '' });
 
 /** None of the agent's runs or their descendants goes on. They are deleted in portions, and nothing is undone. */
-export function dropRuns(change: Change, agent: string): void {
+export function dropRuns(change: Change, agent: string, hasExpired: boolean): void {
   const { rows, runs } = change;
   for (const one of change.declared.parts) one.onAgentDeleted?.(change, agent);
   const [last, newest] = historyOf(rows, 'agent', agent).next().value ?? [];
@@ -34,6 +34,8 @@ export function dropRuns(change: Change, agent: string): void {
   const first = firstOpenOf(rows, agent);
   const lastPlace = rows.first(queued, [agent], { reverse: true })?.[0][1] ?? 0;
   rows.put(dropped, [agent], Math.max(last, lastPlace), payerFor(newest && runs.get(last)));
+  if (hasExpired) rows.put(droppedAsIdle, [agent], true, payerFor(undefined));
+  else if (rows.has(droppedAsIdle, [agent])) rows.delete(droppedAsIdle, [agent]);
   if (rows.has(dropping, [agent])) rows.delete(dropping, [agent]);
   if (first !== undefined) dropRun(change, runs.get(first) as Run);
   dropSomeRuns(change, agent);
@@ -49,6 +51,7 @@ export function dropSomeRuns(change: Change, agent: string): void {
   const payer = payerFor(portion[0]);
   if (last === undefined) rows.delete(dropped, [agent]);
   else context.schedule({ at: time, key: droppedPrefix + agent, kind: 'timer' }, payer);
+  if (last === undefined && rows.has(droppedAsIdle, [agent])) rows.delete(droppedAsIdle, [agent]);
   if (!context.features.packedIndex) return;
   if (last === undefined) rows.delete(dropping, [agent]);
   else rows.put(dropping, [agent], last, payer);
@@ -58,7 +61,7 @@ export function dropRun(change: Change, run: Run): void {
   if (run.isForgotten) return;
   const until =
     (run.ended === undefined ? change.time : timeOfDate(corrected(run.lastAt, change.context), change)) + spentMs;
-  if (run.agent !== undefined && until > change.time) {
+  if (run.agent !== undefined && until > change.time && !change.rows.has(droppedAsIdle, [run.agent])) {
     change.rows.put(spent, [run.id], true, payerWith(run));
     change.context.schedule({ at: until, key: spentPrefix + run.id, kind: 'retention' }, payerWith(run));
   }

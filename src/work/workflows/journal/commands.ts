@@ -409,8 +409,8 @@ const otherCommands = v.variant('kind', [
   v.strictObject({ kind: since(10, v.literal('journal.stopChain')), origin: name }),
   /** The record of this agent has changed hands. `how` is what has become of its former holder. */
   v.strictObject({ kind: since(7, v.literal('journal.follow')), agent: name, how: v.picklist(['lost', 'left']) }),
-  /** Deletes all runs of an agent. */
-  v.strictObject({ kind: since(7, v.literal('journal.drop')), agent: name }),
+  /** Deletes all runs of an agent. With `hasExpired`, their ids can be used again at once. */
+  v.strictObject({ kind: since(7, v.literal('journal.drop')), agent: name, hasExpired: since(11, flag) }),
 ]);
 
 /** Returns the schema of the journal's commands, with what its parts add. The type describes only the journal's own. */

@@ -9,6 +9,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { isBeginningNote, isPatchNote, runTopic } from './commands.ts';
 import { free } from './holdings.ts';
 import { endInvitation } from './invitations.ts';
+import { unlistSome } from './noted-waits.ts';
 import { assign, parkUntil, tellOwner } from './owners.ts';
 import { expire } from './retention.ts';
 import { type Change, maxRunsAtOnce } from './rows/change.ts';
@@ -52,7 +53,9 @@ export function doDeferredWork(change: Change, budget = newBudget()): void {
   const { deferred, context, time } = change;
   if (deferred.size === 0) return;
   for (const run of deferred) {
-    const isDone = [copySome, cancelSome, recallSome, freeSome, dropSome].every((work) => work(change, run, budget));
+    const isDone = [copySome, cancelSome, recallSome, freeSome, unlistSome, dropSome].every((work) =>
+      work(change, run, budget),
+    );
     if (!isDone) context.schedule({ at: time, key: run.number, kind: 'timer' }, payerOf(run));
     else if (run.isBeside && run.ended !== undefined) endInvitation(change, run);
     deferred.delete(run);

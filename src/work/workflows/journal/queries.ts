@@ -10,6 +10,7 @@ import { bulkFacts } from './bulk.ts';
 import { deepRuns, pageOfChain } from './chain-queries.ts';
 import { asHost, isLargeValue, isNote, maxWaitsShown, type WholeEntry } from './commands.ts';
 import { pageOfCounts } from './counts.ts';
+import { pageOfNoted } from './noted-waits.ts';
 import { maxPageRows, pageOfOpenRuns } from './open-runs.ts';
 import { aheadOf, firstEntriesOf, isDropped, ownedRowOf } from './owners.ts';
 import { answerAboutPauses } from './pauses/queries.ts';
@@ -52,6 +53,7 @@ export function answerTo(query: JournalQuery, rows: RowReader, kinds: JournalWai
   if (query.kind === 'journal.counts') return done(pageOfCounts(rows, query));
   if (query.kind === 'journal.activity') return done(activitiesOf(rows, kinds, query.ids));
   if (query.kind === 'journal.waits') return done(waitsOf(rows, kinds, query));
+  if (query.kind === 'journal.named') return pageOfNoted(rows, query);
   if (query.kind === 'journal.contended') return done(pageOfContended(rows, kinds, query));
   if (query.kind === 'journal.callers')
     return done(query.ids.map((id) => findRun(rows, id)).map((one) => one && [one.workflow, one.agent, one.subject]));

@@ -1,6 +1,7 @@
 /** The queries of the workflow journal. `queries.ts` answers them. */
 
 import * as v from 'valibot';
+import { namedQuery } from '../../../protocols/coordination/primitives/named.ts';
 import { name, node, since, whole } from '../../../protocols/store/declare.ts';
 import { flag, maxActivities, states } from './commands.ts';
 import { pauseQueries } from './pause-commands.ts';
@@ -29,6 +30,7 @@ export const journalQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('journal.outline'), ...reading }),
   /** The question of the wait with this id, if the run still has it. */
   v.strictObject({ kind: v.literal('journal.question'), id: name, wait: name }),
+  namedQuery('journal.named'),
   /** A run with a token above `known` comes with its entries if it has only just begun. That saves a round trip. */
   v.strictObject({
     kind: v.literal('journal.owned'),

@@ -50,6 +50,7 @@ import { endFollower } from './followers.ts';
 import { free, hold, settleHolding } from './holdings.ts';
 import { invitations } from './invitations.ts';
 import { retryMessage } from './message-retries.ts';
+import { followNotes } from './noted-waits.ts';
 import {
   advance,
   assign,
@@ -318,7 +319,7 @@ function perform(change: Change, node: NodeId, command: JournalCommand): Answer 
       stopChain(change, node, command.origin);
       return done();
     case 'journal.drop':
-      dropRuns(change, command.agent);
+      dropRuns(change, command.agent, command.hasExpired === true);
       return done();
     default:
       return performOnRun(change, node, command);
@@ -427,6 +428,8 @@ function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void
   else if (entry.kind === 'continued') continueAsNew(change, run, entry);
   else add(change.rows, run, entryOf(entry, change.date, node));
   if (entry.kind === 'done' && entry.tries === undefined) noteRest(change, run, entryOf(entry, change.date, node));
+  if (change.context.features.awaitedAgents && entry.kind !== 'ofPart')
+    followNotes(change.rows, change.declared.waits, run, entry);
   // An owner's own time must not keep others from moving a silent run.
   if ('at' in entry) run.lastAt = change.date;
   if (entry.kind === 'waits') answerFromBuffer(change, run, entry.name);

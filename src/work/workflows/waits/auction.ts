@@ -32,6 +32,7 @@ export const auctionWait = {
   waitsFor: ({ holding }): Target | undefined =>
     holding?.[0] === 'auction.open' ? gatheringOf(auctionWait, holding[1]) : undefined,
   meaningOfNote: undefined,
+  agentOfNote: undefined,
   timeout: 'chosen',
   searchedBy: 'nobody',
   async readGathering({ id }, { client, home }, options) {
@@ -50,6 +51,7 @@ export const auctionWait = {
   status: { delay: 'auction', listedAs: undefined, needsPerson: false, explain: undefined },
   step: undefined,
   rerun: { freedBy: (name) => `outcome of ${name}`, blamedFor: undefined, asking },
+  namedBy: 'auction.named',
   onDeletion: 'resolves',
   acrossHomes: 'standIn',
   acrossLink: 'refused',

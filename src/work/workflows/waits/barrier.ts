@@ -27,6 +27,7 @@ export const barrierWait: WaitKind = {
   withdraw: undefined,
   waitsFor: ({ holding }) => holding && gatheringOf(barrierWait, holding[1]),
   meaningOfNote: undefined,
+  agentOfNote: undefined,
   timeout: 'chosen',
   // Two agents can wait for each other at two barriers, with no lock and no queued call.
   searchedBy: 'validators',
@@ -47,6 +48,7 @@ export const barrierWait: WaitKind = {
   status: { delay: 'barrier', listedAs: undefined, needsPerson: false, explain },
   step: undefined,
   rerun: { freedBy: undefined, blamedFor: undefined },
+  namedBy: 'barrier.named',
   onDeletion: 'keepsWaiting',
   acrossHomes: 'standIn',
   acrossLink: 'refused',

@@ -29,6 +29,7 @@ export const voteWait = {
   withdraw: undefined,
   waitsFor: ({ holding }): Target | undefined => holding && gatheringOf(voteWait, holding[1]),
   meaningOfNote: undefined,
+  agentOfNote: undefined,
   timeout: 'chosen',
   searchedBy: 'nobody',
   async readGathering({ id }, store, options) {
@@ -45,6 +46,7 @@ export const voteWait = {
   status: { delay: 'vote', listedAs: undefined, needsPerson: false, explain: undefined },
   step: undefined,
   rerun: { freedBy: (name) => `outcome of ${name}`, blamedFor: undefined, asking },
+  namedBy: 'proposals.named',
   onDeletion: 'resolves',
   acrossHomes: 'standIn',
   acrossLink: 'refused',

@@ -1,22 +1,33 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { maxCheckedRuns } from '../../../../src/agents/durable/expiry/idleness.ts';
+import { answerEndsMap, answersMap } from '../../../../src/base/access/owned-ids.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { createReducers } from '../../../../src/node/reducers.ts';
+import { newestFormat } from '../../../../src/protocols/store/machine/formats.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
 import { day, Journals, nodes, type Owned } from '../../../work/workflows/journal/journals.ts';
 
 const tickMs = 250;
 const input = encodeValue(1);
 
+// The tests deliver messages in the place of a channel, so their machine has no guard.
+const reducers = () => createReducers(() => true, []).filter((reducer) => !('guard' in reducer));
+
+class Machine extends CoordinationMachine {
+  upgrade(): void {
+    this.convert(newestFormat, reducers(), {});
+  }
+}
+
 class Boxes extends Journals {
+  declare machine: Machine;
   afterMs: number | undefined = 1_000;
   #serial = 0;
 
-  constructor() {
-    // The test delivers messages in the place of a channel, so its machine has no guard.
-    super(new CoordinationMachine(createReducers(() => true, []).filter((reducer) => !('guard' in reducer))));
+  constructor(format = newestFormat) {
+    super(new Machine(reducers(), undefined, { format, quotaBytes: 2 ** 40 }));
     this.must({ kind: 'states.describe', of: 'box', edition: 0, description: input });
   }
 
@@ -54,7 +65,32 @@ class Boxes extends Journals {
   }
 
   tick(ms = tickMs): Value {
-    return this.must({ kind: 'expiry.tick', of: 'box', afterMs: this.afterMs }, ms);
+    const surveyed = this.machine.format > 10 && { hasSurveyed: true };
+    return this.must({ kind: 'expiry.tick', of: 'box', afterMs: this.afterMs, ...surveyed }, ms);
+  }
+
+  /** Returns the agents on all pages of a query. */
+  named(kind: string): string[] {
+    const ids: string[] = [];
+    let after: Value;
+    do {
+      const page = this.ask({ kind, prefix: 'box/', after }) as { ids: string[]; next?: Value };
+      ids.push(...page.ids);
+      after = page.next;
+    } while (after !== undefined);
+    return ids;
+  }
+
+  /** Starts a run of the agent `box/lead`, and returns a function that appends to it. */
+  lead(): (entries: readonly object[]) => void {
+    const id = 'box/lead/wait:1';
+    const [{ token: hold }] = this.take('box/lead') as [{ token: number }];
+    const start = { kind: 'journal.start', id, workflow: 'box.wait', input, agent: ['box/lead', hold, 1] };
+    const [, token] = this.must(start) as number[];
+    return (entries) => {
+      for (let at = 0; at < entries.length; at += 40)
+        this.must({ kind: 'journal.append', id, token, entries: entries.slice(at, at + 40) });
+    };
   }
 
   serve(ms: number): void {
@@ -131,7 +167,7 @@ it('reaches older agents in portions, and leaves no row of them', () => {
   expect([count(), boxes.ask({ kind: 'expiry.count', of: 'box' }), boxes.tick()]).toEqual([0, 250, 'never']);
   boxes.afterMs = undefined;
   boxes.tick();
-  boxes.catchUp(91 * day);
+  boxes.catchUp(2 * day);
   expect(boxes.keys()).toEqual(rowsAtFirst);
 });
 
@@ -160,4 +196,121 @@ it('lets no new agent wake while documents of the expired one are left', () => {
   boxes.catchUp();
   boxes.use('box/a');
   expect(boxes.ask({ kind: 'documents.owned', name: 'box/a' })).toMatchObject({ names: [] });
+});
+
+const boxesUpTo = (count: number): string[] => Array.from({ length: count }, (_, key) => `box/${key}`);
+
+it('deletes the tombstones of the expiries of format 10, and keeps those of deletions', () => {
+  const boxes = new Boxes(10);
+  const ids = boxesUpTo(300);
+  const gone = () => ids.filter((id) => (boxes.ask({ kind: 'states.deleted', ids: [id] }) as string[]).length > 0);
+  for (const id of ids) boxes.must({ kind: 'states.keep', id, of: 'box' });
+  for (const id of ids.slice(0, 3)) boxes.must({ kind: 'states.delete', id });
+  boxes.serve(8_000);
+  expect(gone()).toEqual(ids);
+  boxes.machine.upgrade();
+  boxes.catchUp();
+  expect(gone()).toEqual(ids.slice(0, 3));
+});
+
+it.each([10, newestFormat])('lists the delayed calls of format %i, until they leave or their run ends', (format) => {
+  const boxes = new Boxes(format);
+  const append = boxes.lead();
+  const ids = boxesUpTo(600);
+  const callOf = (call: number) => ({ call, name: `call box/${call}.put` });
+  append(ids.map((_, call) => ({ kind: 'began', ...callOf(call), value: encodeValue({ agoMs: 0, until: day }) })));
+  append([{ kind: 'failed', ...callOf(0) }]);
+  if (format === 10) {
+    boxes.machine.upgrade();
+    expect(boxes.answer({ kind: 'journal.named', prefix: 'box/' })[0]).toBe('NO_QUORUM');
+    for (let portions = 0; portions < 3; portions++) boxes.catchUp(50);
+  }
+  append([{ kind: 'waits', ...callOf(1) }]);
+  expect(boxes.named('journal.named')).toEqual(ids.slice(2).sort());
+  append([{ kind: 'ended', name: 'done' }]);
+  boxes.catchUp();
+  expect(boxes.named('journal.named')).toEqual([]);
+});
+
+it('lists all participants of the rounds that were opened in format 10', () => {
+  const boxes = new Boxes(10);
+  const append = boxes.lead();
+  const groups = [0, 200, 400].map((from) => boxesUpTo(600).slice(from, from + 200));
+  for (const [call, group] of groups.entries()) {
+    const round = { name: 'poll', home: '', from: 0, seats: group.map((agent) => ({ agent, weight: 1 })) };
+    append([{ kind: 'waits', call, name: 'round poll', value: input, timeoutMs: day, round }]);
+  }
+  boxes.machine.upgrade();
+  expect(boxes.named('rounds.named')).toEqual(groups.flat());
+});
+
+it('deletes nothing without a survey, nor while any home keeps the agent, and drops keeps with the option', () => {
+  const boxes = new Boxes();
+  const ofHome = (verb: string, home: string, id = 'box/a') =>
+    boxes.must({ kind: `expiry.${verb}`, of: 'box', home, ids: [id] });
+  const keeps = () => boxes.ask({ kind: 'expiry.keeps', of: 'box' });
+  for (const id of ['box/a', 'box/b']) boxes.use(id);
+  for (let ticks = 0; ticks < 20; ticks++) boxes.must({ kind: 'expiry.tick', of: 'box', afterMs: 1_000 }, tickMs);
+  for (const home of ['', 'east']) ofHome('keep', home);
+  for (const id of ['box/b', 'box/never-created']) ofHome('keep', 'east', id);
+  ofHome('release', '');
+  boxes.serve(8_000);
+  expect(boxes.has('box/a')).toBe(true);
+  ofHome('release', 'east');
+  boxes.serve(1_000);
+  expect(boxes.has('box/a')).toBe(true);
+  boxes.serve(2_000);
+  expect([boxes.has('box/a'), keeps()]).toEqual([false, [['box/b', 'east']]]);
+  boxes.afterMs = undefined;
+  expect([boxes.tick(), keeps()]).toEqual(['never', []]);
+});
+
+it('frees the keys of more calls and HTTP requests than one command removes, but not of a request under way', () => {
+  const boxes = new Boxes();
+  const keys = Array.from({ length: 100 }, (_, key) => `${key}`);
+  const record = (key: string, state: string) => {
+    const value = encodeValue({ request: 'a', id: key, state, agent: 'box/a', end: `1 ${key}` });
+    boxes.must({ kind: 'map.set', name: answerEndsMap, key: `1 ${key}`, value: input });
+    boxes.must({ kind: 'map.set', name: answersMap, key, value });
+  };
+  const callAll = () => {
+    const [{ token }] = boxes.take('box/a') as [{ token: number }];
+    for (const key of keys) {
+      const agent = ['box/a', token, 1];
+      const start = {
+        kind: 'journal.start',
+        id: `box/a/put:${key}`,
+        workflow: 'box.put',
+        input,
+        agent,
+        at: boxes.time,
+      };
+      boxes.must({ kind: 'journal.record', calls: [{ start, state: 'done' }] });
+    }
+    boxes.release('box/a');
+  };
+  callAll();
+  for (const key of [...keys, 'under way']) record(key, 'begun');
+  for (const key of keys) record(key, 'answered');
+  boxes.serve(3_000);
+  boxes.catchUp();
+  const left = [...keys, 'under way'].filter((key) => boxes.ask({ kind: 'map.get', name: answersMap, key }));
+  expect([boxes.has('box/a'), left]).toEqual([false, ['under way']]);
+  const ends = [...keys, 'under way'].filter((key) =>
+    boxes.ask({ kind: 'map.get', name: answerEndsMap, key: `1 ${key}` }),
+  );
+  expect(ends).toEqual(left);
+  callAll();
+});
+
+it('keeps an agent while a step in another home may send the key of its call again', () => {
+  const boxes = new Boxes();
+  const [{ token }] = boxes.take('box/a') as [{ token: number }];
+  const keptFor = { home: '', dependent: { home: 'east', run: 'order', token: 1 } };
+  const start = { kind: 'journal.start', id: 'box/a/put:1', workflow: 'box.put', input, agent: ['box/a', token, 1] };
+  boxes.must({ ...start, keptFor });
+  boxes.endCall('done');
+  boxes.release('box/a');
+  boxes.serve(8_000);
+  expect(boxes.ask({ kind: 'expiry.agent', id: 'box/a', awaitedKeys: true })).toEqual({ keptBy: 'waits' });
 });

@@ -1,4 +1,4 @@
-import { helper, lead, type Scenario } from '../stage.ts';
+import { helper, type IdleWait, lead, type Scenario } from '../stage.ts';
 
 const team = { participants: [lead, helper] };
 
@@ -8,4 +8,8 @@ export const scenarios: Record<string, Scenario> = {
     help: (flow, work) => work(flow).then(() => flow.arrive('epoch', team)),
     cycle: 'reported',
   },
+};
+
+export const idle: Record<string, IdleWait> = {
+  barrier: (flow, timeoutMs) => flow.arrive('epoch', { ...team, timeoutMs }).catch(({ code }) => code),
 };

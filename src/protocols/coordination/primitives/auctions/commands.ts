@@ -1,6 +1,7 @@
 /** Schemas of auction commands and queries. `opening` distinguishes an auction from an earlier one with the same id. */
 import * as v from 'valibot';
 import { bytesOf, node, since, whole } from '../../../store/declare.ts';
+import { namedQuery } from '../named.ts';
 import { agentSchema, amountSchema, configSchema } from './config.ts';
 
 export const idSchema = agentSchema;
@@ -48,6 +49,7 @@ export type AuctionCommand = v.InferOutput<typeof commandSchema>;
 export type CommandOf<Kind extends AuctionCommand['kind']> = Extract<AuctionCommand, { kind: Kind }>;
 
 export const querySchema = v.variant('kind', [
+  namedQuery('auction.named'),
   v.strictObject({ kind: v.literal('auction.inspect'), id: idSchema, opening: v.exactOptional(countSchema) }),
   /** Returns a node's commitments that are not revealed yet. */
   v.strictObject({ kind: v.literal('auction.sealed'), id: idSchema, opening: countSchema, node }),

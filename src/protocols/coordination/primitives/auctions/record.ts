@@ -3,6 +3,7 @@ import * as v from 'valibot';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { bytes, node, whole as wholeFrom } from '../../../store/declare.ts';
+import type { NamedQuery, Naming } from '../named.ts';
 import type { Bidder, BidReceipt } from './auctions.ts';
 import { copiesSchema, idSchema } from './commands.ts';
 import { agentSchema, amountSchema, configSchema } from './config.ts';
@@ -91,6 +92,14 @@ export function standing(record: AuctionRecord): StandingBid[] {
   return [...record.entries.values()].flatMap(({ agent, node, order, amount }) =>
     amount === undefined ? [] : [{ agent, node, order, amount }],
   );
+}
+
+/** Yields the invited and the actual bidders of each unfinished auction. The records are in opening order. */
+export function* biddersIn(records: Iterable<AuctionRecord>, { after }: NamedQuery): Naming {
+  for (const { opening, phase, terms, entries } of records) {
+    if (phase === 'closed' || opening <= (after?.[1] ?? -1)) continue;
+    yield [['', opening, 0], (terms.bidders ?? [...entries.values()]).map(({ agent }) => agent)];
+  }
 }
 
 export function leaderOf(record: AuctionRecord): StandingBid | undefined {

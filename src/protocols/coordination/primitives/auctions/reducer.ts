@@ -22,6 +22,7 @@ import type { Fill } from '../../../../base/reporting/caps.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { Reducer } from '../../../store/declare.ts';
 import { type Answer, type CommandContext, type Context, done } from '../../../store/declare.ts';
+import { pageOfNamed } from '../named.ts';
 import { isPerson, type Speaker, speaksFor } from '../voices.ts';
 import type { Bidder } from './auctions.ts';
 import {
@@ -41,6 +42,7 @@ import {
   type AuctionRecord,
   bidderKey,
   bidderOf,
+  biddersIn,
   type Entry,
   leaderOf,
   minimumOf,
@@ -105,6 +107,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
 
   query(query: AuctionQuery): Answer {
     if (query.kind === 'auction.latest') return done(this.#finished.slice(-maxLatest).reverse());
+    if (query.kind === 'auction.named') return done(pageOfNamed(query, biddersIn(this.#records.values(), query)));
     if (query.kind === 'auction.list') return done(this.#list(query));
     if (query.kind === 'auction.copies') return done(pageOfCopies(this.#records.values(), query));
     const record = this.#records.get(query.id);

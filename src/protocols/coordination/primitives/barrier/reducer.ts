@@ -13,6 +13,7 @@ import type {
   RowReducer,
 } from '../../../store/declare.ts';
 import { dateAt, done, since, table } from '../../../store/declare.ts';
+import { type NamedQuery, type Naming, namedQuery, pageOfNamed } from '../named.ts';
 import { speaksFor } from '../voices.ts';
 import {
   type AnyCommand,
@@ -51,8 +52,9 @@ const watched = table<[id: string]>('barrier.watched');
 
 const watchedQuery = v.strictObject({ kind: since(9, v.literal('barrier.watched')), after: v.optional(nameSchema) });
 const onLostQuery = v.strictObject({ kind: since(10, v.literal('barrier.onLost')), id: nameSchema });
-const rowQueries = v.variant('kind', [...querySchema.options, watchedQuery, onLostQuery]);
-type RowQuery = BarrierQuery | v.InferOutput<typeof watchedQuery | typeof onLostQuery>;
+const namesQuery = namedQuery('barrier.named');
+const rowQueries = v.variant('kind', [...querySchema.options, watchedQuery, onLostQuery, namesQuery]);
+type RowQuery = BarrierQuery | v.InferOutput<typeof watchedQuery | typeof onLostQuery | typeof namesQuery>;
 
 export class BarrierReducer implements RowReducer<AnyCommand, RowQuery> {
   readonly name = 'barrier';
@@ -83,6 +85,7 @@ export class BarrierReducer implements RowReducer<AnyCommand, RowQuery> {
 
   query(query: RowQuery, rows: RowReader): Answer {
     if (query.kind === 'barrier.onLost') return done(RowBarrier.load(rows, query.id)?.header.onLost);
+    if (query.kind === 'barrier.named') return done(pageOfNamed(query, participantsIn(rows, query)));
     if (query.kind === 'barrier.watched') {
       const page = rows.range(watched, [], { after: query.after === undefined ? undefined : [query.after] });
       return done(Array.from(page.take(watchedPerPage), ([[id]]) => id));
@@ -95,7 +98,8 @@ export class BarrierReducer implements RowReducer<AnyCommand, RowQuery> {
   }
 
   settled(query: RowQuery, rows: RowReader): Value | undefined {
-    if (query.kind === 'barrier.watched' || query.kind === 'barrier.onLost') return undefined;
+    if (query.kind === 'barrier.watched' || query.kind === 'barrier.onLost' || query.kind === 'barrier.named')
+      return undefined;
     return finalResult(query, (id) => RowBarrier.load(rows, id));
   }
 
@@ -104,6 +108,14 @@ export class BarrierReducer implements RowReducer<AnyCommand, RowQuery> {
     const core = new CoreOnRows(this.verify, context);
     core.expire(key as string);
     core.barrier?.save();
+  }
+}
+
+/** Yields the participants of each barrier at which somebody waits. */
+function* participantsIn(rows: RowReader, { after }: NamedQuery): Naming {
+  for (const [[id]] of rows.range(watched, [], { after: after && [after[0]] })) {
+    const who = RowBarrier.load(rows, id)?.config().who;
+    yield [[id, 0, 0], who?.kind === 'list' ? who.agents : []];
   }
 }
 

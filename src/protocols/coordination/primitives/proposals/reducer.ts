@@ -14,6 +14,7 @@ import {
   since,
   table,
 } from '../../../store/declare.ts';
+import { type NamedQuery, namedQuery, pageOfNamedIn } from '../named.ts';
 import {
   type AnyCommand,
   commands,
@@ -50,8 +51,9 @@ const maxLatest = 10;
 const rowQueries = v.variant('kind', [
   ...queries.options,
   v.strictObject({ kind: since(8, v.literal('proposals.latest')) }),
+  namedQuery('proposals.named'),
 ]);
-type RowQuery = Query | { readonly kind: 'proposals.latest' };
+type RowQuery = Query | { readonly kind: 'proposals.latest' } | (NamedQuery & { readonly kind: 'proposals.named' });
 
 interface Stored extends StoredProposal {
   /** Increases in opening order. */
@@ -124,6 +126,7 @@ export class ProposalsReducer implements RowReducer<AnyCommand, RowQuery> {
   query(query: RowQuery, rows: RowReader): Answer {
     if (query.kind === 'proposals.latest')
       return done(Array.from(rows.range(decided, [], { reverse: true }).take(maxLatest), ([, id]) => id));
+    if (query.kind === 'proposals.named') return done(pageOfNamedIn(rows, listings, query));
     if (query.kind === 'proposals.list') return list(rows, query);
     const found = rows.get(proposals, [query.id]);
     return found === undefined ? refused('NOT_FOUND', { id: query.id }) : done(recordOf(rows, found));

@@ -129,7 +129,9 @@ export const doubts = table<[run: number, call: number], Doubt>('journal.doubt')
 export const dropped = table<[agent: string], number>('journal.dropped');
 /** The number below which that deletion goes on. The packed index yields deleted runs for a while. */
 export const dropping = table<[agent: string], number>('journal.dropping');
-/** The ids of its recent calls, so that a caller who sends one again does not bring the agent back. */
+/** Set beside `dropped` if the agent has expired. Its calls are then not `spent`. */
+export const droppedAsIdle = table<[agent: string]>('journal.droppedAsIdle');
+/** The ids of a deleted agent's recent calls, so that a caller who sends one again does not bring the agent back. */
 export const spent = table<[id: string]>('journal.spent');
 
 // Pauses. See `pauses/part.ts`.

@@ -57,6 +57,8 @@ export interface JournalWait<Change> {
   readonly waitsFor: ((wait: StoredWait, rows: RowReader) => Target | undefined) | undefined;
   /** Says what a `began` note with its label means. Without a result, it is that of a working step with such a name. */
   readonly meaningOfNote: ((note: Uint8Array) => 'sleeps' | 'waits' | undefined) | undefined;
+  /** Set if such a wait is only noted while it sleeps. Returns the agent in its name, which `journal.named` then lists. */
+  readonly agentOfNote: ((name: string) => string | undefined) | undefined;
   /** Whether a stored timeout is one that the caller has chosen, or the deadline of the gathering. */
   readonly timeout: 'chosen' | 'deadline';
   /**

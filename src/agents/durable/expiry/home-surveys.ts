@@ -1,0 +1,116 @@
+/**
+ * The surveys between homes, which each validator makes for the kinds that expire. It keeps the agents of other homes
+ * that the waits of its own name. It releases the keeps of its own agents once the waiting home no longer names them.
+ *
+ * So only homes with such waits talk to each other, and an absent home holds up only the agents that it has named.
+ */
+import { isLongId } from '../../../base/access/owned-ids.ts';
+import { ignoring, reportUnless } from '../../../base/catching.ts';
+import { every } from '../../../base/runtime/clock.ts';
+import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
+import { isExpected } from '../../../protocols/store/store.ts';
+import { tickMsOf } from '../../../work/expiring-kinds.ts';
+import type { Home, Homes } from '../../../work/homes/homes.ts';
+import { isKindKey, kindOfKey } from '../../shared/hosts/entries.ts';
+import type { KindHosts } from '../../shared/hosts/kind-hosts.ts';
+import { keep, keepsIn, namedIn, release } from './survey.ts';
+
+export interface HomeSurveysParts {
+  readonly homes: Homes;
+  readonly hosts: KindHosts;
+  readonly entries: Pick<SharedEntries, 'onAnyKey'>;
+  /** The queries that list the agents which a home names. */
+  readonly queries: readonly string[];
+}
+
+/** A wait is told within the interval of the kind's ticks, or this time if that is shorter. Milliseconds. */
+const longestIntervalMs = 60_000;
+
+export class HomeSurveys {
+  readonly #parts: HomeSurveysParts;
+  readonly #own: Home;
+  readonly #timers = new Map<string, { readonly everyMs: number; stop(): void }>();
+  /** The jobs that are under way. One that waits for an absent home delays no other. */
+  readonly #busy = new Set<string>();
+  readonly #unsubscribe: () => void;
+
+  constructor(parts: HomeSurveysParts, own: Home) {
+    this.#parts = parts;
+    this.#own = own;
+    this.#unsubscribe = parts.entries.onAnyKey((key) => {
+      if (isKindKey(key)) this.#follow(kindOfKey(key));
+    });
+    for (const kind of parts.hosts.kinds()) this.#follow(kind);
+  }
+
+  stop(): void {
+    this.#unsubscribe();
+    for (const timer of this.#timers.values()) timer.stop();
+  }
+
+  #follow(kind: string): void {
+    const periods = this.#parts.hosts.of(kind).flatMap(({ deleteAfterIdleMs }) => deleteAfterIdleMs ?? []);
+    const everyMs = periods.length === 0 ? undefined : Math.min(longestIntervalMs, ...periods.map(tickMsOf));
+    const timer = this.#timers.get(kind);
+    if (timer?.everyMs === everyMs) return;
+    timer?.stop();
+    this.#timers.delete(kind);
+    if (everyMs === undefined) return;
+    const survey = (): void => {
+      this.#start(['keep', kind], () => this.#keepElsewhere(kind));
+      this.#start(['release', kind], () => this.#releaseOwn(kind));
+    };
+    this.#timers.set(kind, { everyMs, stop: every(this.#own.store.clock, everyMs, survey) });
+  }
+
+  #start(job: readonly [what: string, kind: string, home?: string], work: () => Promise<void>): void {
+    const key = JSON.stringify(job);
+    if (this.#busy.has(key)) return;
+    this.#busy.add(key);
+    const doing = `keeping the agents of the kind '${job[1]}' for which other homes wait`;
+    void work()
+      .catch(reportUnless(this.#own.store.onError, doing, isExpected, 'TIMED_OUT'))
+      .finally(() => this.#busy.delete(key));
+  }
+
+  async #keepElsewhere(of: string): Promise<void> {
+    const { homes, queries } = this.#parts;
+    const { name: home, store } = this.#own;
+    if (homes.all(of).every(({ name }) => name === home) || !(await store.client.supports('awaitedAgents'))) return;
+    const places: (readonly [Home, string])[] = [];
+    for (const id of await namedIn(store, queries, of)) {
+      // A shortened id may not tell its home.
+      const found = isLongId(id) ? homes.all(of) : [await homes.find(id).catch(ignoring('NO_VALIDATORS'))];
+      for (const one of found)
+        if (one !== undefined && one.link === undefined && one.name !== home) places.push([one, id]);
+    }
+    for (const [other, own] of Map.groupBy(places, ([one]) => one)) {
+      this.#start(['keep', of, other.name], async () => {
+        if (await other.store.client.supports('awaitedAgents'))
+          await keep(other.store, { of, home, ids: own.map(([, id]) => id) });
+      });
+    }
+  }
+
+  async #releaseOwn(of: string): Promise<void> {
+    const { name, store } = this.#own;
+    if (!this.#parts.homes.all(of).some((one) => one.name === name)) return;
+    if (!(await store.client.supports('awaitedAgents'))) return;
+    for (const [home, keeps] of Map.groupBy(await keepsIn(store, of), ([, by]) => by)) {
+      if (home === name) continue;
+      this.#start(['release', of, home], async () => {
+        const named = await this.#namedBy(home, of);
+        if (named !== undefined)
+          await release(store, { of, home, ids: keeps.map(([id]) => id).filter((id) => !named.has(id)) });
+      });
+    }
+  }
+
+  /** A home that has left the mesh names nobody. Resolves with undefined for one that this node does not know yet. */
+  async #namedBy(name: string, kind: string): Promise<ReadonlySet<string> | undefined> {
+    const { homes, queries } = this.#parts;
+    if (!homes.hasRoot || homes.isForgotten(name) || homes.isLinked(name)) return new Set();
+    const home = homes.all().find((one) => one.name === name);
+    return home && namedIn(home.store, queries, kind);
+  }
+}
