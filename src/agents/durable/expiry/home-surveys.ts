@@ -11,9 +11,10 @@ import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts
 import { isExpected } from '../../../protocols/store/store.ts';
 import { tickMsOf } from '../../../work/expiring-kinds.ts';
 import type { Home, Homes } from '../../../work/homes/homes.ts';
+import { namedIn } from '../../../work/named-queries.ts';
 import { isKindKey, kindOfKey } from '../../shared/hosts/entries.ts';
 import type { KindHosts } from '../../shared/hosts/kind-hosts.ts';
-import { keep, keepsIn, namedIn, release } from './survey.ts';
+import { keep, keepsIn, release } from './survey.ts';
 
 export interface HomeSurveysParts {
   readonly homes: Homes;
