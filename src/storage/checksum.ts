@@ -5,31 +5,39 @@
  * earlier releases read the same files as JSON, PEM, numbers and hexadecimal, all of which ignore blanks at the end.
  * A file that an earlier release or a user has written has no such line, and only its parser checks it.
  */
-import { readFile } from 'node:fs/promises';
+import { readFile, rm, stat } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { QuorateError } from '../base/errors.ts';
-import { ifThere, unusable } from './whole-file.ts';
+import { ifThere, replaceWhole, unusable } from './whole-file.ts';
 
 const bits = 32;
-const lineLength = bits + 2;
+
+const lineOf = (text: string): string =>
+  crc32(text).toString(2).padStart(bits, '0').replaceAll('0', ' ').replaceAll('1', '\t');
 
 /** Returns the content of a file that holds `text`. */
-export function checksummed(text: string): string {
-  const digits = crc32(text).toString(2).padStart(bits, '0');
-  return `${text}\n${digits.replaceAll('0', ' ').replaceAll('1', '\t')}\n`;
-}
+export const checksummed = (text: string): string => `${text}\n${lineOf(text)}\n`;
 
 /** Reports whether the content ends in a checksum, or in what damage has left of one. */
 export const hasChecksum = (content: string): boolean =>
-  content.slice(-lineLength).replace(/[^ \t]/g, '').length >= bits - 4;
+  content.slice(-bits - 4).replace(/[^ \t]/g, '').length >= bits - 4;
 
 /** Returns the text in a file's content, or undefined if it is damaged. */
 export function verified(content: string): string | undefined {
   // A lost block reads as zeros, or as nothing, and takes the checksum with it.
   if (!hasChecksum(content)) return content === '' || content.includes('\0') ? undefined : content;
-  const text = content.slice(0, -lineLength);
-  return checksummed(text) === content ? text : undefined;
+  // Shells and editors change the ends of lines when a user copies a file.
+  return intact(content) ?? intact(content.replaceAll('\r\n', '\n'));
 }
+
+function intact(content: string): string | undefined {
+  const [, text, line] = /^(.*)\n([ \t]{32})\n*$/s.exec(content) ?? [];
+  return text !== undefined && lineOf(text) === line ? text : undefined;
+}
+
+/** Returns the sentence that helps a user who has edited a file, if its content has a checksum. */
+export const adviceOnEdits = (content: string): string =>
+  hasChecksum(content) ? ' If you have edited it, delete its last line, which is a checksum in blanks.' : '';
 
 /** Returns the text of a file, or undefined if it is missing. Throws `DATA_DIR_UNUSABLE`, with `advice` for damage. */
 export async function readVerified(file: string, advice: string): Promise<string | undefined> {
@@ -39,8 +47,26 @@ export async function readVerified(file: string, advice: string): Promise<string
   if (content === undefined) return undefined;
   const text = verified(content);
   if (text !== undefined) return text;
-  const edited = hasChecksum(content)
-    ? ' If you have edited it, delete its last line, which is a checksum in blanks.'
-    : '';
-  throw new QuorateError('DATA_DIR_UNUSABLE', `${file} is damaged. ${advice}${edited}`, { path: file });
+  const message = `${file} is damaged. ${advice}${adviceOnEdits(content)}`;
+  throw new QuorateError('DATA_DIR_UNUSABLE', message, { path: file });
+}
+
+const copyOf = (file: string): string => `${file}.copy`;
+const timeOf = async (file: string): Promise<string> => `${Math.round((await stat(file)).mtimeMs)}\n`;
+
+/**
+ * Writes a file in which earlier releases tolerate no further line. Its checksum is in a copy beside it, which also has
+ * the file's time: whoever writes the file changes that time, and damage does not.
+ */
+export async function replaceWithCopy(file: string, text: string): Promise<void> {
+  await rm(copyOf(file), { force: true });
+  await replaceWhole(file, text);
+  await replaceWhole(copyOf(file), checksummed((await timeOf(file)) + text));
+}
+
+/** Reads what `replaceWithCopy` has written. The copy counts, unless it is damaged or the file was written since. */
+export async function readWithCopy(file: string): Promise<string> {
+  const copy = intact((await ifThere(readFile(copyOf(file), 'utf8'))) ?? '');
+  const time = await timeOf(file);
+  return copy?.startsWith(time) === true ? copy.slice(time.length) : readFile(file, 'utf8');
 }

@@ -1,10 +1,12 @@
 /** Gives each data directory a single owner, by locking a file in it. */
+
 import { constants } from 'node:fs';
 import { access, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { codeOf, ignoring, isSystemError } from '../base/catching.ts';
 import { QuorateError } from '../base/errors.ts';
 import { sqliteResultOf } from '../base/runtimes.ts';
+import { checksummed, verified } from './checksum.ts';
 import { lockFile } from './file-lock.ts';
 import { type Ownership, takeOwnership, thisProcess } from './ownership.ts';
 import { createWhole, ifThere, isTemporary, makeDirectory, unusable } from './whole-file.ts';
@@ -90,8 +92,9 @@ export const layoutName = 'layout';
 export async function checkLayout(path: string, expected: number = layout): Promise<void> {
   const file = join(path, layoutName);
   try {
-    const found = await ifThere(readFile(file, 'latin1'));
-    if (found === undefined) await createWhole(file, `${expected}\n`);
+    const content = await ifThere(readFile(file, 'utf8'));
+    const found = content && (verified(content) ?? '');
+    if (found === undefined) await createWhole(file, checksummed(`${expected}\n`));
     else if (Number(found) !== expected) throw new Error(otherLayout(found.trim()));
   } catch (error) {
     throw unusable(path, error);

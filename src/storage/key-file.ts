@@ -6,6 +6,7 @@
  * clock time in milliseconds, so it still increases if a node loses the epoch file but keeps its key. If the clock is
  * behind, the step is random, so that two copies of a disk do not arrive at the same epoch.
  */
+
 import { createHash, createPrivateKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,6 +16,7 @@ import { createIdentity, type Identity } from '../base/identity/identity.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import { type Clock, realClock, realRng } from '../base/runtime/clock.ts';
 import { isKeyExposed } from '../base/system.ts';
+import { checksummed, verified } from './checksum.ts';
 import type { Cipher } from './encryption/cipher.ts';
 import { openFile } from './file-system.ts';
 import { createWhole, ifThere, overwrite, replaceWhole, unusable, whyOfDisk } from './whole-file.ts';
@@ -23,7 +25,7 @@ export const keyName = 'node.key';
 const epochName = 'node.epoch';
 /** About a minute, so that a clock which is corrected soon leads again. */
 const maxStep = 2 ** 16;
-/** A key file has about 120 bytes. */
+/** A key file has about 150 bytes. */
 const maxKeyFileBytes = 4_096;
 /** PKCS #8 header of an Ed25519 private key (RFC 8410); the 32 bytes of the seed follow. */
 const pkcs8Header = Buffer.from('302e020100300506032b657004220420', 'hex');
@@ -90,7 +92,7 @@ export function keyFileOf({ id, seed }: Identity, cipher: Cipher | undefined): s
   const sealed = cipher?.seal(seed, `${keyName} ${id}`);
   if (sealed !== undefined) return `encrypted key of node ${id}\n${Buffer.from(sealed).toString('base64')}\n`;
   const body = Buffer.concat([pkcs8Header, seed]).toString('base64');
-  return `-----BEGIN PRIVATE KEY-----\n${body}\n-----END PRIVATE KEY-----\n`;
+  return checksummed(`-----BEGIN PRIVATE KEY-----\n${body}\n-----END PRIVATE KEY-----\n`);
 }
 
 /** Parses a key file. Throws `KEY_INVALID`. */
@@ -104,7 +106,8 @@ export function identityIn(content: Uint8Array, file: string, cipher?: Cipher): 
   }
   let der: Buffer;
   try {
-    der = createPrivateKey(decodeText(content, file)).export({ format: 'der', type: 'pkcs8' });
+    // Any 32 bytes are a key, so only the checksum keeps damage from giving the node another identity.
+    der = createPrivateKey(verified(decodeText(content, file)) ?? '').export({ format: 'der', type: 'pkcs8' });
   } catch (cause) {
     throw damaged(file, cause);
   }

@@ -19,6 +19,12 @@ test('any changed byte is noticed, also in the checksum itself', () => {
   );
 });
 
+test('the ends of lines may change when a user copies a file', () => {
+  const content = checksummed('a\nb\n');
+  for (const copy of [content.slice(0, -1), `${content}\n`, content.replaceAll('\n', '\r\n')])
+    expect(verified(copy)).toBe('a\nb\n');
+});
+
 test('a file that has lost its content, or its end, is damaged', () => {
   const content = Buffer.from(checksummed('c0ffee'));
   expect(verified('')).toBeUndefined();

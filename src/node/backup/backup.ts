@@ -6,7 +6,7 @@
  * like any new member.
  */
 
-import { mkdir, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
 import { homesInWords } from '../../base/absent-homes.ts';
@@ -23,7 +23,7 @@ import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { cipherOfDirectory } from '../../storage/encryption/directory-key.ts';
 import { type EncryptionOptions, encryptionKeyArgument, readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { identityIn, nextEpoch } from '../../storage/key-file.ts';
-import { createWhole, ifThere, unusable, whyOfDisk, whyUnsupported } from '../../storage/whole-file.ts';
+import { createWhole, ifThere, makeDirectory, unusable, whyOfDisk, whyUnsupported } from '../../storage/whole-file.ts';
 import { ensureNodeKey } from '../files/node-key.ts';
 import { openNewDataDir } from '../files/open-data-dir.ts';
 import { recode } from '../files/recode.ts';
@@ -195,7 +195,7 @@ export async function restoreDataDir(
       // Also drop a group whose only validator was this node, because it could never decide again.
       if (isNew && (name === keyName || isOfValidator(name) || alone.get(name) === true)) continue;
       const path = join(dataDir, name);
-      await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+      await makeDirectory(dirname(path));
       if (alone.get(name) === true) await createWhole(join(dirname(path), restoredMark), '');
       await createWhole(path, recode(path, files[name] as Uint8Array, { to: cipher }));
     }

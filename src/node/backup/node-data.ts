@@ -2,6 +2,7 @@
 
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
 import { decodeDefinition, type GroupDefinition } from '../../protocols/store/group/definition.ts';
+import { verified } from '../../storage/checksum.ts';
 import { hashOf } from '../../storage/chunk-store.ts';
 import { keyName } from '../../storage/key-file.ts';
 import { isStore, ownStores } from '../files/store-names.ts';
@@ -44,7 +45,7 @@ export const matchesName = ([name, bytes]: StoredRecord): boolean =>
 
 /** Returns the group in `file`. A zone's group is named `<mesh>/<zone>`. */
 export function groupInFiles(files: NodeFiles, file: string): GroupDefinition | undefined {
-  return decodeDefinition(Buffer.from(Buffer.from(files[file] ?? []).toString('latin1'), 'hex'));
+  return decodeDefinition(Buffer.from(verified(Buffer.from(files[file] ?? []).toString()) ?? '', 'hex'));
 }
 
 export interface StoredGroup {

@@ -4,6 +4,7 @@
  * A log is read first, and right afterwards a snapshot of each of its stores is opened. A node writes to a store before
  * its log refers to that, and deletes only some time after the log has ceased to. So the snapshots have what the log needs.
  */
+
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { attempt } from '../../base/catching.ts';
@@ -16,6 +17,7 @@ import { type ChunkView, isDamage } from '../../storage/chunk-store.ts';
 import { namesInDataDir } from '../../storage/data-dir.ts';
 import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { openFile } from '../../storage/file-system.ts';
+import { identityIn } from '../../storage/key-file.ts';
 import { pagesOf } from '../../storage/tree/stored-pages.ts';
 import { unusable } from '../../storage/whole-file.ts';
 import { recode } from '../files/recode.ts';
@@ -99,6 +101,7 @@ class DirectoryReader {
   #keep(name: string, content: Uint8Array): void {
     // A recovery replaces the node's key, which may be damaged.
     if (name === keyName && this.#options.purpose === 'recovery') return;
+    if (name === keyName) identityIn(content, this.#pathOf(name), this.#options.cipher);
     this.files[name] = recode(this.#pathOf(name), content, { from: this.#options.cipher });
   }
 

@@ -1,6 +1,5 @@
 /** Recovers a mesh that has lost too many validators, from one validator's data directory or backup. */
 
-import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
 import { homesInWords } from '../../base/absent-homes.ts';
@@ -24,7 +23,7 @@ import { type EncryptionOptions, encryptionKeyArgument, readEncryptionKeys } fro
 import { move } from '../../storage/file-system.ts';
 import { replaceIdentity } from '../../storage/key-file.ts';
 import { RowTree } from '../../storage/tree/row-tree.ts';
-import { replaceWhole, unusable } from '../../storage/whole-file.ts';
+import { makeDirectory, replaceWhole, unusable } from '../../storage/whole-file.ts';
 import { writeClaims } from '../files/claims-file.ts';
 import { openDataDir, openNewDataDir } from '../files/open-data-dir.ts';
 import { recode } from '../files/recode.ts';
@@ -266,7 +265,7 @@ export async function writeGroup(
   const definition = recovery?.definition ?? groupInFiles(files, folder + memoryFile);
   if (definition === undefined) return;
   const directory = join(dataDir, folder);
-  await mkdir(directory, { recursive: true, mode: 0o700 });
+  await makeDirectory(directory);
   const { openLog, memory } = validatorFiles(directory, true, cipher);
   if (recovery !== undefined) {
     const log = await openLog(definition);

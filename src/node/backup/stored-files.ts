@@ -1,4 +1,5 @@
 /** Reads the files of a data directory as a start does, but changes nothing, so a node may be running there. */
+
 import { constants } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -24,6 +25,9 @@ import { readEpoch, readIdentity } from '../../storage/key-file.ts';
 import { openLogFiles } from '../../storage/log-files.ts';
 import { RowTree } from '../../storage/tree/row-tree.ts';
 import { unusable } from '../../storage/whole-file.ts';
+import { claimsName } from '../files/claims-file.ts';
+import { gatekeeperName, openGatekeeperFile } from '../files/gatekeeper-file.ts';
+import { adviceOnGroup } from '../files/text-files.ts';
 import { groupMemory, memoryFile } from '../files/validator-files.ts';
 import { createReducers } from '../reducers.ts';
 import { verifyWith } from '../wiring/store.ts';
@@ -82,14 +86,19 @@ export async function checkStoredFiles(dataDir: string, options: EncryptionOptio
   await ifPresent(lockName, (path) => access(path, constants.R_OK | constants.W_OK));
   const identity = await ifPresent('node.key', () => readIdentity(dataDir, cipher));
   await ifPresent('node.epoch', readEpoch);
+  await ifPresent(gatekeeperName, () => openGatekeeperFile(dataDir, cipher));
+  for (const name of names.filter((one) => one === claimsName || one === `${folderOf(one)}anchor`)) {
+    const content = await ifPresent(name, () => readIn(dataDir, name));
+    if (content === undefined || verified(content.toString()) !== undefined) continue;
+    findings.push(warn(check, `${join(dataDir, name)} is damaged`, 'The node starts without it. Check the disk.'));
+  }
   // A node starts with the readable part of a damaged file.
   await ifPresent(feedsName, () => readIn(dataDir, feedsName));
   for (const prefix of new Set(names.map(folderOf).sort())) {
     const stored = await ifPresent(prefix + memoryFile, (path) => groupMemory(dirname(path)).load());
     const group = stored && decodeDefinition(stored);
     if (stored !== undefined && group === undefined) {
-      const advice = 'The node learns its validators again from other nodes, or from its options. Check the disk.';
-      findings.push(warn(check, `${join(dataDir, prefix, memoryFile)} is damaged`, advice));
+      findings.push(warn(check, `${join(dataDir, prefix, memoryFile)} is damaged`, adviceOnGroup));
     }
     if (names.includes(`${prefix}validator/volatile`)) {
       const found = `the validator in ${join(dataDir, prefix)} kept its log in memory only`;

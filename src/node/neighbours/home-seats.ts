@@ -10,6 +10,10 @@ import { groupIn, ifPresent, validatorDirIn } from '../files/stored-nodes.ts';
 
 export const seatFolder = (root: string, home: string): string => join(root, 'homes', folderOfHome(home));
 
+/** Returns the folder of the seat of a home or of the root, and the folder of that group within a data directory. */
+export const placeOfSeat = (root: string, home: string | undefined): readonly [folder: string, within: string] =>
+  home === undefined ? [root, ''] : [seatFolder(root, home), folderOfHome(home)];
+
 /** Returns the homes that have a folder in the directory. */
 export async function homesIn(directory: string): Promise<string[]> {
   const names = (await ifPresent(directory, readdir(directory))) ?? [];

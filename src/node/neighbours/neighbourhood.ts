@@ -12,6 +12,7 @@
  * - `stopping/`: an empty file of the same name for each of those that has begun to stop.
  * - `seat`: the path of the validator's directory.
  * - `machines`: the state machines that a process must define to run the validator.
+ * - `seat.copy`, `machines.copy`: their checksums (`storage/checksum.ts`).
  * - `kept/`: locked by a process that runs the validator for a node that has ended.
  * - `wanted/`: locked by a starting node that wants the validator's directory back.
  * - `homes/`: the validator's directory for each home of cluster nodes (`home-seats.ts`).
@@ -23,7 +24,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
+import { readdir, readFile, rm } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { ignoring, isSystemError } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
@@ -31,14 +32,16 @@ import type { Logger } from '../../base/reporting/log.ts';
 import { pause, realClock } from '../../base/runtime/clock.ts';
 import { chooseRoot, joinedIn } from '../../migrate/joined-folder.ts';
 import { idOf } from '../../protocols/store/group/definition.ts';
+import { readWithCopy, replaceWithCopy } from '../../storage/checksum.ts';
 import { type DataDirLock, hasOwner, isHeld, lockDataDir } from '../../storage/data-dir.ts';
-import { ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
-import { folderOfHome, ofWholeMesh } from '../files/group-directories.ts';
-import { groupIdIn, groupIn, hasIdentity, nodesIn, validatorDirIn } from '../files/stored-nodes.ts';
-import { groupMemory, validatorFiles } from '../files/validator-files.ts';
+import { ifThere, makeDirectory, replaceWhole, unusable } from '../../storage/whole-file.ts';
+import { ofWholeMesh } from '../files/group-directories.ts';
+import { enrol, groupIdIn, groupIn, hasIdentity, hasLog, nodesIn, validatorDirIn } from '../files/stored-nodes.ts';
+import { groupMemory } from '../files/validator-files.ts';
 import { type FolderNames, foldersOf, zonesIn } from './folders.ts';
-import { homesIn, homesSeatedIn, seatFolder, suits } from './home-seats.ts';
-import { chooseSet, enrol, type Newcomer, setsOf } from './sets.ts';
+import { homesIn, homesSeatedIn, placeOfSeat, seatFolder, suits } from './home-seats.ts';
+import { followMoves } from './moves.ts';
+import { chooseSet, type Newcomer, setsOf } from './sets.ts';
 import { tellWhereabouts } from './whereabouts.ts';
 
 const lockRetryMs = 20;
@@ -134,13 +137,14 @@ export async function openNeighbourhood(state: string, options: NeighbourhoodOpt
     const mayFound = mayDecide && isAlone && beside.length === 0;
     const { first, root, otherDir } = await placeOf(folder, { state, dataDir: given, mayFound });
     const running = join(root, 'running');
-    await mkdir(running, { recursive: true, mode: 0o700 });
+    await makeDirectory(running);
     const neighbours = await neighboursIn(running, { tidies: true });
     if (mayDecide && given !== undefined) await adoptRecovery(root, given);
+    await followMoves(root, given, logger);
     let validatorDir = await readValidatorDir(root);
     const needed = join(root, 'machines');
     const missingMachines = async (): Promise<readonly string[]> => {
-      const names = (await readFile(needed, 'utf8').catch(ignoring(isSystemError))) ?? '';
+      const names = (await readWithCopy(needed).catch(ignoring(isSystemError))) ?? '';
       return names.split('\n').filter((name) => name !== '' && !machines.includes(name));
     };
     const mayValidate = validatorDir !== undefined && (await missingMachines()).length === 0;
@@ -152,11 +156,11 @@ export async function openNeighbourhood(state: string, options: NeighbourhoodOpt
     await enrol(root, given, validatorDir === undefined);
     if (validatorDir === undefined && mayDecide && neighbours.length === 0) {
       await rm(needed, { force: true });
-      await replaceWhole(join(root, 'seat'), own.path);
+      await replaceWithCopy(join(root, 'seat'), own.path);
       validatorDir = own.path;
     }
     if (decided !== undefined && homeDir === undefined)
-      await replaceWhole(join(seatFolder(root, decided), 'seat'), own.path);
+      await replaceWithCopy(join(seatFolder(root, decided), 'seat'), own.path);
     const isOwnerRunning = neighbours.length > 0 && !(await isKept(root));
     if (mayDecide) tellWhereabouts({ mesh, dataDir: given, validatorDir, isOwnerRunning, otherDir }, logger);
     const mark = options.isLinked ? linkedMark : dialsOut ? dialsOutMark : '';
@@ -173,7 +177,7 @@ export async function openNeighbourhood(state: string, options: NeighbourhoodOpt
       homeSeat: decided === undefined ? undefined : seatAt(homeDir ?? own.path, { root, own: own.path, home: decided }),
       missingMachines,
       async declareMachines() {
-        if (machines.length > 0) await replaceWhole(needed, machines.join('\n'));
+        if (machines.length > 0) await replaceWithCopy(needed, machines.join('\n'));
       },
       async listening(addresses) {
         // Prefer loopback, which is always available.
@@ -200,7 +204,7 @@ const stopMarkOf = (file: string): string => join(file, '../../stopping', basena
 
 async function markStopping(file: string): Promise<void> {
   const mark = stopMarkOf(file);
-  await mkdir(dirname(mark), { recursive: true, mode: 0o700 });
+  await makeDirectory(dirname(mark));
   await replaceWhole(mark, '');
 }
 
@@ -236,8 +240,8 @@ async function folderOfSeat(root: string, dataDir: string): Promise<string | und
 /** Returns the directory of a home's validator, as `readValidatorDir` does. A recovered `dataDir` takes its place. */
 async function readHomeDir(root: string, home: string, dataDir: string | undefined): Promise<string | undefined> {
   const folder = seatFolder(root, home);
-  await mkdir(folder, { recursive: true, mode: 0o700 });
-  if (dataDir !== undefined) await adoptRecovery(folder, dataDir, folderOfHome(home));
+  await makeDirectory(folder);
+  if (dataDir !== undefined) await adoptRecovery(root, dataDir, home);
   const path = await readValidatorDir(root, folder);
   return path !== undefined && (await homesIn(path)).includes(home) ? path : undefined;
 }
@@ -379,19 +383,20 @@ async function readValidatorDir(root: string, folder = root): Promise<string | u
   if (dirname(path) === root) return undefined;
   throw new QuorateError(
     'DATA_DIR_UNUSABLE',
-    `The agreed state of this mesh is in ${path}, which is missing. Mount its disk. To start without it, delete ${file}.`,
+    `The agreed state of this mesh is in ${path}, which is missing. Mount its disk. If it was moved, start its node first, with the new path as dataDir. To start without it, delete ${file}.`,
     { path },
   );
 }
 
 /** Makes a recovered directory the validator's directory, in place of the validator that it was recovered for. */
-async function adoptRecovery(root: string, dataDir: string, within = ''): Promise<void> {
-  const [files, seat] = [join(dataDir, within), await validatorDirIn(root)];
+async function adoptRecovery(root: string, dataDir: string, home?: string): Promise<void> {
+  const [folder, within] = placeOfSeat(root, home);
+  const [files, seat] = [join(dataDir, within), await validatorDirIn(folder)];
   const group = await groupIn(files);
   if (group === undefined || group.recovers.length === 0) return;
-  const isValidator = (await validatorFiles(files, true).beganAt(group)) !== undefined;
-  if (isValidator && (await groupIdIn(seat && join(seat, within))) !== idOf(group)) {
-    await replaceWhole(join(root, 'seat'), dataDir);
+  if ((await hasLog(files)) && (await groupIdIn(seat && join(seat, within))) !== idOf(group)) {
+    await enrol(root, dataDir, false);
+    await replaceWithCopy(join(folder, 'seat'), dataDir);
   }
 }
 

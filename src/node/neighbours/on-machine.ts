@@ -1,6 +1,6 @@
 /** Builds a member that automatically finds the other nodes on this machine, and their validator. */
 
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import { wrongOptions } from '../../base/checks/arguments.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -25,7 +25,8 @@ import { checkAddresses } from '../check-addresses.ts';
 import { leaveFormerMesh } from '../files/former-member.ts';
 import { ensureNodeKey } from '../files/node-key.ts';
 import { type Opening, openDataDir } from '../files/open-data-dir.ts';
-import { copyGroup, groupMemory } from '../files/validator-files.ts';
+import { addChecksums, adviceOnGroup } from '../files/text-files.ts';
+import { copyGroup, groupMemory, memoryFile } from '../files/validator-files.ts';
 import { ClusterPlatform } from '../modes/cluster.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly, MeshParts } from '../parts.ts';
@@ -53,6 +54,7 @@ async function assembleCluster<Custom>(
   const host = await realHost(assembly, async (dataDir) => {
     const cipher = await openDataDir(dataDir, keys, assembly.options);
     if (isRootless(assembly.options)) await leaveFormerMesh(dataDir);
+    await addChecksums(dataDir, cipher !== undefined);
     return cipher;
   });
   return assemble(assembly, new ClusterPlatform(assembly, host));
@@ -293,6 +295,7 @@ async function prepareFounding<Custom>(
   if (validatorDir === undefined) return undefined;
   const [ofValidator, own] = [groupMemory(validatorDir), groupMemory(dataDir)];
   const [known, remembered] = [await ofValidator.load(), await own.load()];
+  if (known?.length === 0) logger.error(`${join(validatorDir, memoryFile)} is damaged. ${adviceOnGroup}`);
   // What one node of a machine knows, all know. Otherwise a new one could confirm that there is no group.
   if (known !== undefined && remembered === undefined) await copyGroup(validatorDir, dataDir);
   if (known === undefined && remembered !== undefined) await copyGroup(dataDir, validatorDir);

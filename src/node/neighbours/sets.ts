@@ -6,19 +6,23 @@
  * started in it in `members/`, so they find it in any order of starts, and also when their disk is empty or missing.
  */
 
-import { hash } from 'node:crypto';
-import { mkdir, readdir, stat } from 'node:fs/promises';
-import { join, sep } from 'node:path';
+import { readdir } from 'node:fs/promises';
+import { dirname, join, sep } from 'node:path';
 import { continues, idOf } from '../../protocols/store/group/definition.ts';
-import { replaceWhole } from '../../storage/whole-file.ts';
 import { readClaims } from '../files/claims-file.ts';
-import { groupIdIn, groupIn, ifPresent, validatorDirIn } from '../files/stored-nodes.ts';
-import { validatorFiles } from '../files/validator-files.ts';
-
-const nameOf = (dataDir: string): string => hash('sha256', dataDir, 'hex').slice(0, 16);
-const membersIn = (root: string): string => join(root, 'members');
-const memberFile = (root: string, dataDir: string): string => join(membersIn(root), nameOf(dataDir));
-const exists = async (path: string): Promise<boolean> => (await ifPresent(path, stat(path))) !== undefined;
+import {
+  exists,
+  groupIdIn,
+  groupIn,
+  hasIdentity,
+  hasLog,
+  ifPresent,
+  memberFile,
+  membersIn,
+  nameOfPath,
+  validatorDirIn,
+} from '../files/stored-nodes.ts';
+import { hasMoved } from './moves.ts';
 
 /** Returns the roots of all sets, beginning with `first`. */
 export async function setsOf(first: string): Promise<string[]> {
@@ -48,16 +52,19 @@ export async function chooseSet(first: string, { state, dataDir, mayFound, runni
   }
   const known = await setOf(first, dataDir);
   if (await isCopyOf(await validatorDirIn(known ?? first), dataDir, running.includes(known ?? first)))
-    return join(first, 'apart', nameOf(dataDir));
+    return join(first, 'apart', nameOfPath(dataDir));
   if (known !== undefined) return known;
   // Without a list of members, any directory may be one that relies on the first set.
   const mayPart = mayFound && seat !== undefined && (await exists(membersIn(first)));
-  const apart = mayPart ? join(first, 'apart', nameOf(dataDir)) : first;
+  const apart = mayPart ? join(first, 'apart', nameOfPath(dataDir)) : first;
   const group = await groupIn(dataDir);
   if (group === undefined) return running[0] ?? apart;
   // A validator's directory that was moved here keeps its data. A recovered one replaces the first set's validator.
-  const isForeign = group.recovers.length === 0 && (await groupIn(seat)) !== undefined;
-  return isForeign && (await validatorFiles(dataDir, true).beganAt(group)) !== undefined ? apart : first;
+  const isForeign =
+    group.recovers.length === 0 &&
+    seat !== undefined &&
+    ((await groupIn(seat)) !== undefined || (!(await hasIdentity(seat)) && dirname(seat) !== first));
+  return isForeign && (await hasLog(dataDir)) ? apart : first;
 }
 
 /** Returns true if `dataDir` was restored as a copy, or beside a set that runs again. It must not take its seat. */
@@ -67,7 +74,7 @@ async function isCopyOf(seat: string | undefined, dataDir: string, isRunning: bo
   return claim === 'copy' || (typeof claim === 'number' && isRunning);
 }
 
-/** Returns the set whose validator is in `dataDir`, or has the group that it follows, or else the set that lists it. */
+/** Returns the set whose validator is in `dataDir`, or has the group that it follows, or that lists it, or that it was moved from. */
 async function setOf(first: string, dataDir: string): Promise<string | undefined> {
   const roots = await setsOf(first);
   const own = await groupIn(dataDir);
@@ -76,22 +83,20 @@ async function setOf(first: string, dataDir: string): Promise<string | undefined
     const group = await groupIn(await validatorDirIn(root));
     return group !== undefined && (continues(group, idOf(own)) || continues(own, idOf(group)));
   };
+  const isLeft = async (root: string): Promise<boolean> => {
+    const from = await validatorDirIn(root);
+    return from !== undefined && hasMoved({ root, from, to: dataDir });
+  };
   return (
     (await find(roots, async (root) => (await validatorDirIn(root)) === dataDir)) ??
     (own && (await find(roots, async (root) => (await groupIdIn(await validatorDirIn(root))) === idOf(own)))) ??
     (await find(roots, hasGroup)) ??
-    (await find(roots, (root) => exists(memberFile(root, dataDir))))
+    (await find(roots, (root) => exists(memberFile(root, dataDir)))) ??
+    (await find(roots, isLeft))
   );
 }
 
 async function find(roots: readonly string[], fits: (root: string) => Promise<boolean>): Promise<string | undefined> {
   for (const root of roots) if (await fits(root)) return root;
   return undefined;
-}
-
-/** Lists `dataDir` in its set. Only a set that has no validator yet begins a list, so every list is complete. */
-export async function enrol(root: string, dataDir: string | undefined, isNewSet: boolean): Promise<void> {
-  if (isNewSet) await mkdir(membersIn(root), { recursive: true, mode: 0o700 });
-  if (dataDir === undefined || !(await exists(membersIn(root)))) return;
-  if (!(await exists(memberFile(root, dataDir)))) await replaceWhole(memberFile(root, dataDir), dataDir);
 }

@@ -2,10 +2,12 @@
  * The data key of an encrypted directory. Everything depends on it, so it is kept twice, each copy with a checksum that
  * tells damage from a wrong key.
  */
+
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { ignoring } from '../../base/catching.ts';
+import { checksummed } from '../checksum.ts';
 import { encryptedLayout, layoutName, namesInDataDir } from '../data-dir.ts';
 import { keyName, sealedIdIn } from '../key-file.ts';
 import { replaceWhole, unusable } from '../whole-file.ts';
@@ -69,7 +71,7 @@ export async function saveDirectoryKey(dataDir: string, { wrapped }: DataKey, en
 /** Writes the layout that says so, unless a newer one is there. The caller must hold the lock. */
 export async function markEncrypted(dataDir: string): Promise<void> {
   if (Number(await read(dataDir, layoutName)) >= encryptedLayout) return;
-  await replaceWhole(join(dataDir, layoutName), `${encryptedLayout}\n`);
+  await replaceWhole(join(dataDir, layoutName), checksummed(`${encryptedLayout}\n`));
 }
 
 export const stagedIn = async (dataDir: string): Promise<string[]> =>

@@ -5,11 +5,13 @@
  * object only by a rename into or out of that directory. So it is always safe to remove the claim of another process:
  * if that was only paused, its rename fails.
  */
+
 import { hash, randomInt, randomUUID } from 'node:crypto';
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ignoring } from '../../base/catching.ts';
+import { makeDirectory } from '../whole-file.ts';
 
 export const removeAll = (path: string): Promise<void> =>
   rm(path, { recursive: true, force: true }).catch(ignoring('ENOTEMPTY'));
@@ -24,6 +26,8 @@ export async function withClaim<T>(
 ): Promise<T> {
   const prefix = hash('sha256', key).slice(0, 16);
   const seenAt = new Map<string, number>();
+  // A claim need not last, but the store's own folder may be made here.
+  await makeDirectory(scratch);
   for (;;) {
     const name = `${prefix}.${randomUUID()}`;
     const claim = join(scratch, name);

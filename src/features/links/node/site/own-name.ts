@@ -1,6 +1,6 @@
 /** Finds the name of a device that has an enrolment key. Its agents live under that name, so it stays with their data. */
+
 import { randomBytes } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { wrongOptions } from '../../../../base/checks/arguments.ts';
 import type { QuorateError } from '../../../../base/errors.ts';
@@ -8,8 +8,9 @@ import { hostName } from '../../../../base/identity/node-name.ts';
 import { foldersOf, zonesIn } from '../../../../node/neighbours/folders.ts';
 import { homesKeptIn } from '../../../../node/neighbours/home-seats.ts';
 import type { ResolvedOptions } from '../../../../node/options.ts';
+import { checksummed, readVerified } from '../../../../storage/checksum.ts';
 import { stateDirectory } from '../../../../storage/state-directory.ts';
-import { createWhole, ifThere, replaceWhole, unusable } from '../../../../storage/whole-file.ts';
+import { createWhole, replaceWhole, unusable } from '../../../../storage/whole-file.ts';
 import { isChoosable } from '../../wire/shapes.ts';
 
 type Options = Pick<ResolvedOptions, 'mesh' | 'dataDir' | 'discover' | 'bootstrap'>;
@@ -34,14 +35,19 @@ export async function ownName(options: Options, naming: Naming): Promise<string>
     throw unusable(whole, error);
   };
   const zones = (await zonesIn(whole)).map((folder) => basename(folder));
-  const kept = (await ifThere(readFile(file, 'utf8')).catch(fail))?.trim();
+  const kept = (
+    await readVerified(
+      file,
+      `Delete it, and give the site's name once, with link.name, QUORATE_SITE or --site. The folders in ${join(whole, 'zones')} show it.`,
+    )
+  )?.trim();
   if ((kept ?? naming.given) === undefined && zones.length > 0)
     throw needsName(`${whole} has the data of a site or zone, which a new name would leave behind`);
   const name = choose(kept === undefined ? zones : [kept], options, naming);
   if (name === kept) return name;
-  if (naming.given !== undefined) await replaceWhole(file, `${name}\n`).catch(fail);
+  if (naming.given !== undefined) await replaceWhole(file, checksummed(`${name}\n`)).catch(fail);
   // Of two processes that start together, the first chooses for both.
-  else if (!(await createWhole(file, `${name}\n`).catch(fail))) return ownName(options, naming);
+  else if (!(await createWhole(file, checksummed(`${name}\n`)).catch(fail))) return ownName(options, naming);
   return name;
 }
 
