@@ -9,7 +9,8 @@ export interface Finding {
    * The checks of stored data are `storage` (80 % of the quota is in use), `retention` (ended work was dropped early in
    * the last hour), `disk` (this node's), `disks` (those of validators), `values` (large values are missing here),
    * `damage` (found in the last day), `archive`, `writer` (whether this mesh is the archive's current one),
-   * `erasure` (overwritten data of an agent cannot be removed), `lease`, and `upgrade`.
+   * `syncs` (the disk of the validator here is slow), `erasure` (overwritten data of an agent cannot be removed),
+   * `lease`, and `upgrade`.
    * Those of a hybrid node's zone begin with `zone`, and all of a cluster node's home with `home`.
    *
    * `growth` says that the storage will be full soon. From 80 % of the quota, `storage` says so instead.
