@@ -35,6 +35,8 @@ export class KeyedRuns {
   readonly #limits: MessagingLimits;
   /** When each agent was last deleted. The outcomes from before that are not repeated. */
   readonly #deletedAt = new Map<AgentId, number>();
+  /** When each agent last expired. That is part of its keys, so it begins with none. */
+  readonly #expiredAt = new Map<AgentId, number>();
   readonly #receipts: Receipts | undefined;
 
   constructor(dispatcher: RunHost, limits: MessagingLimits, receipts?: Receipts) {
@@ -46,6 +48,10 @@ export class KeyedRuns {
 
   noteDeletion(agent: AgentId, at: number): void {
     keepNewest(this.#deletedAt, agent, at, this.#limits.dedupEntries);
+  }
+
+  noteExpiry(agent: AgentId, at: number): void {
+    keepNewest(this.#expiredAt, agent, at, this.#limits.dedupEntries);
   }
 
   #repeat(invocation: Invocation, outcome: KeptOutcome): void {
@@ -68,7 +74,8 @@ export class KeyedRuns {
   take(invocation: Invocation, direct: boolean): boolean {
     if (invocation instanceof KeyedRun) return false;
     const caller = senderOf(invocation.callerNode);
-    const key = `${invocation.agent}\n${lastingKey(invocation.idempotencyKey ?? '')}`;
+    const expiredAt = this.#expiredAt.get(invocation.agent) ?? '';
+    const key = `${invocation.agent}\n${expiredAt}\n${lastingKey(invocation.idempotencyKey ?? '')}`;
     const known = this.#window.find(caller, key, this.#dispatcher.clock.now());
     // A repeat's payload is not needed, because the run uses that of the first message.
     if (known.kind !== 'unknown') invocation.dropMessage();

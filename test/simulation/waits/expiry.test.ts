@@ -54,6 +54,7 @@ async function stage(wait: IdleWait, { inShop, helperKey = key, isSpread }: Plac
         serve: ({ state }) => state.notes,
         award: ({ flow }) => (flow.id.startsWith(rival) ? flow.event('never') : true),
       },
+      queries: { notes: ({ state }) => state.notes },
       vote: () => ({ accept: true }),
       bid: () => 10,
       answers: { question: () => 'yes', offer: ({ flow }) => ({ price: flow.id.startsWith(rival) ? 2 : 1 }) },
@@ -173,7 +174,8 @@ it('with staysDeleted, an expired agent still takes part, as one that was never 
 it('an expired agent has forgotten its idempotency keys', async () => {
   await using all = await stage(delayedCall, { inShop: [] });
   const note = () => all.helper.note(undefined, { idempotencyKey: 'once' });
-  expect([await note(), await note()]).toEqual([2, 2]);
+  const read = () => all.nodeOf('helper').call(helper, null, { method: 'notes', idempotencyKey: 'once' });
+  expect([await read(), await note(), await note(), await read()]).toEqual([1, 2, 2, 1]);
   expect(await all.after(period + slack)).toBeUndefined();
-  expect([await note(), await note()]).toEqual([1, 1]);
+  expect([await read(), await note(), await note(), await read()]).toEqual([0, 1, 1, 0]);
 });

@@ -259,7 +259,9 @@ export class Host {
       if (waitMs > 0) await pause(clock, waitMs);
       const record = await this.#takeInTurn(kind, request);
       if ('is' in record) return record;
-      if (record.deletedAt > 0) this.#parts.messaging.dispatcher.keyed.noteDeletion(record.id, record.deletedAt);
+      const { keyed } = this.#parts.messaging.dispatcher;
+      if (record.hasExpired) keyed.noteExpiry(record.id, record.deletedAt);
+      else if (record.deletedAt > 0) keyed.noteDeletion(record.id, record.deletedAt);
       const instance = new AgentInstance(record.id, kind, this.#parts, this.#ownerOf(activation, record));
       activation.instance = instance;
       instance.attach(record);

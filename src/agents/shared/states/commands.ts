@@ -290,6 +290,8 @@ export const takenSchema = v.object({
   saves: savesSchema,
   lists: v.optional(listsSchema),
   isDue: v.optional(v.boolean(), false),
+  /** The deletion among the saves was an expiry. */
+  hasExpired: v.optional(v.boolean(), false),
   /** Present if the take's call is stored. `claimed` is the answer to its start. */
   started: v.optional(v.object({ claimed: v.any() })),
 });

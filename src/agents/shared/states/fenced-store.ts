@@ -84,6 +84,8 @@ export class FencedStore implements StateStore {
   firstRun: FirstRun | undefined;
   /** The stamp of the agent's deletion, if it had saved nothing since when the record was taken. Otherwise 0. */
   deletedAt = 0;
+  /** That deletion was an expiry. */
+  hasExpired = false;
   /** A copy of the take may still be on its way. */
   isDoubtful = false;
   /** Set once the record is being given up. Never rejects. */

@@ -412,6 +412,7 @@ function take(command: CommandOf<'take'>, { node, number: session }: Incarnation
   const more = {
     ...(lists.length > 0 && { lists }),
     ...(isDue(rows, id) && { isDue: true }),
+    ...(before.some((save) => save.hasExpired) && { hasExpired: true }),
     ...(started && { started: { claimed: started.value } }),
   };
   const saves = published(before.filter((save) => save.kind === kind));
@@ -516,7 +517,7 @@ function erase(
   const [existing] = inRank(before.filter(exists));
   if (existing === undefined) return wasHeld;
   const deletion = { ...fencedAfter(before, msToStamp(context.date)), until: context.time + deletionMs };
-  putSave(id, { ...deletion, kind: existing.kind }, { before }, context);
+  putSave(id, { ...deletion, kind: existing.kind, ...(hasExpired && { hasExpired }) }, { before }, context);
   return true;
 }
 

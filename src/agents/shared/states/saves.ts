@@ -32,9 +32,18 @@ export const deletionMs = 24 * 60 * 60_000;
 export interface StoredSave extends OrderedSave {
   /** The time until which this save is remembered, if it is a deletion. */
   readonly until?: number | undefined;
+  /** The deletion was an expiry. */
+  readonly hasExpired?: true;
 }
 
-type Row = readonly [kind: string, savedAt: number, state?: Uint8Array, lineage?: VersionVector, until?: number];
+type Row = readonly [
+  kind: string,
+  savedAt: number,
+  state?: Uint8Array,
+  lineage?: VersionVector,
+  until?: number,
+  hasExpired?: true,
+];
 
 const saves = table<readonly [id: string, branch: number], Row>('states.save');
 export const inputs = table<[id: string], Uint8Array>('states.input');
@@ -52,19 +61,26 @@ const keyOf = (id: string, { lineage }: StoredSave) =>
   [id, lineage?.branch === fencedBranch ? fencedKey : (lineage?.branch ?? 0)] as const;
 
 /** The lineage of an agent that has only fenced saves follows from its timestamp, and is left out. */
-function pack({ kind, savedAt, state, lineage, until }: StoredSave): Row {
+function pack({ kind, savedAt, state, lineage, until, hasExpired }: StoredSave): Row {
   const isPlain =
     lineage?.branch === fencedBranch &&
     lineage.seen.length === 0 &&
     lineage.claimedAt === savedAt &&
     lineage.claim === Number.MAX_SAFE_INTEGER;
-  const row = [kind, savedAt, state, isPlain ? undefined : lineage, until];
+  const row = [kind, savedAt, state, isPlain ? undefined : lineage, until, hasExpired];
   return row.slice(0, row.findLastIndex((field) => field !== undefined) + 1) as unknown as Row;
 }
 
-function unpack(branch: number, [kind, savedAt, state, given, until]: Row): StoredSave {
+function unpack(branch: number, [kind, savedAt, state, given, until, hasExpired]: Row): StoredSave {
   const lineage = given ?? (branch === fencedKey ? fencedAfter([], savedAt).lineage : undefined);
-  return { kind, savedAt, ...(lineage && { lineage }), ...(state && { state }), ...(until !== undefined && { until }) };
+  return {
+    kind,
+    savedAt,
+    ...(lineage && { lineage }),
+    ...(state && { state }),
+    ...(until !== undefined && { until }),
+    ...(hasExpired && { hasExpired }),
+  };
 }
 
 const noHash = '0'.repeat(64);
@@ -99,7 +115,7 @@ export const savesOf = (rows: RowReader, id: string): readonly StoredSave[] => [
 export const published = (kept: readonly StoredSave[]) =>
   kept
     .filter(({ savedAt }) => savedAt > 0)
-    .map(({ until: _, ...save }) => ({ ...save, lineage: save.lineage as never }));
+    .map(({ until: _, hasExpired: __, ...save }) => ({ ...save, lineage: save.lineage as never }));
 
 export const countOf = (rows: RowReader, kind: string): number => rows.get(counts, [kind]) ?? 0;
 
