@@ -51,6 +51,7 @@ export const mainTests: Readonly<Record<string, MainTest>> = {
   'only for the question that was shown': ['work/workflows/changed-code', 'if that is %s'],
   'There is no quorum': ['process/agreement', 'without a quorum nothing is promised'],
   'Every machine loses power': ['process/dark', 'has all that was acknowledged'],
+  'One disk loses data': ['simulation/operations/disks', 'no confirmed write is lost silently'],
   'Every disk is lost': ['simulation/archive/archive', 'faults of validators and of the store'],
 
   'only what its token grants': ['access/isolation', 'shows and changes nothing of others'],

@@ -12,6 +12,7 @@ import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
 import type { LogRecord } from '../../protocols/pbft/effects.ts';
 import { restore } from '../../protocols/pbft/recovery.ts';
+import { endOfLog, isBeyond, origin, type Position } from '../../protocols/pbft/vote-history.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
 import { decodeDefinition, type GroupDefinition } from '../../protocols/store/group/definition.ts';
 import { verified } from '../../storage/checksum.ts';
@@ -41,15 +42,16 @@ import {
   storesOf,
   validatorsOf,
 } from './stored-rows.ts';
+import { lastVoteIn } from './stored-votes.ts';
 
 const check = 'files';
 const prevents = 'The node cannot start until this is mended.';
 const lostVotes =
-  'The node cannot start without its votes. Put back the log exactly as the validator left it, or replace the validator. docs/operations/validators.md says how.';
+  'The validator cannot vote without its log. Put that back exactly as the validator left it. Otherwise the other validators must give it a new seat, and an only validator cannot start. See docs/operations/validators.md.';
 
 /**
- * Checks whether a node can start with the files in `dataDir`. Returns a finding of level `fail` for each file that
- * prevents it. It reads all rows and large values of a validator, and replays its log in memory. It changes no data.
+ * Checks whether a node can start and vote with the files in `dataDir`. Returns a finding of level `fail` for each file
+ * that prevents it. It reads all rows and large values of a validator, and replays its log in memory. It changes no data.
  *
  * @example
  * const canStart = (await checkStoredFiles('./node-1')).every(({ level }) => level !== 'fail');
@@ -105,12 +107,21 @@ export async function checkStoredFiles(dataDir: string, options: EncryptionOptio
       findings.push(warn(check, found, 'It cannot start a second time. Replace it by a node with another key.'));
     }
     const used = names.filter((name) => name.startsWith(`${prefix}validator`) && /\/(started|pbft\.log)$/.test(name));
+    const directory = join(dataDir, prefix);
+    const lastVote =
+      (group && identity && (await attempt(directory, () => lastVoteIn(directory, group, identity.id)))) ?? origin;
+    if (used.length === 0 && isBeyond(lastVote, origin))
+      findings.push(logIsGone(join(directory, 'validator', logName)));
     for (const folder of new Set(used.map((name) => join(dataDir, dirname(name))))) {
-      findings.push(...((await attempt(folder, () => checkValidator(folder, group, identity, cipher))) ?? []));
+      findings.push(
+        ...((await attempt(folder, () => checkValidator(folder, lastVote, group, identity, cipher))) ?? []),
+      );
     }
   }
   return findings.length > 0 ? findings : [ok(check, `no file in ${dataDir} prevents a start`)];
 }
+
+const logIsGone = (file: string): Finding => fail(check, `the log of the validator is gone: ${file}`, lostVotes);
 
 const readIn = async (folder: string, name: string): Promise<Buffer | undefined> => {
   const content = await (await openLogFiles(folder)).read(name);
@@ -119,6 +130,7 @@ const readIn = async (folder: string, name: string): Promise<Buffer | undefined>
 
 async function checkValidator(
   folder: string,
+  lastVote: Position,
   group?: GroupDefinition,
   identity?: Identity,
   cipher?: Cipher,
@@ -130,7 +142,7 @@ async function checkValidator(
   const id = (content && groupOfLog(content)) ?? Buffer.from(mark, 'hex');
   // The log of an earlier group is kept, and not opened.
   if (group !== undefined && id.length === group.id.length && Buffer.compare(id, group.id) !== 0) return [];
-  if (content === undefined) return [fail(check, `the log of the validator is gone: ${file}`, lostVotes)];
+  if (content === undefined) return [logIsGone(file)];
   // `readLog` modifies its input, so pass a copy.
   const found = readLog(Uint8Array.from(content), id, cipher);
   const unlessWritten = async (findings: Finding[]): Promise<Finding[]> =>
@@ -140,6 +152,8 @@ async function checkValidator(
   if (!found.ok) {
     return unlessWritten([fail(check, `${file} cannot be used: at byte ${found.offset} ${found.why}`, lostVotes)]);
   }
+  if (isBeyond(lastVote, endOfLog(found.records)))
+    return unlessWritten([fail(check, `${file} ends before the validator's last vote`, lostVotes)]);
   if (group === undefined || identity === undefined) return [];
   try {
     return await checkState(file, found.records, group, identity, cipher);

@@ -43,6 +43,11 @@ const flip = (at: number) => async (file: string) => {
   content.writeUInt8(content.readUInt8(at) ^ 1, at);
   await writeFile(file, content);
 };
+/** Keeps the header and the first records, as a disk does that has lost the blocks after them. */
+const loseEnd = async (file: string) => {
+  const content = await readFile(file);
+  await writeFile(file, content.fill(0, content.findLastIndex((byte) => byte !== 0) >> 1));
+};
 const makeFolder = (file: string) => rm(file).then(() => mkdir(file));
 
 async function appendUnreadable(file: string): Promise<void> {
@@ -63,6 +68,8 @@ it.each<[string, string, string, (file: string) => Promise<unknown>]>([
   ['fail', log, 'has a damaged record', flip(600)],
   ['fail', log, 'is empty', write('')],
   ['fail', log, 'is gone', rm],
+  ['fail', log, 'has lost its end', loseEnd],
+  ['fail', 'validator', 'is gone', (path) => rm(path, { recursive: true })],
   ['fail', log, 'is a folder', makeFolder],
   ['fail', log, 'has a whole record that means nothing', appendUnreadable],
   ['fail', 'node.key', 'is damaged', write('key')],
@@ -120,7 +127,8 @@ it('finds nothing wrong while the node works, nor with a state machine of the ap
 
 it('warns of a validator that kept its log in memory, which cannot start in that way again', async () => {
   const dataDir = await copy();
-  await rm(join(dataDir, 'validator'), { recursive: true });
+  for (const name of await readdir(dataDir))
+    if (/^(validator$|starts-|votes-)/.test(name)) await rm(join(dataDir, name), { recursive: true });
   await (await start(dataDir, { durable: false })).stop();
   expect(await checkStoredFiles(dataDir)).toMatchObject([{ level: 'warn', found: expect.stringContaining('memory') }]);
   await expect(start(dataDir, { durable: false })).rejects.toMatchObject({ code: 'VALIDATOR_FAILED' });
