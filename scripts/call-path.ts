@@ -12,7 +12,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 
-const maxFiles = 186;
+const maxFiles = 195;
 
 /** The call that is being observed. It holds timers back for a limited time, in case it needs one of them. */
 let observed: { readonly holdsUntil: number } | undefined;

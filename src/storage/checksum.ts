@@ -1,14 +1,14 @@
 /**
  * The checksum of a small text file: a last line of 32 spaces and tabs, which spell the bits of a CRC-32.
  *
- * It is in the file, so one atomic write stores both, and a copy of the file brings it along. It is blank, because
- * earlier releases read the same files as JSON, PEM, numbers and hexadecimal, all of which ignore blanks at the end.
- * A file that an earlier release or a user has written has no such line, and only its parser checks it.
+ * It is in the file, so one atomic write stores both, and a copy of the file brings it along. It is blank, so
+ * that the file stays valid JSON, PEM, a number or hexadecimal for any other reader. A file without such a line, as a
+ * user may write it, is checked only by its parser.
  */
-import { readFile, rm, stat } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { QuorateError } from '../base/errors.ts';
-import { ifThere, replaceWhole, unusable } from './whole-file.ts';
+import { ifThere, unusable } from './whole-file.ts';
 
 const bits = 32;
 
@@ -49,24 +49,4 @@ export async function readVerified(file: string, advice: string): Promise<string
   if (text !== undefined) return text;
   const message = `${file} is damaged. ${advice}${adviceOnEdits(content)}`;
   throw new QuorateError('DATA_DIR_UNUSABLE', message, { path: file });
-}
-
-const copyOf = (file: string): string => `${file}.copy`;
-const timeOf = async (file: string): Promise<string> => `${Math.round((await stat(file)).mtimeMs)}\n`;
-
-/**
- * Writes a file in which earlier releases tolerate no further line. Its checksum is in a copy beside it, which also has
- * the file's time: whoever writes the file changes that time, and damage does not.
- */
-export async function replaceWithCopy(file: string, text: string): Promise<void> {
-  await rm(copyOf(file), { force: true });
-  await replaceWhole(file, text);
-  await replaceWhole(copyOf(file), checksummed((await timeOf(file)) + text));
-}
-
-/** Reads what `replaceWithCopy` has written. The copy counts, unless it is damaged or the file was written since. */
-export async function readWithCopy(file: string): Promise<string> {
-  const copy = intact((await ifThere(readFile(copyOf(file), 'utf8'))) ?? '');
-  const time = await timeOf(file);
-  return copy?.startsWith(time) === true ? copy.slice(time.length) : readFile(file, 'utf8');
 }

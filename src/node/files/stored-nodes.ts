@@ -3,8 +3,9 @@ import { hash } from 'node:crypto';
 import { readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { codeOf } from '../../base/catching.ts';
+import { readWithCopy } from '../../migrate/verbatim-files.ts';
 import { decodeDefinition, type GroupDefinition, idOf } from '../../protocols/store/group/definition.ts';
-import { checksummed, readWithCopy } from '../../storage/checksum.ts';
+import { checksummed } from '../../storage/checksum.ts';
 import { makeDirectory, replaceWhole, unusable } from '../../storage/whole-file.ts';
 import { groupMemory, validatorFiles } from './validator-files.ts';
 
@@ -23,7 +24,7 @@ export async function nodesIn(root: string): Promise<string[]> {
 export async function validatorDirIn(folder: string): Promise<string | undefined> {
   const path = await ifPresent(folder, readWithCopy(join(folder, 'seat')));
   if (path === undefined || !/^node-\d+$/.test(basename(path))) return path;
-  // The path is absolute, because earlier releases read it. A numbered directory moves with its state directory.
+  // The path is absolute, but a numbered directory moves with its state directory.
   const root = /[\\/]homes[\\/]home-[^\\/]+$/.test(folder) ? dirname(dirname(folder)) : folder;
   const own = join(root, basename(path));
   if (own === path || basename(dirname(path)) !== basename(root)) return path;

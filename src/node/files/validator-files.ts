@@ -79,6 +79,9 @@ const volatileMark = 'volatile';
 const durableMark = 'started';
 export const restoredMark = 'restored-alone';
 export const memoryFile = 'validators';
+/** What to do about damage to that file. */
+export const adviceOnGroup =
+  'The node learns its validators again from other nodes, or from its options. If the mesh has no other machine, delete that file and start again. Check the disk.';
 const anchorFile = 'anchor';
 
 const hexOf = ({ id }: Pick<GroupDefinition, 'id'>): string => Buffer.from(id).toString('hex');

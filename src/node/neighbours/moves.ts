@@ -2,8 +2,9 @@
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Logger } from '../../base/reporting/log.ts';
+import { replaceWithCopy } from '../../migrate/verbatim-files.ts';
 import { continues, idOf } from '../../protocols/store/group/definition.ts';
-import { replaceWithCopy, verified } from '../../storage/checksum.ts';
+import { verified } from '../../storage/checksum.ts';
 import {
   enrol,
   groupIn,

@@ -12,7 +12,7 @@
  * - `stopping/`: an empty file of the same name for each of those that has begun to stop.
  * - `seat`: the path of the validator's directory.
  * - `machines`: the state machines that a process must define to run the validator.
- * - `seat.copy`, `machines.copy`: their checksums (`storage/checksum.ts`).
+ * - `seat.copy`, `machines.copy`: their checksums (`migrate/verbatim-files.ts`).
  * - `kept/`: locked by a process that runs the validator for a node that has ended.
  * - `wanted/`: locked by a starting node that wants the validator's directory back.
  * - `homes/`: the validator's directory for each home of cluster nodes (`home-seats.ts`).
@@ -31,8 +31,8 @@ import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { pause, realClock } from '../../base/runtime/clock.ts';
 import { chooseRoot, joinedIn } from '../../migrate/joined-folder.ts';
+import { readWithCopy, replaceWithCopy } from '../../migrate/verbatim-files.ts';
 import { idOf } from '../../protocols/store/group/definition.ts';
-import { readWithCopy, replaceWithCopy } from '../../storage/checksum.ts';
 import { type DataDirLock, hasOwner, isHeld, lockDataDir } from '../../storage/data-dir.ts';
 import { ifThere, makeDirectory, replaceWhole, unusable } from '../../storage/whole-file.ts';
 import { ofWholeMesh } from '../files/group-directories.ts';

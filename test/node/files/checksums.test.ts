@@ -15,8 +15,9 @@ import { dirname, join, relative } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { checkStoredFiles } from '../../../src/admin.ts';
 import { createMesh, type MeshOptions } from '../../../src/index.ts';
+import { readWithCopy, replaceWithCopy } from '../../../src/migrate/verbatim-files.ts';
 import { readClaims, writeClaims } from '../../../src/node/files/claims-file.ts';
-import { checksummed, hasChecksum, readWithCopy, replaceWithCopy, verified } from '../../../src/storage/checksum.ts';
+import { checksummed, hasChecksum, verified } from '../../../src/storage/checksum.ts';
 
 let state: string;
 beforeEach(() => {

@@ -16,7 +16,7 @@ export const commands = v.variant('kind', [
     kind: v.literal('expiry.tick'),
     of: name,
     afterMs: v.optional(expiryMs),
-    /** The sender has just brought the keeps of this home up to date. From format 11, only such a tick deletes. */
+    /** The sender has just brought the keeps of this home up to date. With `awaitedAgents`, only such a tick deletes. */
     hasSurveyed: since(11, v.optional(v.literal(true))),
   }),
   v.strictObject({ kind: since(11, v.literal('expiry.keep')), ...keeps }),
@@ -27,7 +27,7 @@ export const commands = v.variant('kind', [
 export type ExpiryCommand = v.InferOutput<typeof commands>;
 
 export const queries = v.variant('kind', [
-  /** `awaitedKeys` asks for the rule of format 11, by which a key that may be sent again keeps its agent. */
+  /** `awaitedKeys` asks for the rule by which a key that may be sent again keeps its agent. */
   v.strictObject({ kind: v.literal('expiry.agent'), id: name, awaitedKeys: since(11, v.optional(v.literal(true))) }),
   v.strictObject({ kind: v.literal('expiry.count'), of: name }),
   /** Those of the agents for which `expiry.keep` would store something. */

@@ -74,7 +74,6 @@ export interface MessageOptions {
 /**
  * With `expiresInMs` or `replace`, a message may be dropped wherever it waits, but never once it has begun. A dropped
  * message leaves no run and is not owed. It is counted in `ChannelStatus.dropped`.
- *
  */
 export interface SendOptions extends MessageOptions {
   /**

@@ -73,7 +73,7 @@ function siteOf({ agent, key }: ParticipantView, homes: Homes): string | undefin
   return key === undefined ? homes.linkOf(agent) : agent.split('/')[1];
 }
 
-/** Earlier validators sign only the whole round. The asker may have that, and a guest must wait. */
+/** Until the upgrade has finished, validators sign only the whole round. The asker may have that, and a guest must wait. */
 async function canWithhold(
   client: CommandClient,
   id: string,

@@ -15,7 +15,7 @@ import { parseLabel } from './rows/waits.ts';
 
 const agents = table<[run: number, call: number], string>('journal.noted');
 const byAgent = table<[agent: string, run: number, call: number]>('journal.notedFor');
-/** Set while the notes of an earlier format are being listed: the last entry that was read. */
+/** Set while `migrate/noted-waits.ts` is at work: the last entry that was read. */
 export const unlistedAfter = table<[], readonly [run: number, index: number]>('journal.unlistedNotes');
 
 /** Follows an entry that a run has got. */

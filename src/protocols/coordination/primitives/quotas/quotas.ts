@@ -24,7 +24,7 @@ export interface Quota {
   readonly granted: number;
   /** The milliseconds until at least some of the remaining tokens may be available; 0 if all were granted. */
   readonly retryAfterMs: number;
-  /** What the bucket holds afterwards. Up to format 10 it is at best an estimate. */
+  /** What the bucket holds afterwards. Without `exactLimits` it is at best an estimate. */
   readonly level?: { readonly tokens: number; readonly isExact: boolean };
 }
 
@@ -57,8 +57,8 @@ export interface Quotas {
   /**
    * Gives back unused tokens, and takes new ones. Rejects with `CONFLICT` if the limit is in use with another rate or
    * capacity (`data.rate`, `data.capacity`), with `LIMIT_EXCEEDED` if the storage is full, and like `Ordering.submit`.
-   * After `UNKNOWN_OUTCOME` the tokens may have been taken. Up to format 10, a part of an amount can be granted, and
-   * nothing is given back.
+   * After `UNKNOWN_OUTCOME` the tokens may have been taken. Without `exactLimits`, a part of an amount can be granted,
+   * and nothing is given back.
    */
   draw(request: QuotaRequest, options?: OrderingOptions): Promise<Quota>;
   /**
@@ -116,7 +116,7 @@ export class OrderedQuotas implements Quotas {
     return { granted, retryAfterMs, level: { tokens, isExact: true } };
   }
 
-  /** Serves a draw up to format 10. */
+  /** Serves a draw in a group without `exactLimits`. */
   async #take(request: QuotaRequest, options?: OrderingOptions): Promise<Quota> {
     const { client, rng } = this.#store;
     const { limit, rate, capacity, wants, extra } = request;

@@ -1,23 +1,18 @@
-/** The small text files of a data directory, whose last line is a checksum (`storage/checksum.ts`). */
+/** Earlier releases wrote the small text files of a data directory without a checksum (`storage/checksum.ts`). */
 import { lstat, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ignoring, isSystemError } from '../../base/catching.ts';
-import { checksummed, hasChecksum, verified } from '../../storage/checksum.ts';
-import { namesInDataDir } from '../../storage/data-dir.ts';
-import { keyName } from '../../storage/key-file.ts';
-import { replaceWhole } from '../../storage/whole-file.ts';
-import { gatekeeperName } from './gatekeeper-file.ts';
+import { ignoring, isSystemError } from '../base/catching.ts';
+import { checksummed, hasChecksum, verified } from '../storage/checksum.ts';
+import { namesInDataDir } from '../storage/data-dir.ts';
+import { keyName } from '../storage/key-file.ts';
+import { replaceWhole } from '../storage/whole-file.ts';
 
 /** The markers beside a log are left out, because their time says when the validator began. */
 const textFile = /^(layout|archive-claims|((mesh|home-[\w%-]+)\/)?(validators|anchor))$/;
 /** In an encrypted directory these are sealed instead. */
-const secretFiles = [keyName, gatekeeperName];
+const secretFiles = [keyName, 'admission.json'];
 
-/** What to do about a damaged file `validators`. */
-export const adviceOnGroup =
-  'The node learns its validators again from other nodes, or from its options. If the mesh has no other machine, delete that file and start again. Check the disk.';
-
-/** Adds a checksum to the files that an earlier release has written. The caller must hold the lock. */
+/** The caller must hold the lock. */
 export async function addChecksums(dataDir: string, isEncrypted: boolean): Promise<void> {
   const add = async (): Promise<void> => {
     for (const name of await namesInDataDir(dataDir)) {
