@@ -550,7 +550,7 @@ const imported = fc.oneof(
 );
 const target = fc.constantFrom('a', 'a/a');
 
-/** What an operator orders. Formats before 10 have none of it. */
+/** What an operator orders, and what else came with format 10 or later. */
 const operatorsCommand: fc.Arbitrary<Value> = fc.oneof(
   make('journal.pause', { target }, maybe('reason', name)),
   make('journal.unpause', { target }),
@@ -559,6 +559,15 @@ const operatorsCommand: fc.Arbitrary<Value> = fc.oneof(
   make('operations.record', { id, verb: name, target: name }, maybe('by', name), maybe('partOf', name)),
   make('counter.delete', { name }),
   make('expiry.tick', { of: name }, maybe('afterMs', fc.constantFrom(1_000, 60_000))),
+  make('expiry.tick', { of: name, afterMs: fc.constant(1_000), hasSurveyed: fc.constant(true) }),
+  ...['expiry.keep', 'expiry.release'].map((kind) =>
+    make(kind, { of: name, home: fc.constantFrom('', 'east'), ids: fc.subarray(['a/a', 'a/b']) }),
+  ),
+  make('quotas.draw', {
+    ...{ limit: name, rate: fc.constant(10), capacity: fc.constant(20), epoch: whole(2), extra: whole(9) },
+    ...{ number: fc.integer({ min: 1, max: 5 }), wants: fc.array(whole(20)), open: fc.subarray([1, 2, 3]) },
+    unused: fc.array(fc.tuple(fc.integer({ min: 1, max: 5 }), whole(9)), { maxLength: 2 }),
+  }),
   make('operations.redact', { number: whole(60), name }),
   make('imports.write', { content: imported, at: whole(2) }, maybe('subject', name)),
 );
