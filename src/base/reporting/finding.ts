@@ -77,7 +77,7 @@ export interface Finding {
 
 /** The liveness and readiness of a node. */
 export interface NodeHealth {
-  /** False once the node has stopped. The process must then be restarted. */
+  /** False once the node has stopped, or its validator cannot reopen its files. The process must then be restarted. */
   readonly alive: boolean;
   /**
    * True if the node can do all its work.

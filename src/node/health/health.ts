@@ -273,9 +273,9 @@ export class HealthWatch {
     this.#stop ??= this.#start();
     this.#look();
     const findings = this.#findings.all(clock.now());
-    const { state, channels = [] } = facts();
+    const { state, coordination, channels = [] } = facts();
     return {
-      alive: state !== 'stopped',
+      alive: state !== 'stopped' && !coordination.needsRestart && !coordination.zone?.needsRestart,
       ready: !findings.some(({ unready: isUnready }) => isUnready),
       findings,
       ...(channels.length > 0 && { channels }),

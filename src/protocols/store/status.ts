@@ -42,6 +42,8 @@ export interface OrderingStatus {
   readonly replica: ReplicaHealth | undefined;
   /** Why the validator of this process has stopped. */
   readonly failure: string | undefined;
+  /** True if it does not resume by itself, as when its log was deleted. The node then reports that it is not alive. */
+  readonly needsRestart?: boolean | undefined;
   /** True while the validator here casts no vote, because its disk has lost some. The others give it a new seat. */
   readonly hasForgotten?: boolean | undefined;
   /**

@@ -1,5 +1,9 @@
-/** What health says about the disks of validators, in virtual time. */
-import { expect, it } from 'vitest';
+/** What health says about the disks of validators. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { createMesh } from '../../../src/index.ts';
 import { figures } from '../../../src/node/telemetry/figures.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
@@ -45,4 +49,17 @@ it('validators that restart do not take the values that were replaced since thei
     for (const { check, level, found } of findings) if (check === 'values' && level === 'fail') alarms.add(found);
   }
   expect([...alarms]).toEqual([]);
+});
+
+it('a node whose log is deleted while it runs reports that it is not alive', async () => {
+  const dataDir = await mkdtemp(join(tmpdir(), 'quorate-deleted-'));
+  onTestFinished(() => rm(dataDir, { recursive: true }));
+  const coordination = { validators: ['self'] } as const;
+  await using mesh = await createMesh({ mode: 'cluster', discover: false, logLevel: 'silent', dataDir, coordination });
+  const add = () => mesh.coordination.counter('c').add(1, { timeoutMs: 1_000 });
+  await mesh.coordination.counter('c').add(1);
+  expect(mesh.health().alive).toBe(true);
+  await rm(join(dataDir, 'validator', 'pbft.log'));
+  while (mesh.status().coordination.failure === undefined) await Promise.allSettled([add()]);
+  expect(mesh.health().alive).toBe(false);
 });

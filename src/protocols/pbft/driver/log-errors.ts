@@ -34,7 +34,7 @@ export function unwritableLog(file: string, error: unknown): QuorateError {
 export function damagedLog(file: string, { offset, why }: { offset: number; why: string }): QuorateError {
   return new QuorateError(
     'DATA_DIR_UNUSABLE',
-    `The log of this validator, ${file}, cannot be used: at byte ${offset} ${why}. Without the log, this validator could contradict its earlier votes. Replace this validator by one with a new identity; or restore the file exactly as it was when this validator last ran, because an older copy lacks votes too.`,
+    `The log of this validator, ${file}, cannot be used: at byte ${offset} ${why}. Without the log, this validator could contradict its earlier votes. Put the file back exactly as it was when this validator last ran, because an older copy lacks votes too. Otherwise an only validator needs a backup, and any other a new seat from its peers.`,
     { file, offset, reason: why },
   );
 }

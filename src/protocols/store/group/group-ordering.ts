@@ -14,6 +14,7 @@ import { type Certificate, isComplete } from '../certificates/certificate.ts';
 import type { CertificateTrust, GroupTrust } from '../certificates/verify.ts';
 import type { CommandOptions, Ordering, Subscriber } from '../client/ordering.ts';
 import type { OrderingOptions, ReadOptions } from '../options.ts';
+import type { OrderingStatus } from '../status.ts';
 import { GroupValues } from '../values/group-values.ts';
 import { Anchoring } from './anchors/anchoring.ts';
 import type { Start } from './anchors/start-search.ts';
@@ -32,7 +33,6 @@ import { absentAfterMs, Switching } from './switching.ts';
 import { type GroupTools, GroupTraffic } from './traffic.ts';
 import type { Validator } from './validator.ts';
 import { isFullDisk, ValidatorLifecycle } from './validator-lifecycle.ts';
-import type { Standing } from './votes/standing.ts';
 
 /** How long calls wait for this node to leave a group that has begun to give way, in milliseconds. */
 const switchMs = absentAfterMs + 2_000;
@@ -304,8 +304,9 @@ export class GroupOrdering implements Ordering {
     return this.#lifecycle.failure;
   }
 
-  get standing(): ReturnType<Standing['status']> {
-    return this.#lifecycle.standing.status();
+  get standing(): Pick<OrderingStatus, 'hasForgotten' | 'forkedBy' | 'needsRestart'> {
+    const { standing, needsRestart } = this.#lifecycle;
+    return { ...standing.status(), ...(needsRestart && { needsRestart }) };
   }
 
   get splitBrain(): SplitBrain | undefined {

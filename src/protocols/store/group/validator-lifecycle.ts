@@ -134,6 +134,12 @@ export class ValidatorLifecycle {
     return this.#failure;
   }
 
+  /** True if a file of the running validator has failed in a way that only a new start of the node examines. */
+  get needsRestart(): boolean {
+    const failure = this.#failure;
+    return failure?.data['code'] === 'DATA_DIR_UNUSABLE' && !this.#mayRetry(failure);
+  }
+
   /** The state of this node's log of the group, or undefined if it has none. */
   get logState(): LogState | undefined {
     const state = this.#validator?.replica.state;
@@ -314,10 +320,14 @@ export class ValidatorLifecycle {
     if (this.#isStopped) return;
     this.#parts.announcements.withdraw();
     if (isNews) this.#parts.onEvent({ kind: 'failed', error });
-    if (!canPass(error) && this.#repairable(error) === undefined) return;
+    if (!this.#mayRetry(error)) return;
     this.#retry = this.#parts.tools.clock.after(retryMs, () => {
       this.#starting = this.#start(definition);
     });
+  }
+
+  #mayRetry(error: QuorateError): boolean {
+    return canPass(error) || this.#repairable(error) !== undefined;
   }
 
   #stopValidator(): void {

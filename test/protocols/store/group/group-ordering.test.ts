@@ -93,6 +93,7 @@ describe('a group of validators', () => {
   test.each(['EIO', 'EFBIG', 'EROFS', 'ETIMEDOUT'])('reopens its log after a failed write: %s', async (code) => {
     const { node, world } = await afterFailedWrite(code);
     expect(node.ordering.failure?.message).not.toContain('start again');
+    expect(node.ordering.standing.needsRestart).toBeUndefined();
     await world.run(6_000);
     expect(node.ordering.failure).toBeUndefined();
     await world.settled(add(node, 100));
