@@ -269,7 +269,7 @@ describe('quorate doctor', () => {
     writeFileSync(join(dataDir, 'validator', 'pbft.log'), 'damaged');
     const { code, out } = await run('doctor', '--data-dir', dataDir);
     expect(code).toBe(exitCodes.failure);
-    expect(out).toMatch(/✗ files +.*pbft\.log cannot be used.*\n +→ .*replace the validator/);
+    expect(out).toMatch(/✗ files +.*pbft\.log cannot be used.*\n +→ .*give it a new seat/);
   });
 
   it('says what is wrong and what to do', async () => {
