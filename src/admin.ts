@@ -65,6 +65,7 @@ export type {
 export type {
   ArchiveHealth,
   AwaitedCandidate,
+  Fork,
   OrderingStatus,
   ReplicaHealth,
   RivalGroup,

@@ -27,7 +27,7 @@ export const backup = command({
     ),
     incomplete: option(
       '--incomplete',
-      'continue even if some large values, saved states or documents are missing or unreadable',
+      'continue even if some votes, large values, saved states or documents are missing or unreadable',
       flag,
     ),
     encryptionKeyFile,
@@ -155,7 +155,7 @@ export const recover = command({
     const { id, mesh, zone, home, homes, otherHomes, group, asOf, losses } = recovered;
     const lines = [
       ...describeRecovery(dataDir, recovered, options),
-      'When it runs, start the other hosts, with empty disks or those that they have. Do not recover them too.',
+      'When it runs, start the other hosts: with empty disks, or with their own unless they have agreed on more. Do not recover them too.',
     ];
     terminal.out(
       `${json ? toJson({ node: id, dataDir, mesh, zone, ...(home && { home, homes }), otherHomes, group, asOf, losses }) : lines.join('\n')}\n`,
@@ -172,7 +172,7 @@ interface StartFlags extends StorageFacts {
 
 export function describeRecovery(dataDir: string, node: RecoveredNode, flags: StartFlags): string[] {
   const { id, group, asOf, losses, zone, home, homes, otherHomes } = node;
-  const state = asOf === 0 ? 'Nothing had been agreed' : `It has what was agreed until ${new Date(asOf).toISOString()}`;
+  const state = asOf === 0 ? 'It has no agreed state' : `It has what was agreed until ${new Date(asOf).toISOString()}`;
   return [
     `${dataDir} is node ${id} now, the only validator of the new group ${group.slice(0, 8)}. ${state}.`,
     ...((home ?? otherHomes) === undefined ? [] : [`This has brought back only ${namesOfHomes(homes)}.`]),

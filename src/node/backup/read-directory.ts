@@ -7,7 +7,7 @@
 
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { attempt } from '../../base/catching.ts';
+import { attempt, ignoring } from '../../base/catching.ts';
 import { realClock } from '../../base/runtime/clock.ts';
 import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
 import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
@@ -17,11 +17,13 @@ import { type ChunkView, isDamage } from '../../storage/chunk-store.ts';
 import { namesInDataDir } from '../../storage/data-dir.ts';
 import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { openFile } from '../../storage/file-system.ts';
-import { identityIn } from '../../storage/key-file.ts';
+import { identityIn, readIdentity } from '../../storage/key-file.ts';
 import { pagesOf } from '../../storage/tree/stored-pages.ts';
 import { unusable } from '../../storage/whole-file.ts';
 import { recode } from '../files/recode.ts';
 import {
+  folderOf,
+  groupsInFiles,
   isKept,
   keyName,
   matchesName,
@@ -32,12 +34,13 @@ import {
   wait,
 } from './node-data.ts';
 import { countColdValues, countUnfetchedValues, type StoredLog, storedLog, storesOf } from './stored-rows.ts';
+import { type OwnVotes, readOwnVotes } from './stored-votes.ts';
 
 export interface ReadOptions {
   readonly cipher?: Cipher | undefined;
   /** For a recovery, the node is stopped, and only the stores of its present groups are read. */
   readonly purpose: 'backup' | 'recovery';
-  /** Called for large values, saved states and documents that are left out. It may throw. Damaged rows always fail. */
+  /** Called for lost votes, and for large values, states and documents that are left out. It may throw. Damaged rows always fail. */
   readonly onLoss: (what: string) => void;
   /** Told how many large values of a log are only in the archive. */
   readonly onCold?: (log: string, count: number) => void;
@@ -83,7 +86,15 @@ class DirectoryReader {
     if (!names.includes(keyName)) throw new Error('no node has run there. Choose the directory of a node');
     for (const name of names) if (!name.endsWith(logName)) this.#keep(name, await readFile(this.#pathOf(name)));
     if (this.#options.purpose === 'backup') for (const store of ownStores) await this.#viewUnlessDamaged(store);
+    const votes = await this.#readVotes();
     for (const name of names) if (name.endsWith(logName)) this.#logs.push(await this.#openLog(name, all));
+    for (const [folder, ofGroup] of votes) {
+      const log = this.#logs.find(({ isCurrent, groupFile }) => isCurrent && folderOf(groupFile) === folder);
+      if (ofGroup.areLostFrom(log?.records ?? []))
+        this.#options.onLoss(
+          `the validator in ${this.#pathOf(folder)} has lost votes, and so may lack confirmed writes`,
+        );
+    }
   }
 
   async *batches(): AsyncGenerator<RecordBatch> {
@@ -96,6 +107,17 @@ class DirectoryReader {
 
   async close(): Promise<void> {
     for (const store of this.#views.keys()) await this.#closeView(store);
+  }
+
+  /** Returns the record of the node's votes for the folder of each group. */
+  async #readVotes(): Promise<Map<string, OwnVotes>> {
+    const votes = new Map<string, OwnVotes>();
+    // Without a usable key, the node's record cannot be told from those of its peers.
+    const identity = await readIdentity(this.#dataDir, this.#options.cipher).catch(ignoring('KEY_INVALID'));
+    if (identity === undefined) return votes;
+    for (const { folder, definition } of groupsInFiles(this.files))
+      votes.set(folder, await readOwnVotes(this.#pathOf(folder), definition, identity.id));
+    return votes;
   }
 
   #keep(name: string, content: Uint8Array): void {

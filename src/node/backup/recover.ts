@@ -70,7 +70,7 @@ export interface RecoveredNode extends RestoredNode {
   readonly otherHomes?: readonly string[];
   /** When the last command that was carried over was agreed, in milliseconds since 1970. 0 if there was none. */
   readonly asOf: number;
-  /** Says which large values the node lacked or could not read. Reading one fails with `NOT_FOUND`. Usually empty. */
+  /** Says if the node had lost votes, and which large values it lacked. Reading one of those fails with `NOT_FOUND`. */
   readonly losses: readonly string[];
 }
 

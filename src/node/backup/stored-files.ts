@@ -12,7 +12,6 @@ import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
 import type { LogRecord } from '../../protocols/pbft/effects.ts';
 import { restore } from '../../protocols/pbft/recovery.ts';
-import { endOfLog, isBeyond, origin, type Position } from '../../protocols/pbft/vote-history.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
 import { decodeDefinition, type GroupDefinition } from '../../protocols/store/group/definition.ts';
 import { verified } from '../../storage/checksum.ts';
@@ -29,6 +28,7 @@ import { unusable } from '../../storage/whole-file.ts';
 import { claimsName } from '../files/claims-file.ts';
 import { gatekeeperName, openGatekeeperFile } from '../files/gatekeeper-file.ts';
 import { adviceOnGroup, groupMemory, memoryFile } from '../files/validator-files.ts';
+import { ofFork } from '../health/lost-votes.ts';
 import { createReducers } from '../reducers.ts';
 import { verifyWith } from '../wiring/store.ts';
 import { folderOf } from './node-data.ts';
@@ -41,12 +41,12 @@ import {
   storesOf,
   validatorsOf,
 } from './stored-rows.ts';
-import { lastVoteIn } from './stored-votes.ts';
+import { type OwnVotes, readOwnVotes } from './stored-votes.ts';
 
 const check = 'files';
 const prevents = 'The node cannot start until this is mended.';
 const lostVotes =
-  'The validator cannot vote without its log. Put that back exactly as the validator left it. Otherwise the other validators must give it a new seat, and an only validator cannot start. See docs/operations/validators.md.';
+  'The validator cannot vote without its log. Put that back exactly as the validator left it, before the node starts again. Otherwise the other validators must give it a new seat, and an only validator cannot start. See docs/operations/validators.md.';
 
 /**
  * Checks whether a node can start and vote with the files in `dataDir`. Returns a finding of level `fail` for each file
@@ -107,14 +107,11 @@ export async function checkStoredFiles(dataDir: string, options: EncryptionOptio
     }
     const used = names.filter((name) => name.startsWith(`${prefix}validator`) && /\/(started|pbft\.log)$/.test(name));
     const directory = join(dataDir, prefix);
-    const lastVote =
-      (group && identity && (await attempt(directory, () => lastVoteIn(directory, group, identity.id)))) ?? origin;
-    if (used.length === 0 && isBeyond(lastVote, origin))
-      findings.push(logIsGone(join(directory, 'validator', logName)));
+    const votes = group && identity && (await attempt(directory, () => readOwnVotes(directory, group, identity.id)));
+    if (votes?.fork !== undefined) findings.push(ofFork(votes.fork, (node) => node));
+    if (used.length === 0 && votes?.areLostFrom([])) findings.push(logIsGone(join(directory, 'validator', logName)));
     for (const folder of new Set(used.map((name) => join(dataDir, dirname(name))))) {
-      findings.push(
-        ...((await attempt(folder, () => checkValidator(folder, lastVote, group, identity, cipher))) ?? []),
-      );
+      findings.push(...((await attempt(folder, () => checkValidator(folder, votes, group, identity, cipher))) ?? []));
     }
   }
   return findings.length > 0 ? findings : [ok(check, `no file in ${dataDir} prevents a start`)];
@@ -129,7 +126,7 @@ const readIn = async (folder: string, name: string): Promise<Buffer | undefined>
 
 async function checkValidator(
   folder: string,
-  lastVote: Position,
+  votes: OwnVotes | undefined,
   group?: GroupDefinition,
   identity?: Identity,
   cipher?: Cipher,
@@ -151,8 +148,8 @@ async function checkValidator(
   if (!found.ok) {
     return unlessWritten([fail(check, `${file} cannot be used: at byte ${found.offset} ${found.why}`, lostVotes)]);
   }
-  if (isBeyond(lastVote, endOfLog(found.records)))
-    return unlessWritten([fail(check, `${file} ends before the validator's last vote`, lostVotes)]);
+  if (votes?.areLostFrom(found.records))
+    return unlessWritten([fail(check, `${file} lacks votes that the validator has cast`, lostVotes)]);
   if (group === undefined || identity === undefined) return [];
   try {
     return await checkState(file, found.records, group, identity, cipher);

@@ -37,7 +37,7 @@ export function reportGroupEvent<Custom>(
       `This validator has lost votes. ${event.why}. It casts none until the others have given it a new seat, which they do once a quorum of them runs. Check the disk.`,
     );
   } else if (event.kind === 'forked') {
-    logger.error(asMessage(ofFork(event.forgetful, nameOf)));
+    logger.error(asMessage(ofFork(event.fork, nameOf)));
   } else if (event.kind === 'splitBrain') {
     reportSplitBrain(assembly, event.splitBrain, name);
   } else if (event.kind === 'switched') {

@@ -46,11 +46,8 @@ export interface OrderingStatus {
   readonly needsRestart?: boolean | undefined;
   /** True while the validator here casts no vote, because its disk has lost some. The others give it a new seat. */
   readonly hasForgotten?: boolean | undefined;
-  /**
-   * The validator that has voted with older data than it once had, so that the one here has writes which the others lack.
-   * The one here keeps its copy, and does not vote until an operator has chosen one.
-   */
-  readonly forkedBy?: NodeId | undefined;
+  /** Set while the validator here keeps writes that the others lack. It does not vote until an operator has chosen a copy. */
+  readonly fork?: Fork | undefined;
   /**
    * Another group of validators in this mesh, founded separately. If `stands` is true, that group takes precedence,
    * and the group that this node follows orders no more commands.
@@ -172,4 +169,12 @@ export interface AnchorDispute {
   readonly validators: readonly NodeId[];
   /** True if this node refuses writes meanwhile, because it has its anchor on the word of peers. */
   readonly givesWay: boolean;
+}
+
+/** Two copies of the agreed state have parted. */
+export interface Fork {
+  /** The validator that has voted with older data than it once had. */
+  readonly forgetful: NodeId;
+  /** The validator that has the writes which the others lack. */
+  readonly intact: NodeId;
 }

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { cp, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -124,6 +124,15 @@ it('keeps the secret, and writes over nothing', async () => {
   const isUsed = { code: 'DATA_DIR_UNUSABLE', message: expect.stringContaining('a node has run there already') };
   await expect(restoreDataDir(path('backup'), path('node'), { validator: 'alone' })).rejects.toMatchObject(isUsed);
   await expect(backupDataDir(folder, path('other'))).rejects.toMatchObject({ code: 'DATA_DIR_UNUSABLE' });
+});
+
+it('backs up no validator that has lost its log, unless it may be incomplete', async () => {
+  await cp(path('node'), path('forgetful'), { recursive: true });
+  await rm(path('forgetful/validator'), { recursive: true });
+  await expect(backupDataDir(path('forgetful'), path('empty'))).rejects.toThrow('has lost votes');
+  const losses: string[] = [];
+  await backupDataDir(path('forgetful'), path('empty'), { onLoss: (what) => losses.push(what) });
+  expect(losses).toEqual([expect.stringContaining('may lack confirmed writes')]);
 });
 
 it('refuses a damaged backup', async () => {

@@ -304,7 +304,7 @@ export class GroupOrdering implements Ordering {
     return this.#lifecycle.failure;
   }
 
-  get standing(): Pick<OrderingStatus, 'hasForgotten' | 'forkedBy' | 'needsRestart'> {
+  get standing(): Pick<OrderingStatus, 'hasForgotten' | 'fork' | 'needsRestart'> {
     const { standing, needsRestart } = this.#lifecycle;
     return { ...standing.status(), ...(needsRestart && { needsRestart }) };
   }

@@ -69,11 +69,11 @@ test('the intact one keeps its copy through a restart, and learns of the fork fr
   kill(forgetful);
 
   let keeper = await start(intact);
-  await world.until(() => keeper.ordering.standing.forkedBy !== undefined, 30_000);
-  expect(eventsOf(keeper)).toEqual([{ kind: 'forked', forgetful: bad.id }]);
+  await world.until(() => keeper.ordering.standing.fork !== undefined, 30_000);
+  expect(eventsOf(keeper)).toEqual([{ kind: 'forked', fork: { forgetful: bad.id, intact: keeper.id } }]);
   kill(keeper, returned);
   keeper = await start(keeper);
-  expect(keeper.ordering.standing).toEqual({ forkedBy: bad.id });
+  expect(keeper.ordering.standing).toEqual({ fork: { forgetful: bad.id, intact: keeper.id } });
   expect(keeper.ordering.validator).toBeUndefined();
 });
 
@@ -93,7 +93,7 @@ test('one that was only cut off keeps its copy too', async () => {
   await world.run(5_000);
   const { replica } = intact.ordering.validator!;
   world.resume(intact.network);
-  await world.until(() => intact.ordering.standing.forkedBy === bad.id, 30_000);
+  await world.until(() => intact.ordering.standing.fork?.forgetful === bad.id, 30_000);
   expect(replica.status().executed).toBe(executed);
 });
 

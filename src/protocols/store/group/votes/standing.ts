@@ -6,13 +6,12 @@
  * One whose log has parted from the group's keeps that log, and waits for the operator.
  */
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
-import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { WriteAheadLog } from '../../../pbft/driver/write-ahead-log.ts';
 import { type Group, isValidator } from '../../../pbft/group.ts';
 import { groupOfRecords } from '../../../pbft/recovery.ts';
 import { votes } from '../../../pbft/state.ts';
 import { endOfLog, isBeyond, origin, type Position } from '../../../pbft/vote-history.ts';
-import type { OrderingStatus } from '../../status.ts';
+import type { Fork, OrderingStatus } from '../../status.ts';
 import type { GroupDefinition } from '../definition.ts';
 import type { GroupTools } from '../traffic.ts';
 import { Renewal, type RenewalParts } from './renewal.ts';
@@ -21,7 +20,7 @@ import { type VoteFiles, VoteMemory } from './vote-memory.ts';
 
 export type StandingEvent =
   /** `why` is a sentence. */
-  { readonly kind: 'forgotten'; readonly why: string } | { readonly kind: 'forked'; readonly forgetful: NodeId };
+  { readonly kind: 'forgotten'; readonly why: string } | { readonly kind: 'forked'; readonly fork: Fork };
 
 export interface StandingFiles {
   /** Opens this node's validator log. Rejects if the node may not or cannot have one. */
@@ -73,9 +72,9 @@ export class Standing {
     return this.#rollCall;
   }
 
-  status(): Pick<OrderingStatus, 'hasForgotten' | 'forkedBy'> {
-    const forkedBy = this.#memory?.forgetful;
-    if (forkedBy !== undefined) return { forkedBy };
+  status(): Pick<OrderingStatus, 'hasForgotten' | 'fork'> {
+    const fork = this.#fork;
+    if (fork !== undefined) return { fork };
     const last = this.#memory?.own.starts.at(-1);
     if (last === undefined || this.#logged === undefined) return {};
     const state = this.#parts.replica();
@@ -108,7 +107,7 @@ export class Standing {
     if (loss === undefined && memory.forgetful === undefined) return seat(last?.firstEpoch ?? 0);
     await log.close();
     if (loss !== undefined) return this.#abstain(definition, from, loss);
-    if (memory.forgetful !== undefined) onEvent({ kind: 'forked', forgetful: memory.forgetful });
+    if (this.#fork !== undefined) onEvent({ kind: 'forked', fork: this.#fork });
     return undefined;
   }
 
@@ -150,7 +149,7 @@ export class Standing {
   #lossIn(log: WriteAheadLog, { own }: VoteMemory): QuorateError | undefined {
     // A log in memory is new at each opening.
     if (log.bytes > 0 && isBeyond(own.reached, endOfLog(log.recovered)))
-      return lostVotes('Its log ends before its last recorded vote');
+      return lostVotes('Its log is gone, or ends before its last recorded vote');
     if (this.#outcome?.kind === 'forgotten')
       return lostVotes(`${this.#parts.tools.nameOf(this.#outcome.witness)} remembers a later state of it`);
     return own.starts.at(-1)?.abstains === true ? lostVotes('It found that out at an earlier start') : undefined;
@@ -192,6 +191,11 @@ export class Standing {
     const own = this.#parts.replica()?.group ?? (this.#logged as Group);
     const followed = this.#parts.followed();
     return followed !== undefined && followed.epoch > own.epoch ? followed : own;
+  }
+
+  get #fork(): Fork | undefined {
+    const forgetful = this.#memory?.forgetful;
+    return forgetful && { forgetful, intact: this.#parts.tools.identity.id };
   }
 
   get #isAlone(): boolean {
