@@ -29,8 +29,11 @@ interface Delegated {
   readonly wait: Wait;
   /** Resolves with the token of a lock, or with undefined if the stand-in has an outcome. */
   readonly answer: Promise<Value>;
-  /** Stores the outcome with a step of this name, which frees the holding. Rejects as the stand-in's call has. */
-  outcome<Outcome>(step: string): Promise<Outcome>;
+  /**
+   * Stores the outcome with a step of this name, which frees the holding. Rejects as the stand-in's call has, or with
+   * `ifLost` if a restore has taken the stand-in.
+   */
+  outcome<Outcome>(step: string, ifLost?: QuorateError): Promise<Outcome>;
 }
 
 /** A root may be restored after a stand-in has answered, and before its run has read the outcome. */
@@ -87,7 +90,7 @@ export function delegate(
   return {
     wait,
     answer,
-    async outcome<Outcome>(step: string) {
+    async outcome<Outcome>(step: string, ifLost?: QuorateError) {
       await answer;
       const outcome = await ownStep(
         run,
@@ -98,8 +101,10 @@ export function delegate(
           const id = await standIn(signal);
           // A vote or auction ends by its deadline. At a barrier, the others may never come again.
           const mayRepeat = request.what === 'propose' || request.what === 'auction';
-          if (mayRepeat && (await isMissingAfterRestore((services as FlowServices).homes.root.store, id, signal)))
-            await workflows().start(standInWorkflow, input, { id, signal });
+          const isLost = (): Promise<boolean> =>
+            isMissingAfterRestore((services as FlowServices).homes.root.store, id, signal);
+          if (mayRepeat && (await isLost())) await workflows().start(standInWorkflow, input, { id, signal });
+          if (ifLost !== undefined && (await isLost())) return { failure: encodeFailure(ifLost) };
           return outcomeOf(workflows(), id, signal);
         },
         wait,

@@ -4,7 +4,7 @@ import { agentBehind } from '../../../../base/access/owned-ids.ts';
 import { checkCall } from '../../../../base/checks/arguments.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import { type ServedCall, wire } from '../../../../base/served-calls.ts';
-import { lockError } from '../../../../protocols/coordination/primitives/locks/lock-errors.ts';
+import { lockError, timedOut } from '../../../../protocols/coordination/primitives/locks/lock-errors.ts';
 import {
   lockArguments,
   semaphoreArguments,
@@ -80,8 +80,9 @@ async function take(
   const delegated = isHere ? undefined : delegate(run, lockWait, request, { timeoutMs, signal });
   const wait = delegated?.wait ?? run.wait({ kind: lockWait, name, claim, timeoutMs, signal });
   const token = await (delegated?.answer ?? wait.outcome);
-  // A stand-in that has no token has a refusal.
-  if (token === undefined) await delegated?.outcome(releasing);
+  // A stand-in that has no token has a refusal. If a restore has taken that, the lock was still not granted.
+  if (token === undefined)
+    await delegated?.outcome(releasing, waits ? undefined : timedOut(name, 0, undefined, run.store.nameOf));
   let released: Promise<void> | undefined;
   const release = (): Promise<void> => {
     released ??= ownStep(run, releasing, async () => undefined, wait);
