@@ -108,16 +108,17 @@ it('each context gets its own best value, and explains its own traffic', async (
   await using sim = await simulateOne();
   const model = define(sim.nodes[0]);
   const best = { de: 'medium', pt: 'large' };
+  // A context tries the choices that lose elsewhere in about 2 % of its trials.
   for (let round = 0; round < 10; round++) {
     for (const [context, choice] of Object.entries(best))
-      await tune(model, 10, (value) => (value === choice ? 0.9 : 0.2), { context });
+      await tune(model, 100, (value) => (value === choice ? 0.9 : 0.2), { context });
     await sim.advance(1_000);
   }
   for (const [context, value] of Object.entries(best)) {
     expect(await model.get({ context })).toBe(value);
-    expect(model.explain({ context })).toMatchObject({ value, learnt: { trials: 100, contexts: ['de', 'pt'] } });
+    expect(model.explain({ context })).toMatchObject({ value, learnt: { trials: 1_000, contexts: ['de', 'pt'] } });
     const traffic = model.explain({ context }).learnt?.traffic ?? [];
-    expect(traffic.reduce((all, { trials }) => all + trials, 0)).toBeCloseTo(100);
+    expect(traffic.reduce((all, { trials }) => all + trials, 0)).toBeCloseTo(1_000);
     expect(traffic.at(-1)?.shares[0]).toBeGreaterThan(0.7);
   }
   expect(await model.get({ context: 'new' })).toBe(model.value);
