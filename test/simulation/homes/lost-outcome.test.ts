@@ -23,3 +23,28 @@ it('an auction is held again if a restored root has lost an outcome that its run
   await run.resume();
   expect(await run.result()).toMatchObject({ id: expect.stringContaining('slot') });
 });
+
+it('a lock that does not wait is refused, although a restored root has lost the refusal', async () => {
+  await using sim = await simulateMesh({ nodes: [{}, { home: 'shop' }], validators: 1, seed: 1 });
+  const [root, shop] = sim.nodes;
+  const trainer = defineAgent({
+    name: 'trainer',
+    home: 'byKey',
+    actions: { train: ({ flow }) => flow.lock('gpu', { wait: false }).then(String, ({ code }) => code) },
+  });
+  const trainers = shop.agents.host(trainer);
+  await sim.advance(15_000);
+  const backup = sim.backUp(root);
+  await root.coordination.lock('gpu');
+  // The cut leaves time to pause the run before its answer.
+  sim.partition([root]);
+  const run = await trainers.get('shop/ada').train.start();
+  await sim.advance(500);
+  await run.pause();
+  sim.heal();
+  await sim.advance(20_000);
+  await sim.restore(backup);
+  await sim.advance(20_000);
+  await run.resume();
+  expect(await run.result()).toBe('TIMED_OUT');
+});
