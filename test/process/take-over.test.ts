@@ -15,6 +15,7 @@ it('quorate up stays alive when it is replaced, and doctor says why', async () =
   await old.json({ event: 'ready' });
   const next = on('new', ...up);
   await next.json({ event: 'ready' });
+  await old.line((line) => line.includes('Another node takes over') || undefined);
   expect(await on('old', 'doctor').ended).toMatchObject({ code: 1, out: expect.stringContaining('has taken over') });
   for (const node of [old, next]) {
     node.kill('SIGTERM');

@@ -1,4 +1,5 @@
 /** The checks that run inside a node, and the findings of all others. `quorate doctor` adds those that must run outside it. */
+import { ignoring } from '../../base/catching.ts';
 import { messageOf } from '../../base/errors.ts';
 import { deploys, deploysOf } from '../../base/forwarding.ts';
 import { surveyOf } from '../../base/reporting/activity.ts';
@@ -9,6 +10,7 @@ import { diagnose } from '../diagnosis/diagnosis.ts';
 import { checkHomes } from '../diagnosis/homes.ts';
 import { ofOtherNodes } from '../diagnosis/other-nodes.ts';
 import { readStorage } from '../diagnosis/storage.ts';
+import type { Facts } from '../facts.ts';
 import { operation } from '../operation.ts';
 import { Absence } from '../overview/absence.ts';
 import { nothingHeld, readHeld } from '../overview/agreed-state.ts';
@@ -23,32 +25,36 @@ export const doctor = operation({
   summary: 'diagnose problems with a node or this machine',
   input: {},
   async run(mesh, _, { facts, signal }) {
-    // The parts of a node that is stopping or was replaced answer nothing.
-    if (mesh.status().state !== 'running') return [...mesh.health().findings];
-    await mesh.infrastructure.limits(); // Refreshes the totals of the limits.
-    const storage = await readStorage(mesh, { timeoutMs: 2_000, signal });
-    const [findings, { nodes, silent }] = await Promise.all([
-      diagnose(mesh, facts, signal),
-      surveyOf(mesh).findings(signal),
-    ]);
-    const others = storage.filter(({ check }) => !findings.some((known) => known.check === check));
-    const work = await checkWork(mesh, signal);
-    // The finding of health names one of the runs. It adds nothing if the work was read.
-    const isCovered = ({ check, advice = '' }: Finding): boolean =>
-      /^(zone |home )?runs$/.test(check) && work.some(({ found }) => found.includes(advice));
-    const isWanted = (finding: Finding): boolean =>
-      !isCovered(finding) && !['homes', 'offline'].includes(finding.check);
-    const own = [
-      ...findings.filter(isWanted),
-      ...checkHomes(mesh),
-      ...others,
-      ...work,
-      ...(await checkDeployedCode(mesh, signal)),
-    ];
-    const theirs = nodes.map((one) => ({ ...one, findings: one.findings.filter(isWanted) }));
-    return [...own, ...ofOtherNodes({ nodes: theirs, silent }, own, (node) => mesh.membership.nameOf(node))];
+    // The parts of a node that is stopping or was replaced answer nothing. That may also begin during the checks.
+    const isStopping = (): boolean => mesh.status().state !== 'running';
+    const findings = isStopping() ? undefined : await examine(mesh, facts, signal).catch(ignoring(isStopping));
+    return findings === undefined || isStopping() ? [...mesh.health().findings] : findings;
   },
 });
+
+async function examine(mesh: Mesh, facts: Facts, signal: AbortSignal): Promise<Finding[]> {
+  await mesh.infrastructure.limits(); // Refreshes the totals of the limits.
+  const storage = await readStorage(mesh, { timeoutMs: 2_000, signal });
+  const [findings, { nodes, silent }] = await Promise.all([
+    diagnose(mesh, facts, signal),
+    surveyOf(mesh).findings(signal),
+  ]);
+  const others = storage.filter(({ check }) => !findings.some((known) => known.check === check));
+  const work = await checkWork(mesh, signal);
+  // The finding of health names one of the runs. It adds nothing if the work was read.
+  const isCovered = ({ check, advice = '' }: Finding): boolean =>
+    /^(zone |home )?runs$/.test(check) && work.some(({ found }) => found.includes(advice));
+  const isWanted = (finding: Finding): boolean => !isCovered(finding) && !['homes', 'offline'].includes(finding.check);
+  const own = [
+    ...findings.filter(isWanted),
+    ...checkHomes(mesh),
+    ...others,
+    ...work,
+    ...(await checkDeployedCode(mesh, signal)),
+  ];
+  const theirs = nodes.map((one) => ({ ...one, findings: one.findings.filter(isWanted) }));
+  return [...own, ...ofOtherNodes({ nodes: theirs, silent }, own, (node) => mesh.membership.nameOf(node))];
+}
 
 /** A call that waits while its agent sleeps meets the deployed code only when it wakes. This finds the trouble before. */
 async function checkDeployedCode(mesh: Mesh, signal: AbortSignal): Promise<Finding[]> {
