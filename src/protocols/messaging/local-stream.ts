@@ -155,6 +155,7 @@ export class LocalStream<Item> implements AsyncIterator<Item> {
 
   /** Releases all resources. The mailbox slot is freed once the handler's iterator has closed. */
   #end(): void {
+    if (this.#over) return;
     this.#over = true;
     this.#timer?.cancel();
     this.#unlink?.();
