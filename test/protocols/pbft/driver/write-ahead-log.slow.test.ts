@@ -127,7 +127,7 @@ describe('the log on disk', () => {
       await writeFile(file, content);
       await expect(openFileLog(directory, groupId, small)).rejects.toMatchObject({
         code: 'DATA_DIR_UNUSABLE',
-        message: expect.stringMatching(/at byte \d+ .*Replace this validator/),
+        message: expect.stringMatching(/at byte \d+ .*Put the file back exactly/),
       });
       expect(await readFile(file)).toEqual(content);
     }
