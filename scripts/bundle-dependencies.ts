@@ -5,6 +5,7 @@
 import { globSync, rmSync, writeFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { build, type Plugin } from 'esbuild';
 import manifest from '../package.json' with { type: 'json' };
 
@@ -18,6 +19,8 @@ const external = [
   ...['lib0', 'zod'],
   // It reads files beside its own.
   'jiti',
+  // Its UMD wrapper hides its calls of `require`.
+  'jsonc-parser',
 ];
 
 const isExternal = (path: string): boolean => external.some((name) => `${path}/`.startsWith(`${name}/`));
@@ -73,6 +76,8 @@ export async function bundleDependencies(dist: string, folder: string): Promise<
     logLevel: 'warning',
   });
   const files = Object.fromEntries(entryPoints.map((entry) => [entry.in, `${entry.out}.mjs`]));
+  // Esbuild cannot follow every `require`, and says nothing. A package that fails here belongs in `external`.
+  for (const file of Object.values(files)) await import(pathToFileURL(join(folder, file)).href);
   writeFileSync(join(folder, 'imports.json'), JSON.stringify(files));
 }
 
