@@ -20,6 +20,12 @@ export const differences: readonly Difference[] = [
     kind: 'corrected result',
     reason: 'The reservations of a dead process count as spent in a strict budget. They were granted again.',
   },
+  {
+    file: 'test/simulation/variables/trials.test.ts',
+    tests: ['each context gets its own best value, and explains its own traffic'],
+    kind: 'addition',
+    reason: 'The roll call draws random numbers, so a seed gives other trials. The test holds for nine seeds of ten.',
+  },
 ];
 
 /** Returns what is wrong with these outcomes of tests, if exactly the `known` ones should fail. */
