@@ -56,6 +56,7 @@ import {
 import { Circle, listedMachines } from './simulated-circle.ts';
 import { copyOf, type Disks, SimulatedMachine } from './simulated-machine.ts';
 import type { SimulatedBackup, SimulatedMesh } from './simulated-mesh.ts';
+import { waitForWebCrypto } from './web-crypto.ts';
 
 /** A tuple with one mesh per node, if the number of nodes is known at compile time. */
 type MeshesOf<Nodes> = Nodes extends readonly unknown[]
@@ -511,6 +512,7 @@ class Simulation implements SimulatedMesh {
   }
 
   async #letTimePass(realTime: boolean): Promise<void> {
+    const stopWaiting = waitForWebCrypto(this.#world);
     while (!this.#isOver) {
       try {
         await this.#world.run(realTime ? realStepMs : stepMs);
@@ -522,6 +524,7 @@ class Simulation implements SimulatedMesh {
         });
       }
     }
+    stopWaiting();
   }
 }
 

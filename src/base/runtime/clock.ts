@@ -22,8 +22,6 @@ export interface Clock extends WorkClock {
   after(delayMs: number, fire: () => unknown): Timer;
   /** Keeps virtual time still for work that goes on in the next tick, which a simulation cannot see. */
   readonly hold?: (() => void) | undefined;
-  /** Keeps virtual time still until `work` has settled. Call it through `onThreads`. */
-  readonly holdFor?: (<T>(work: Promise<T>) => Promise<T>) | undefined;
 }
 
 /** A latency that is uniformly distributed between two bounds, in milliseconds. */
@@ -86,13 +84,6 @@ export function every(
   arm();
   return () => timer.cancel();
 }
-
-/**
- * Awaits a computation that runs on other threads, such as WebCrypto's. In a simulation it takes no time, and ends in a
- * repeatable order. So `work` must not itself wait for a timer or for a peer.
- */
-export const onThreads = <T>(clock: Pick<Clock, 'holdFor'>, work: Promise<T>): Promise<T> =>
-  clock.holdFor?.(work) ?? work;
 
 /** Resolves after `ms`. Rejects with the reason of `signal` if it aborts first. */
 export function pause(clock: Pick<Clock, 'after'>, ms: number, signal?: AbortSignal | undefined): Promise<void> {

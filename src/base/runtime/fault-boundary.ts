@@ -98,8 +98,8 @@ export class FaultBoundary {
         },
       };
     };
-    const { bulk, hold, holdFor } = clock;
-    return { now: () => clock.now(), wallNow: () => clock.wallNow(), after, bulk, hold, holdFor };
+    const { bulk, hold } = clock;
+    return { now: () => clock.now(), wallNow: () => clock.wallNow(), after, bulk, hold };
   }
 
   /** Records a failure and returns the delay before the retry. */

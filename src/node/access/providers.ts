@@ -8,7 +8,6 @@ import { checked } from '../../base/checks/arguments.ts';
 import { getOrInsert } from '../../base/collections/maps.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { Logger } from '../../base/reporting/log.ts';
-import { onThreads } from '../../base/runtime/clock.ts';
 import type { Runtime } from '../../base/runtime/runtime.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import { KeySet } from './key-set.ts';
@@ -118,16 +117,13 @@ export class Providers {
       header.alg === 'HS256' ? this.#secretOf(provider) : this.#keysOf(provider)(header, rest);
     const { clock } = this.#parts;
     const options = { ...tokens.required, issuer: provider.issuer, currentDate: new Date(clock.wallNow()) };
-    const verifying = jose.jwtVerify<Claims>(token, keyOf, options);
-    const { payload } = await (isAddress(provider.jwks) ? verifying : onThreads(clock, verifying)).catch(
-      (error: unknown) => {
-        if (isQuorateError(error)) throw error;
-        if (error instanceof jose.errors.JWTExpired) throw this.#expired(provider);
-        // Other errors than jose's own come from a key that it cannot use.
-        const kind = error instanceof jose.errors.JOSEError ? error.code : 'key';
-        throw this.#refusal(provider, kind, shown(messageOf(error).replaceAll('"', "'")));
-      },
-    );
+    const { payload } = await jose.jwtVerify<Claims>(token, keyOf, options).catch((error: unknown) => {
+      if (isQuorateError(error)) throw error;
+      if (error instanceof jose.errors.JWTExpired) throw this.#expired(provider);
+      // Other errors than jose's own come from a key that it cannot use.
+      const kind = error instanceof jose.errors.JOSEError ? error.code : 'key';
+      throw this.#refusal(provider, kind, shown(messageOf(error).replaceAll('"', "'")));
+    });
     for (const [name, wanted] of [['aud', provider.audience] as const, ...Object.entries(provider.claims ?? {})]) {
       const found = payload[name];
       if (wanted === false ? found === undefined : [wanted].flat().some((one) => [found].flat().includes(one)))

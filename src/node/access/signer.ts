@@ -2,7 +2,6 @@
 import { type CryptoKey, calculateJwkThumbprint, exportJWK, generateKeyPair, type JWTPayload, SignJWT } from 'jose';
 import { whenSettled } from '../../base/catching.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
-import { type Clock, onThreads } from '../../base/runtime/clock.ts';
 import { isSigned } from '../../protocols/store/certificates/verify.ts';
 import { type Entry, keyPrefix } from './ledger/entries.ts';
 import type { Ledger } from './ledger/ledger.ts';
@@ -27,7 +26,6 @@ const signs = (entry: Entry | undefined): entry is Entry => entry !== undefined 
 export interface SignerParts {
   readonly self: string;
   readonly mesh: string;
-  readonly clock: Clock;
   /** Signs with the key of this node. */
   readonly signAsNode: (bytes: Uint8Array) => Uint8Array;
 }
@@ -53,8 +51,7 @@ export class Signer {
   /** Publishes the key in `ledger`, which is the home's or a replica of that. */
   async sign(ledger: Ledger, claims: JWTPayload & { readonly exp: number }): Promise<string> {
     const { kid, privateKey } = await this.#keyUntil(ledger, claims.exp * 1_000);
-    const signing = new SignJWT(claims).setProtectedHeader({ alg: algorithm, kid }).sign(privateKey);
-    return onThreads(this.#parts.clock, signing);
+    return new SignJWT(claims).setProtectedHeader({ alg: algorithm, kid }).sign(privateKey);
   }
 
   async #keyUntil(ledger: Ledger, until: number): Promise<Key> {
@@ -74,8 +71,8 @@ export class Signer {
     const longer = (entry: Entry | undefined): Entry | undefined =>
       signs(entry) ? { ...entry, until: Math.max(entry.until, until) } : undefined;
     if (this.#key !== undefined && (await ledger.update(keyPrefix + this.#key.kid, longer))) return;
-    const { self: node, mesh, clock, signAsNode } = this.#parts;
-    const { x, kid, privateKey } = await onThreads(clock, newKey());
+    const { self: node, mesh, signAsNode } = this.#parts;
+    const { x, kid, privateKey } = await newKey();
     const proof = new Uint8Array(signAsNode(ownership(mesh, x)));
     await ledger.update(keyPrefix + kid, () => ({ x, node, proof, until }));
     this.#key = { kid, privateKey };

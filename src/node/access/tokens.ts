@@ -6,7 +6,7 @@ import type { AccessGrant } from '../../base/access/access.ts';
 import { grantEntries } from '../../base/access/grant.ts';
 import { attempt } from '../../base/catching.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { type Clock, onThreads } from '../../base/runtime/clock.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
 import { algorithm } from './signer.ts';
 
 export const ownIssuer = 'quorate';
@@ -90,7 +90,7 @@ export async function readOwnToken(
   const x = alg === algorithm && typeof kid === 'string' && thumbprint.test(kid) ? await publicKeyOf(kid) : undefined;
   if (x === undefined) throw refusedToken('token');
   const options = { issuer: ownIssuer, audience: mesh, algorithms: [algorithm], currentDate };
-  const { payload } = await onThreads(clock, verified(token, { kty: 'OKP', crv: algorithm, x }, options));
+  const { payload } = await verified(token, { kty: 'OKP', crv: algorithm, x }, options);
   const grant = v.safeParse(ownGrant, { ...(payload['grant'] as object), subject: payload.sub });
   if (!grant.success) throw refusedToken('token');
   const after = Number(payload['after'] ?? 0);

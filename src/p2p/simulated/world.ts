@@ -57,7 +57,7 @@ const defaultDelay: Latency = { minMs: 0.2, maxMs: 2 };
 /**
  * The real event loop gets a turn after this many events, so that a test's own deadline can fire. In between, only
  * promises and ticks run, at a tenth of the cost. Simulated code must not wait for real immediates or timers, and
- * for threads only through `onThreads`, because their order is not repeatable.
+ * for threads only through `holdFor`, because their order is not repeatable.
  */
 const eventsPerTurn = 256;
 /** `Clock.hold` delays the next event at most this often, because a loop of calls may be waiting for that event. */
@@ -99,7 +99,6 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
       wallNow: () => this.options.wallStart + this.#now,
       after: (delayMs, fire) => this.schedule(delayMs, undefined, fire),
       hold: () => void this.#holds++,
-      holdFor: (work) => this.#holdFor(work),
     };
   }
 
@@ -168,6 +167,7 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
 
   async #runUntil(end: number, predicate: () => boolean): Promise<boolean> {
     await turn();
+    while (this.#threads !== undefined) await this.#threads.then(drainMicrotasks);
     for (let event = this.#events.first; event !== undefined && event.at <= end; event = this.#events.first) {
       this.#events.delete(event);
       this.#now = Math.max(this.#now, event.at);
@@ -185,8 +185,11 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
     return predicate();
   }
 
-  /** Hands results back in the order of their starts, each after all that the one before has set going. */
-  #holdFor<T>(work: Promise<T>): Promise<T> {
+  /**
+   * Keeps time still during a computation on other threads, which must not itself wait for a timer or a peer. Results
+   * come back in the order of their starts, each after all that the one before has set going.
+   */
+  holdFor<T>(work: Promise<T>): Promise<T> {
     const ended = Promise.all([this.#threads, whenSettled(work)]).then(drainMicrotasks);
     const threads = ended.then(() => {
       this.#holds++;
