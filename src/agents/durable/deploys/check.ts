@@ -13,7 +13,15 @@ import { foundSchema, listSchema } from '../../../work/workflows/journal/replies
 import { type MessageOf, message as messageSchema } from '../../../work/workflows/journal/rows/message.ts';
 import { standInWorkflow } from '../../../work/workflows/journal/stand-in-commands.ts';
 import { ignoresPatch } from '../../../work/workflows/patches.ts';
-import { dryStallMs, openRuns, type Replayer, readingStore } from '../../../work/workflows/worker/dry-run.ts';
+import { defaultStallMs } from '../../../work/workflows/run/execution.ts';
+import {
+  dryStallMs,
+  openRuns,
+  type Replayed,
+  type Replayer,
+  type RunToReplay,
+  readingStore,
+} from '../../../work/workflows/worker/dry-run.ts';
 import { whyRefused } from '../../shared/policy/home-commands.ts';
 import { AgentRecords } from '../../shared/states/agent-records.ts';
 import { kindsSchema } from '../../shared/states/commands.ts';
@@ -48,6 +56,8 @@ export async function check(
   const problems: DeployProblem[] = [];
   const skipped = new Map<string, number>();
   const skippedKinds = new Set<string>();
+  /** The workflows whose code has stalled although it had the time of a real replay. */
+  const stalling = new Set<string>();
   let undoing = 0;
 
   function report(problem: DeployProblem): void {
@@ -63,6 +73,15 @@ export async function check(
   }
 
   const skip = (name: string): void => void skipped.set(name, (skipped.get(name) ?? 0) + 1);
+
+  /** A short stall may come from a busy machine. Each workflow's first ones get the time of a real replay to show that. */
+  async function replay(code: Replayer, run: RunToReplay, reader: StateReader, signal: AbortSignal): Promise<Replayed> {
+    const quick = await code.replay(run, { reader, signal, stallMs: dryStallMs });
+    if (!quick.hasStalled || stalling.has(run.workflow)) return quick;
+    const patient = await code.replay(run, { reader, signal, stallMs: defaultStallMs });
+    if (patient.hasStalled) stalling.add(run.workflow);
+    return patient;
+  }
 
   async function checkPolicies(root: StateReader): Promise<void> {
     for (const [name, { config }] of agents.kinds) {
@@ -89,7 +108,7 @@ export async function check(
       const code = [agents, workflows].find((one) => one.defines(run) && (openInClient || !one.isForwarded(run)));
       // A rerun has the outcomes of its original before any node has begun it.
       const hasBegun = run.hasBegun || run.settled > 0;
-      const replayed = await code?.replay({ ...run, hasBegun }, { reader, signal, stallMs: dryStallMs });
+      const replayed = code && (await replay(code, { ...run, hasBegun }, reader, signal));
       if (replayed === undefined || replayed.isUnknown) skip(name);
       else
         count(

@@ -245,7 +245,13 @@ export class Execution implements Tenure {
 
   #watchForStall(): void {
     const { store, stall } = this.run;
-    const ring = (): void => (stall?.isExcused() ? this.#watchForStall() : this.tell({ type: 'stalled' }));
+    const ring = (): void => {
+      if (stall?.isExcused()) this.#watchForStall();
+      else {
+        stall?.onOver();
+        this.tell({ type: 'stalled' });
+      }
+    };
     this.#stall ??= new Alarm(store.clock, ring);
     this.#stall.setBy(store.clock.now() + (stall?.ms ?? defaultStallMs));
   }

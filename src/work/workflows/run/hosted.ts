@@ -11,7 +11,7 @@ export interface Hosted<Execution> extends ParentRun {
   /** Returns this node's estimate of the agreed date. */
   readonly agreedNow: () => number;
   /** Replaces `defaultStallMs`. The time begins anew if the code `isExcused` at its end. */
-  readonly stall?: { readonly ms: number; isExcused(): boolean } | undefined;
+  readonly stall?: { readonly ms: number; isExcused(): boolean; onOver(): void } | undefined;
   readonly onEntry?: ((entry: Entry) => void) | undefined;
   /** Called when the code first rests. It gets the `ended` or `failing` entry if the code has ended and used nothing. */
   readonly onFirstRest?: ((end: Written | undefined) => void) | undefined;

@@ -46,6 +46,8 @@ export interface DryRunOptions {
 export interface Replayed extends Verdict {
   /** Why the code cannot continue the run, and what to do about it. */
   readonly problem?: string | undefined;
+  /** The problem is only that the code has not come to a recorded call in time, so it may just have been slow. */
+  readonly hasStalled?: boolean;
   /** A patch of the run that the code would go past, because it has no list of patches. */
   readonly ignoredPatch?: string | undefined;
   /** What a durable call would commit. */
@@ -65,7 +67,7 @@ export interface Replayer {
 /** Replays a call that has just finished. It rejects if the replay comes out differently, which fails the call. */
 export type Audit = (execution: Execution, run: RunToReplay, first: Replayed) => Promise<void>;
 
-/** Code that is at rest for this long waits for its flow, unless it breaks the rules. Milliseconds. */
+/** Code that is at rest for this long waits for its flow, unless it breaks the rules or its machine is busy. Milliseconds. */
 export const dryStallMs = 1_000;
 
 export async function* openRuns(client: CommandClient, only?: 'stuck' | 'parked'): AsyncGenerator<OpenRun, void> {
@@ -110,6 +112,7 @@ export async function dryRun(
   const verdict = Promise.withResolvers<Verdict>();
   const over = new AbortController();
   const never = (): Promise<never> => new Promise(() => undefined);
+  let hasStalled = false;
   const execution: Execution = new Execution({
     store,
     id: run.id,
@@ -134,7 +137,13 @@ export async function dryRun(
     onEnded: () => undefined,
     code: (self, input) => code(flowOver(self, verbs, run, never), input as never, self),
     patches,
-    stall: { ms: stallMs, isExcused: () => client.reads > 0 },
+    stall: {
+      ms: stallMs,
+      isExcused: () => client.reads > 0,
+      onOver() {
+        hasStalled = true;
+      },
+    },
     onSend() {
       if (isFinished) return; // A test wants to see what a crash would do.
       verdict.resolve({ isUnknown: true });
@@ -152,7 +161,12 @@ export async function dryRun(
     // Many dry runs share the given signal, and Node.js 22 warns of many listeners.
     const found = await untilAborted(Promise.race([verdict.promise, client.failed]), AbortSignal.any([signal]));
     const ignoredPatch = isLevel(state) ? state.patches?.unknownBefore(Infinity) : undefined;
-    return { ...found, problem: problemIn(run, found), ignoredPatch };
+    return {
+      ...found,
+      problem: problemIn(run, found),
+      ignoredPatch,
+      hasStalled: hasStalled && found.differs !== undefined,
+    };
   } finally {
     stopLooking();
     over.abort();

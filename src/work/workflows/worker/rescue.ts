@@ -83,11 +83,11 @@ export class Rescue {
         const last = tried.get(run.id);
         const resumes = last?.settled === run.settled ? last.resumes : 0;
         if (last?.settled === run.settled && clock.now() < last.againAt) continue;
-        const isResumed = await this.#resume(run, signal).catch((error: unknown) => {
+        const mayFit = await this.#resume(run, signal).catch((error: unknown) => {
           if (signal.aborted || isExpected(error)) throw error;
           return reportUnless(onError, `resuming run '${run.id}'`, 'CONFLICT', 'NOT_FOUND', 'NO_MATCH')(error) ?? true;
         });
-        const pauseMs = isResumed ? backoffDelay(resumes, firstPauseMs, longestPauseMs) : Number.POSITIVE_INFINITY;
+        const pauseMs = mayFit ? backoffDelay(resumes, firstPauseMs, longestPauseMs) : Number.POSITIVE_INFINITY;
         tried.set(run.id, { settled: run.settled, resumes: resumes + 1, againAt: clock.now() + pauseMs });
       }
     };
@@ -114,10 +114,16 @@ export class Rescue {
   /** Resolves with false if the code of this process cannot continue the run. */
   async #resume(run: OpenRun, signal: AbortSignal): Promise<boolean> {
     const { client } = this.#store;
-    const { problem, isUnknown, ignoredPatch }: Replayed = this.#code.isForwarded(run)
+    const {
+      problem,
+      hasStalled = false,
+      isUnknown,
+      ignoredPatch,
+    }: Replayed = this.#code.isForwarded(run)
       ? { isUnknown: true }
       : await this.#code.replay(run, { reader: readerOf(this.#store), signal, stallMs: dryStallMs });
-    if (problem !== undefined) return false;
+    // A stall proves nothing: the code may have waited for a busy thread, as the check of a signature does.
+    if (problem !== undefined) return hasStalled;
     const answer = await client.query({ kind: 'journal.get', id: run.id }, { signal });
     const found = answer.ok ? parseReply(foundSchema, answer.value) : undefined;
     if (found?.head.state !== 'stuck') return true; // Another host was faster.
