@@ -462,6 +462,18 @@ export interface CoordinationOptions {
    */
   readonly promoteUpTo?: number;
   /**
+   * The seats that a group keeps when its machines stop. Set it to 3 on every device of a site or home that must survive
+   * the loss of one. Two of the three must then run, for anything to be decided.
+   *
+   * With 1, machines that stop in turn leave all to the last one, which goes on alone, and has the only copy. Servers
+   * whose `bootstrap` names several hosts keep three seats of the root in any case.
+   *
+   * It applies to the node's home and to the root, as far as each may grow (`promoteUpTo`). Of validators that disagree,
+   * the highest number holds while its node runs, and health warns. An operator can still remove a validator.
+   * @defaultValue `1`
+   */
+  readonly keepAtLeast?: number;
+  /**
    * The node ids of the validators of this node's `home`, or of its zone in `hybrid` mode. Give the same list to each
    * node there. A majority decides. `'self'` stands for this node.
    * @defaultValue the first node there, and later up to two other long-running nodes
@@ -573,6 +585,7 @@ export interface ResolvedCoordination {
   readonly timeoutMs: number;
   readonly changes?: 'vote' | 'trust' | undefined;
   readonly promoteUpTo?: number | undefined;
+  readonly keepAtLeast?: number | undefined;
   readonly zoneValidators?: readonly (NodeId | 'self')[] | undefined;
   readonly machines: readonly DefinedStateMachine[];
   readonly quotaBytes?: number | undefined;

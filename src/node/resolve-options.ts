@@ -16,6 +16,7 @@ import { anchorIdSchema } from '../protocols/store/certificates/anchor-id.ts';
 import { leastQuotaBytes, mostQuotaBytes } from '../protocols/store/machine/quota.ts';
 import { defaultLogger, fullLogger, unfailing } from './default-logger.ts';
 import type { DefinedStateMachine, MeshOptions, OpenTelemetryApi, ResolvedOptions } from './options.ts';
+import { seatProblems } from './seat-options.ts';
 import { resolveArchives, storageProblems } from './storage-options.ts';
 
 export const noMultiaddr = 'must be a host and port such as 127.0.0.1:4700, or a multiaddr';
@@ -128,6 +129,9 @@ const coordination = v.object({
   timeoutMs: v.optional(numberFrom(1, 86_400_000), 10_000),
   changes: v.optional(v.picklist(['vote', 'trust'], "must be 'vote' or 'trust'")),
   promoteUpTo: v.optional(wholeFrom(0, 64)),
+  keepAtLeast: v.optional(
+    v.pipe(wholeFrom(1, 64), v.notValue(2, 'must be 1, or 3 or more: two validators would both have to run')),
+  ),
   quotaBytes: v.optional(wholeFrom(leastQuotaBytes, mostQuotaBytes)),
   largeChunks: v.optional(v.boolean('must be true or false')),
   machines: v.optional(
@@ -240,9 +244,8 @@ export const schema = v.object({
 export const ofClusters = [
   'encryptionKey',
   ...['dataDir', 'listen', 'announce', 'relay', 'bootstrap', 'networkKey', 'allow', 'membership', 'registry.maxNodes'],
-  ...['validators', 'f', 'group', 'anchor', 'found', 'durable', 'changes', 'promoteUpTo', 'zoneValidators'].map(
-    (name) => `coordination.${name}`,
-  ),
+  ...['validators', 'f', 'group', 'anchor', 'found', 'durable', 'changes'].map((name) => `coordination.${name}`),
+  ...['promoteUpTo', 'keepAtLeast', 'zoneValidators'].map((name) => `coordination.${name}`),
 ];
 
 /**
@@ -262,6 +265,7 @@ export function resolveOptions<Custom>(
     ...problemsIn(parsed.issues),
     ...unknownIn(options, schema.entries, 'createMesh'),
     ...storageProblems(options ?? {}, env),
+    ...(parsed.success && parsed.output.mode !== 'local' && seatProblems(parsed.output)),
     ...ofLink,
   };
   for (const [group, { entries }] of Object.entries(groups)) {

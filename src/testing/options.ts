@@ -179,6 +179,7 @@ const coordinationNames: OptionNames<NonNullable<SimulatedNodeOptions['coordinat
   timeoutMs: true,
   changes: true,
   promoteUpTo: true,
+  keepAtLeast: true,
   quotaBytes: true,
   largeChunks: true,
   machines: true,

@@ -1,6 +1,7 @@
 /** The storage of a simulated node for one home: its validator's logs and stores, its feed journal and its documents. */
 import { getOrInsert } from '../base/collections/maps.ts';
 import type { Identity } from '../base/identity/identity.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
 import type { Clock } from '../base/runtime/clock.ts';
 import { withMachineForLog } from '../migrate/load.ts';
 import type { ValidatorFiles } from '../node/files/validator-files.ts';
@@ -103,15 +104,21 @@ export class SimulatedDisk implements ValidatorFiles {
     return copy;
   }
 
+  /** Reports whether the node has been a validator of the group that it follows. */
+  get hasState(): boolean {
+    const group = this.#followed && decodeDefinition(this.#followed);
+    return group !== undefined && this.#filesOf(group).beganAt !== undefined;
+  }
+
   /** Makes `founder` the only validator of a new group that continues the one on this disk, as `quorate recover` does. */
-  async recover(founder: Identity, reducers: () => Reducers): Promise<void> {
+  async recover(founder: Identity, reducers: () => Reducers, owner?: NodeId): Promise<void> {
     const former = decodeDefinition(this.#followed as Uint8Array) as GroupDefinition;
     const { stores } = this.#filesOf(former);
     const formerLog = await this.openLog(former);
     const wallMs = this.#clock.wallNow();
     const { definition, checkpoint } = await withMachineForLog(
       reducers,
-      (machine) => recoverGroup({ former, records: formerLog.recovered, machine, founder, wallMs }),
+      (machine) => recoverGroup({ former, records: formerLog.recovered, machine, founder, owner, wallMs }),
       { tree: new RowTree(await stores.openStore(former, 'rows')) },
     );
     await formerLog.close();

@@ -42,14 +42,14 @@ export interface SimulatedMesh<Meshes extends readonly Mesh[] = readonly Mesh[]>
    * the program registered. Resolves with the new `Mesh`, which replaces the old one in `nodes`.
    *
    * With `link`, a site takes another invitation, and a hybrid member becomes a site. With `release`, the node
-   * starts under that name of its code, as after a deploy.
+   * starts under that name of its code, as after a deploy. `coordination` replaces that option.
    *
    * With `bootEarlierMs`, it is a device without a battery clock: its wall clock starts that many milliseconds before
    * the date of its previous start, and stays behind. 0 repeats that date.
    */
   restart(
     node: Mesh,
-    changes?: Pick<SimulatedNodeOptions, 'link' | 'release'> & { readonly bootEarlierMs?: number },
+    changes?: Pick<SimulatedNodeOptions, 'link' | 'release' | 'coordination'> & { readonly bootEarlierMs?: number },
   ): Promise<Mesh>;
   /** Starts a further node, and appends it to `nodes`. To scale in, call a node's own `stop()`. */
   add(options?: SimulatedNodeOptions): Promise<Mesh>;
@@ -74,6 +74,12 @@ export interface SimulatedMesh<Meshes extends readonly Mesh[] = readonly Mesh[]>
    * Resolves with the new meshes, the recovered one first. A restored root chooses its own validators, as with `'auto'`.
    */
   restore(backup: SimulatedBackup): Promise<readonly [Mesh, ...Mesh[]]>;
+  /**
+   * Does what `quorate recover --data-dir` does: stops a node, makes it the only validator of a new group with the state
+   * on its own disk, and starts it. That is for its home, or the root if it has none, or both in a linked cluster.
+   * Resolves with the new `Mesh`, which has a new id. Throws `INVALID_ARGUMENT` if the node never was a validator there.
+   */
+  recover(node: Mesh): Promise<Mesh>;
   /** Stops all nodes and the virtual clock, as `await using` does. */
   stop(): Promise<void>;
 }

@@ -12,6 +12,7 @@ import { homesInWords } from '../base/absent-homes.ts';
 import { checkCall, refuseUnknown, wholeFrom } from '../base/checks/arguments.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import { deploysOf } from '../base/forwarding.ts';
+import { createIdentity } from '../base/identity/identity.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import { hubName } from '../base/links/links.ts';
 import { backoffDelay } from '../base/runtime/backoff.ts';
@@ -40,6 +41,7 @@ import { loadProvider } from '../protocols/documents/mesh-documents.ts';
 import { SignatureVerifier } from '../protocols/pbft/driver/verifier.ts';
 import { FeedJournal } from '../protocols/replication/feed-journal.ts';
 import { defineGroup, encodeDefinition } from '../protocols/store/group/definition.ts';
+import type { Reducers } from '../protocols/store/machine/machine.ts';
 import { rootName } from '../work/homes/names.ts';
 import { loadCron } from '../work/schedules/calendar.ts';
 import { auditWith } from './audit.ts';
@@ -253,17 +255,17 @@ class Simulation implements SimulatedMesh {
 
   async restart(node: Mesh, changes?: Parameters<SimulatedMesh['restart']>[1]): Promise<Mesh> {
     const machine = this.#machineOf(node);
-    refuseUnknown('restart', changes, { link: true, release: true, bootEarlierMs: true });
-    const { link, release, bootEarlierMs: earlierMs } = changes ?? {};
+    refuseUnknown('restart', changes, { link: true, release: true, coordination: true, bootEarlierMs: true });
+    const { link, release, coordination, bootEarlierMs: earlierMs } = changes ?? {};
     if (earlierMs !== undefined && !(Number.isInteger(earlierMs) && earlierMs >= 0 && earlierMs <= machine.bootedAt)) {
       throw new QuorateError(
         'INVALID_ARGUMENT',
         `bootEarlierMs must be 0 or more whole milliseconds, and lead to a date after 1970, not ${earlierMs}.`,
       );
     }
-    if (release !== undefined)
+    if ((release ?? coordination) !== undefined)
       machine.options = resolveNode(
-        { ...machine.options.given, release },
+        { ...machine.options.given, ...(release !== undefined && { release }), ...(coordination && { coordination }) },
         this.#machines.indexOf(machine),
         machine.site,
       );
@@ -350,7 +352,7 @@ class Simulation implements SimulatedMesh {
       throw new QuorateError('INVALID_ARGUMENT', 'That is not a backup of this simulation. Take one with backUp.');
     }
     const { machine } = saved;
-    const { home, coordination } = machine.options;
+    const { home } = machine.options;
     const others = this.#machines.filter(
       (other) => other !== machine && other.options.home === home && other.isRunning,
     );
@@ -364,13 +366,34 @@ class Simulation implements SimulatedMesh {
     machine.disks = disks;
     if (home === undefined) this.#hub.named = undefined;
     else disks.root.dropSeats();
-    await disks[home === undefined ? 'root' : 'home'].recover(machine.identity, () =>
-      createReducers(verifyWith(this.#verifier), coordination.machines.map(asStateMachine)),
-    );
+    await disks[home === undefined ? 'root' : 'home'].recover(machine.identity, this.#reducersOf(machine));
     const recovered = await this.#boot(machine);
     const started = await Promise.all(others.map((other) => this.#boot(other)));
     if (home === undefined) await this.#follow(recovered.coordination.status().group as string);
     return [recovered, ...started];
+  }
+
+  async recover(node: Mesh): Promise<Mesh> {
+    const machine = this.#machineOf(node);
+    const { home, name, mode, link } = machine.options;
+    const hasRoot = home === undefined || (link !== undefined && mode === 'cluster');
+    const groups = [...(hasRoot ? ['root' as const] : []), ...(home === undefined ? [] : ['home' as const])];
+    if (!groups.every((group) => machine.disks[group].hasState)) {
+      const text = `${name} holds no agreed state, because it was not a validator. Recover one that was.`;
+      throw new QuorateError('INVALID_ARGUMENT', text);
+    }
+    this.resume(node);
+    if (machine.isRunning) await node.stop();
+    const owner = machine.identity.id;
+    machine.identity = createIdentity(this.#world.rng.bytes(32));
+    if (hasRoot) this.#circleOf(machine).named = undefined;
+    else machine.disks.root.dropSeats();
+    for (const group of groups) await machine.disks[group].recover(machine.identity, this.#reducersOf(machine), owner);
+    return this.#boot(machine);
+  }
+
+  #reducersOf({ options }: SimulatedMachine): () => Reducers {
+    return () => createReducers(verifyWith(this.#verifier), options.coordination.machines.map(asStateMachine));
   }
 
   /** Leads the nodes to a recovered root. Those whose options name the former validators wait for the operator's word. */

@@ -159,6 +159,66 @@ test('a home that has shrunk to one validator says so', async () => {
   for (const node of [office, last]) expect(node.health().findings[0]?.found).toContain('have shrunk to node-2');
 });
 
+test.each([{ home: 'a' }, { mode: 'hybrid', zone: 'a' }] as const)(
+  '%o keeps three seats if asked to',
+  async (place) => {
+    const member = { ...place, coordination: { keepAtLeast: 3 } };
+    await using sim = await simulateMesh({ nodes: [{}, member, member, member], validators: 'auto', seed: 1 });
+    const [office, ...members] = sim.nodes;
+    await until(sim, () => members.every((node) => statusOf(node).present.length === 3));
+    await sim.advance(10_000);
+    expect(sim.nodes.flatMap(checksOf)).toEqual([]);
+    expect(statusOf(office).validators).toEqual([office.id]);
+    for (const node of members) await node.stop();
+    const [first] = await Promise.all(members.slice(0, 2).map((node) => sim.restart(node)));
+    await write(first!);
+  },
+);
+
+describe('machines that come and go', () => {
+  /** Members of a home join through the one address of the server. */
+  async function joined(places: readonly { home?: string }[]) {
+    const nodes = [{}, ...places];
+    const sim = await simulateMesh({ nodes, validators: 'auto', seed: 1 });
+    await until(sim, () => statusOf(sim.nodes[0]!).present.length === 3);
+    return sim;
+  }
+  async function absence(sim: SimulatedMesh, ms: number): Promise<void> {
+    const away = sim.nodes.slice(1);
+    for (const node of away) sim.crash(node);
+    await sim.advance(ms);
+    for (const node of away) await sim.restart(node);
+    await sim.advance(15_000);
+  }
+  const laptops = [{ home: 'a' }, { home: 'b' }];
+  const warningOf = (node: Mesh) => node.health().findings.find(({ check }) => check === 'seats')?.found;
+
+  test('are named once they hold the quorum, and reboots do not count', async () => {
+    await using sim = await joined(laptops);
+    await absence(sim, 120_000);
+    expect(sim.nodes.flatMap(checksOf)).toEqual([]);
+    await absence(sim, 630_000);
+    for (const node of sim.nodes) expect(warningOf(node)).toMatch(/come and go hold the quorum.*: node-2, node-3$/);
+  });
+
+  test('leave a server in peace that follows the advice', async () => {
+    await using sim = await joined(laptops);
+    for (const node of sim.nodes) {
+      await sim.restart(node, { coordination: { promoteUpTo: 1 } });
+      await sim.advance(3_000);
+    }
+    const [server, ...others] = sim.nodes as [Mesh, ...Mesh[]];
+    for (const { id } of others) {
+      await server.coordination.validators.remove(id);
+      await until(sim, () => !statusOf(server).validators.includes(id));
+    }
+    await sim.advance(30_000);
+    expect(sim.nodes.flatMap(checksOf)).toEqual([]);
+    for (const node of others) sim.crash(node);
+    expect(await longestWait(sim, server, 1)).toBeLessThan(1_000);
+  });
+});
+
 test('the quorum of the root stays out of a shard, also across a restart of its server', async () => {
   const shard = { home: 'a' };
   await using sim = await simulateMesh({ nodes: [{}, shard, shard, shard], validators: 'auto', seed: 1 });

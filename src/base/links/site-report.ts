@@ -15,8 +15,8 @@ export interface SiteReport {
   readonly releases: readonly string[];
   /**
    * The checks of `mesh.health()` that have a finding there, worst first, without `zone` or `home` in front. `devices`
-   * means that a device does not answer. A finding comes and goes within 30 s, but one that keeps returning stays for
-   * up to 15 minutes. `since` is when the hub learnt of it.
+   * means that a device does not answer, and `copies` that one disk holds everything. A finding comes and goes within
+   * 30 s, but one that keeps returning stays for up to 15 minutes. `since` is when the hub learnt of it.
    */
   readonly findings: readonly { readonly check: string; readonly level: 'warn' | 'fail'; readonly since: number }[];
   /** That of the site's home. Sizes may be ten minutes old, and off by a tenth or a mebibyte. */
@@ -26,7 +26,7 @@ export interface SiteReport {
 }
 
 /** `unknown` is the trouble of a site that does not report. */
-export const troubles = ['stuck', 'failed', 'channels', 'storage', 'mirror', 'other', 'unknown'] as const;
+export const troubles = ['stuck', 'failed', 'channels', 'storage', 'mirror', 'copies', 'other', 'unknown'] as const;
 export type SiteTrouble = (typeof troubles)[number];
 
 const checksOf: Partial<Record<SiteTrouble, readonly string[]>> = {
@@ -35,7 +35,11 @@ const checksOf: Partial<Record<SiteTrouble, readonly string[]>> = {
   channels: ['channels', 'losses', 'flood', 'senders'],
   storage: ['storage', 'growth', 'retention', 'idempotency', 'disk', 'disks', 'damage', 'values'],
   mirror: ['mirror', 'trials'],
+  copies: ['copies'],
 };
+
+/** A site whose devices are switched off in turn reports these last. They say nothing more than that it is offline. */
+const checksOfClosing = ['margin', 'agreement', 'devices', 'stopping'];
 
 export const troubleOf = (check: string): SiteTrouble =>
   troubles.find((trouble) => checksOf[trouble]?.includes(check)) ?? 'other';
@@ -46,11 +50,15 @@ export interface Reporting {
   readonly report?: Pick<SiteReport, 'releases' | 'findings'> | undefined;
 }
 
+/** Returns the findings of a site's report that still need an operator. */
+export const openFindingsOf = ({ state, report }: Reporting): SiteReport['findings'] =>
+  report?.findings.filter(({ check }) => state === 'online' || !checksOfClosing.includes(check)) ?? [];
+
 /** Returns none for a link from which no report is expected: a hub, or a site that is banned or has no device. */
 export function troublesOf({ name, state, report }: Reporting): SiteTrouble[] {
   if (name === hubName || (state !== 'online' && state !== 'offline')) return [];
   if (report === undefined) return ['unknown'];
-  const found = report.findings.map(({ check }) => troubleOf(check));
+  const found = openFindingsOf({ name, state, report }).map(({ check }) => troubleOf(check));
   return troubles.filter((trouble) => found.includes(trouble));
 }
 

@@ -181,7 +181,7 @@ export function describeRecovery(dataDir: string, node: RecoveredNode, flags: St
       : [`The root lists ${namesOfHomes(otherHomes)}. Those that are lost need a restore of their own, with --home.`]),
     ...losses.map(lossLine),
     `Start it first, with its usual addresses and keys. Run your application, or: ${startLine(node, flags)}`,
-    ...(zone === undefined
+    ...(zone === undefined || node.isSurvivor === true
       ? []
       : [`If it is a linked site, set QUORATE_LINK to the line of 'quorate invite ${quote(zone)} --replace'.`]),
   ];

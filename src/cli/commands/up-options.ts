@@ -104,6 +104,16 @@ export const input = {
     "when to create a new mesh: once a 'majority' of --bootstrap agrees (default), or 'now' (use this for one start only)",
     oneOf('majority', 'now'),
   ),
+  promoteUpTo: option(
+    '--promote-up-to <n>',
+    'how many members become validators (default: 4, or 3 at a site); 1 keeps laptops from becoming any',
+    wholeFrom(0),
+  ),
+  keepAtLeast: option(
+    '--keep-at-least <n>',
+    'how many validators keep their seats when they stop (default: 1); 3 lets three devices survive the loss of one',
+    wholeFrom(1),
+  ),
   trustChanges: option(
     '--trust-changes',
     'vote for every change of the validators that another validator votes for',
@@ -222,6 +232,8 @@ export function meshOptions(options: Options, logger: Logger, piped: string): Me
     group,
     anchor,
     found,
+    promoteUpTo: options.promoteUpTo,
+    keepAtLeast: options.keepAtLeast,
     quotaBytes: options.quotaBytes,
     durable: durable === false || (options.ephemeral && dataDir === undefined) ? false : undefined,
     changes: trustChanges ? 'trust' : undefined,

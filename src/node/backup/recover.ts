@@ -7,6 +7,7 @@ import { ignoring } from '../../base/catching.ts';
 import { checkCall } from '../../base/checks/arguments.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { createIdentity, type Identity } from '../../base/identity/identity.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { realClock } from '../../base/runtime/clock.ts';
 import { joinedIn } from '../../migrate/joined-folder.ts';
 import { withMachineForLog } from '../../migrate/load.ts';
@@ -21,7 +22,7 @@ import { lockDataDir } from '../../storage/data-dir.ts';
 import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { type EncryptionOptions, encryptionKeyArgument, readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { move } from '../../storage/file-system.ts';
-import { replaceIdentity } from '../../storage/key-file.ts';
+import { readIdentity, replaceIdentity } from '../../storage/key-file.ts';
 import { RowTree } from '../../storage/tree/row-tree.ts';
 import { makeDirectory, replaceWhole, unusable } from '../../storage/whole-file.ts';
 import { writeClaims } from '../files/claims-file.ts';
@@ -70,7 +71,9 @@ export interface RecoveredNode extends RestoredNode {
   readonly otherHomes?: readonly string[];
   /** When the last command that was carried over was agreed, in milliseconds since 1970. 0 if there was none. */
   readonly asOf: number;
-  /** Says if the node had lost votes, and which large values it lacked. Reading one of those fails with `NOT_FOUND`. */
+  /** Set if the state is from the node's own disk, and there were other validators. A site then keeps its link. */
+  readonly isSurvivor?: true;
+  /** Says if the node had lost votes or handed its seat over, and which large values it lacked. Reading one of those fails with `NOT_FOUND`. */
   readonly losses: readonly string[];
 }
 
@@ -92,6 +95,9 @@ const maxAheadMs = 3_600_000;
 /**
  * Makes the stopped node of `dataDir` the only validator of a new group, which continues from that node's agreed state.
  * The node gets a new identity. What was agreed without it, or after the backup, is lost. Fencing tokens keep rising.
+ *
+ * A node that has handed its seat over has the state of that moment. A site that is recovered from the disk of one of
+ * its devices links again by itself, and its hub then refuses the lost ones as copies.
  *
  * Use it on one node only, and only if the other validators are lost for good. Other nodes follow the new group.
  * Throws `INVALID_ARGUMENT` if the node was not a validator, `STATE_MACHINE_MISSING`, `DATA_DIR_LOCKED`,
@@ -121,8 +127,10 @@ export async function recoverDataDir(dataDir: string, options: RecoverOptions = 
     const { files } = data;
     const founder = createIdentity();
     const validated = validatedIn(files);
-    const chosen = chooseGroups(validated, homes, { dataDir, backup });
-    const groups = await recoverGroups(data, chosen, { dataDir, backup, founder, machines, onLoss, cipher });
+    // A recovery replaces the key, so it also works if that is damaged.
+    const owner = own && (await readIdentity(dataDir, cipher).catch(ignoring('KEY_INVALID')))?.id;
+    const chosen = chooseGroups(validated, homes, { dataDir, backup, owner });
+    const groups = await recoverGroups(data, chosen, { dataDir, backup, owner, founder, machines, onLoss, cipher });
     for (const { folder } of groupsInFiles(files)) {
       await writeGroup(dataDir, folder, groups.find((group) => group.folder === folder)?.recovery, files, cipher);
     }
@@ -144,7 +152,8 @@ export async function recoverDataDir(dataDir: string, options: RecoverOptions = 
     const recovered = groups.map(({ home }) => home);
     const otherHomes = groups.flatMap((group) => group.otherHomes ?? []).filter((home) => !recovered.includes(home));
     const all = { homes: recovered, ...(otherHomes.length > 0 && { otherHomes }) };
-    return { id: founder.id, ...names, ...all, group: idOf(definition), asOf: time, losses };
+    const survival = groups.some(({ recovery }) => recovery.survivor) && { isSurvivor: true as const };
+    return { id: founder.id, ...names, ...all, ...survival, group: idOf(definition), asOf: time, losses };
   } catch (error) {
     throw unusable(dataDir, error);
   } finally {
@@ -155,11 +164,15 @@ export async function recoverDataDir(dataDir: string, options: RecoverOptions = 
 function chooseGroups(
   all: readonly ValidatedGroup[],
   homes: readonly string[] | undefined,
-  { dataDir, backup }: Pick<Plan, 'dataDir' | 'backup'>,
+  { dataDir, backup, owner }: Pick<Plan, 'dataDir' | 'backup' | 'owner'>,
 ): readonly ValidatedGroup[] {
   const source = backup ?? dataDir;
   if (all.length === 0) throw noValidator(source);
-  const isAlone = ({ log, definition }: ValidatedGroup): boolean => validatorsOf(log.records, definition).length === 1;
+  const isAlone = ({ log, definition }: ValidatedGroup): boolean => {
+    const [only, second] = validatorsOf(log.records, definition);
+    // A node that has handed its seat over keeps its log, which then names the successor.
+    return second === undefined && only === (owner ?? only);
+  };
   const has = `${source} has the agreed state of ${homesInWords(all.map(({ home }) => home))}`;
   const flagOf = ({ home }: ValidatedGroup): string => (home === '' ? '--root' : `--home ${home}`);
   const refuse = (why: string): never => {
@@ -184,6 +197,8 @@ interface Plan {
   readonly cipher: Cipher | undefined;
   readonly dataDir: string;
   readonly backup: string | undefined;
+  /** The former id of the node whose own directory is recovered. */
+  readonly owner: NodeId | undefined;
   readonly founder: Identity;
   readonly machines: readonly DefinedStateMachine[];
   readonly onLoss: (what: string) => void;
@@ -212,19 +227,21 @@ async function recoverGroups(data: NodeData, groups: readonly ValidatedGroup[], 
 
 async function recoverFrom(group: ValidatedGroup, stores: NewStores, plan: Plan): Promise<RecoveredGroup> {
   const { definition: former, log } = group;
-  const { founder, machines, onLoss } = plan;
+  const { founder, owner, machines, onLoss } = plan;
   const tree = new RowTree(stores.get(log.rows));
   await checkCopiedRows(tree.store, log.root, plan.backup ?? plan.dataDir);
   const wallMs = realClock.wallNow();
   const { recovery, values, listed } = await withMachineForLog(
     reducersWith(machines),
     (machine) => ({
-      recovery: recoverGroup({ former, records: log.records, machine, founder, wallMs }),
+      recovery: recoverGroup({ former, records: log.records, machine, founder, owner, wallMs }),
       values: machine.values,
       listed: otherHomesIn(machine),
     }),
     { tree },
   ).catch(explainReplay);
+  if (recovery.survivor === 'former')
+    onLoss(`the node had handed over its seat in ${homesInWords([group.home])}, and lacks what was decided after that`);
   const missing = await countMissingValues(values, stores.get(log.values));
   const cold = Math.min(missing, countColdValues(stores.get(log.values)));
   const advice = cold > 0 ? `, and has left ${cold} of those to the archive: start the node with it` : '';

@@ -10,6 +10,7 @@ import { ofLostVotes } from './lost-votes.ts';
 import { ofMargin } from './margin.ts';
 import { exceeds, type Measure } from './measure.ts';
 import { ofOnlyCopy } from './only-copy.ts';
+import { ofSeats } from './seats.ts';
 import { ofStorage } from './storage.ts';
 
 type NameOf = (node: string) => string;
@@ -26,6 +27,7 @@ export function* ofGroup(group: OrderingStatus, now: number, nameOf: NameOf): Ge
   yield* ofValidator(group, undefined, nameOf);
   yield* ofMargin(group, nameOf);
   yield* ofOnlyCopy(group, nameOf);
+  yield* ofSeats(group, nameOf);
   yield* ofState(group, now, nameOf);
 }
 
@@ -83,7 +85,8 @@ export function ofAgreement(
     quorum,
     pending,
     waitingMs,
-  }: Pick<OrderingStatus, 'validators' | 'present' | 'quorum' | 'pending' | 'waitingMs'>,
+    copies = [],
+  }: Pick<OrderingStatus, 'validators' | 'present' | 'quorum' | 'pending' | 'waitingMs' | 'copies'>,
   open: Finding | undefined,
   nameOf: NameOf,
 ): Finding | undefined {
@@ -93,7 +96,10 @@ export function ofAgreement(
       .map(nameOf)
       .sort();
     const found = `nothing can be decided: ${present.length} of ${validators.length} validators are there, ${needed(quorum)}`;
-    const advice = `Start ${quorum - present.length} of these again, or repair the network to them: ${missing.join(', ')}. If their disks are lost, use 'quorate recover'.`;
+    const [latest, other] = copies;
+    const isObvious = latest === undefined || (other === undefined && present.includes(latest));
+    const where = isObvious ? '' : ` on ${nameOf(latest)} only, which has the latest state of the machines that run`;
+    const advice = `Start ${quorum - present.length} of these again, or repair the network to them: ${missing.join(', ')}. If their disks are lost, use 'quorate recover'${where}.`;
     return unready('agreement', found, advice);
   }
   if (!exceeds(waitingMs, longWaitMs, open)) return undefined;

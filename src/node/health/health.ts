@@ -21,6 +21,7 @@ import { ofMargin } from './margin.ts';
 import { exceeds, fallsBelow, type Measure } from './measure.ts';
 import type { HomeStatus } from './mesh-homes.ts';
 import { ofOnlyCopy } from './only-copy.ts';
+import { ofSeats } from './seats.ts';
 import type { MeshStatus } from './status.ts';
 import { wantedDiskBytes } from './storage.ts';
 
@@ -120,6 +121,7 @@ function* ofNeeded(group: OrderingStatus, { isPinned = false, nameOf }: HealthFa
   yield* ofValidator(group, open('validator'), nameOf);
   yield* ofMargin(group, nameOf);
   yield* ofOnlyCopy(group, nameOf);
+  yield* ofSeats(group, nameOf);
 }
 
 /** A hybrid node depends only on the validators of its zone. */

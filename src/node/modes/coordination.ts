@@ -24,14 +24,12 @@ import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
 import type { PlatformCoordination } from '../platform.ts';
 import { isRootless } from '../rootless.ts';
+import { defaultSeatsOfHome } from '../seat-options.ts';
 import { type ClusterCoordinationParts, type CommonParts, FollowedGroup } from './followed-group.ts';
 import { announcedHomes, entriesOf, homesOfMembers, onAnnouncement } from './home-entries.ts';
 import { HomeFounding, mayValidateHome } from './home-founding.ts';
 import { linkedGroup } from './linked-group.ts';
 import { OtherHomes } from './other-homes.ts';
-
-/** One node of a home decides alone; three decide by majority. */
-const defaultValidators = 3;
 
 export interface ClusterCoordination extends PlatformCoordination {
   /** The ordering of the root, or of the home at a site that has no root. */
@@ -54,7 +52,7 @@ export function clusterCoordination<Custom>(
   const parts = { ...given, verifier, networks: new GroupNetworks(host.network, given.membership) };
   const own = home === undefined ? undefined : followHome(assembly, host, parts, home);
   const ownRoot = isRootless(options) ? undefined : followRoot(assembly, host, parts, own?.ordering);
-  const root = ownRoot ?? linkedGroup(assembly, host, parts, { name: rootName, link: hubName });
+  const root = ownRoot ?? linkedGroup(assembly, host, parts, { name: rootName, link: hubName, own: own?.home });
   const widest = (ownRoot ?? own) as FollowedGroup<Custom>;
   const founding = own && new HomeFounding(assembly, { ...parts, own, root: root.home });
   const otherHomes = new OtherHomes(assembly, host, parts);
@@ -176,7 +174,7 @@ function followHome<Custom>(
   const isOpen = zoneValidators === undefined;
   // On a cluster node, these two options are about the root.
   const chosen: Partial<ResolvedOptions['coordination']> = options.mode === 'hybrid' ? options.coordination : {};
-  const { changes = isOpen ? 'trust' : 'vote', promoteUpTo = isOpen ? defaultValidators : 0 } = chosen;
+  const { changes = isOpen ? 'trust' : 'vote', promoteUpTo = isOpen ? defaultSeatsOfHome : 0 } = chosen;
   // Pin the group of named validators, so that no other member can displace it.
   const ids = zoneValidators?.map((id) => (id === 'self' ? host.identity.id : id));
   const group = ids && idOf(defineGroup(name, ids, 0));

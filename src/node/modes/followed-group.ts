@@ -37,6 +37,7 @@ import {
   type ReconfigurationParts,
   validatorRole,
 } from '../../protocols/store/group/reconfiguration.ts';
+import { fewest } from '../../protocols/store/group/seats.ts';
 import { requireReach, statusOf } from '../../protocols/store/group/status.ts';
 import { isFullDisk } from '../../protocols/store/group/validator-lifecycle.ts';
 import { declareQuota } from '../../protocols/store/quota/quota-declaration.ts';
@@ -229,12 +230,16 @@ export class FollowedGroup<Custom> {
     const { identity, network } = this.#host;
     // The list names the hosts of the mesh, not those of a home.
     const listedHosts = home === undefined ? hostsInList(options) : 0;
+    const isListed = listedHosts === undefined ? undefined : listedHosts > 1;
+    const { promoteUpTo: upTo = 0, keepAtLeast = 1 } = options.coordination;
+    // The option is for all groups of this node, and one of them may have room for fewer seats.
+    const kept = upTo < fewest ? 1 : Math.min(keepAtLeast, upTo);
     return {
       ordering: this.ordering,
       membership,
-      candidacies: new Candidacies(entries, identity.id, listedHosts === undefined ? undefined : listedHosts > 1),
+      candidacies: new Candidacies(entries, identity.id, isListed, kept),
       clock,
-      upTo: options.coordination.promoteUpTo ?? 0,
+      upTo,
       asked: founders(options, identity.id) ?? { validators: [], f: options.coordination.f ?? 0 },
       home,
       listedHosts: listedHosts ?? 0,

@@ -2,10 +2,12 @@
  * Stands for a group on the other side of a link. Its store refuses everything at once. So a feature crosses a link only
  * if it has a request for that, and no lock of the hub silently becomes a local one.
  */
+
 import { isQuorateError } from '../../base/errors.ts';
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
 import { type CoordinationParts, coordinationOver } from '../../protocols/coordination/primitives.ts';
 import type { Ordering } from '../../protocols/store/client/ordering.ts';
+import type { Validators } from '../../protocols/store/group/validators.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import type { Store } from '../../protocols/store/store.ts';
 import { acrossLink } from '../../work/homes/across-link.ts';
@@ -40,7 +42,7 @@ export function linkedGroup<Custom>(
   assembly: Assembly<Custom>,
   host: Host,
   { membership, directory }: ClusterCoordinationParts,
-  { name, link }: { readonly name: string; readonly link: string },
+  { name, link, own }: { readonly name: string; readonly link: string; readonly own?: Home | undefined },
 ): LinkedGroup {
   const refuse = (): never => {
     throw acrossLink(link);
@@ -54,7 +56,9 @@ export function linkedGroup<Custom>(
     trust: refuse,
     subscribe: () => () => undefined,
   };
-  const validators = { list: refuse, health: reject, add: reject, remove: reject, replace: reject, follow: reject };
+  // A group is chosen by its id, so a site can choose between two of its own.
+  const follow: Validators['follow'] = (...chosen) => own?.coordination.validators.follow(...chosen) ?? reject();
+  const validators = { list: refuse, health: reject, add: reject, remove: reject, replace: reject, follow };
   const makeStore = (): Store => {
     const plain = storeFor(assembly, ordering, host, (node) => membership.nameOf(node), directory, { home: name });
     // The clean-up after a refused call is refused too, and a worker asks again and again.

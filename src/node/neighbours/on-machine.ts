@@ -31,6 +31,7 @@ import { ClusterPlatform } from '../modes/cluster.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly, MeshParts } from '../parts.ts';
 import { isRootless } from '../rootless.ts';
+import { defaultSeatsOfRoot } from '../seat-options.ts';
 import {
   holdsIdentity,
   type Neighbourhood,
@@ -276,9 +277,6 @@ function lacking(names: readonly string[]): QuorateError {
   );
 }
 
-/** The default number of validators, one per machine. Four tolerate one that crashes, hangs or is malicious. */
-const defaultValidators = 4;
-
 const foundedAlready =
   "This machine knows the validators of its mesh, so coordination.found: 'now' (--found now) founds nothing. Remove it: after the loss of this disk, it would found a second mesh.";
 
@@ -315,7 +313,7 @@ type DecidingOptions = Pick<ResolvedOptions, 'roles' | 'coordination'>;
 
 /** Returns the options that make a node this machine's validator: it volunteers to validate the group that it follows. */
 export function deciding({ roles, coordination }: DecidingOptions): DecidingOptions {
-  const { changes = 'trust', promoteUpTo = defaultValidators } = coordination;
+  const { changes = 'trust', promoteUpTo = defaultSeatsOfRoot } = coordination;
   return {
     roles: roles.includes(validatorRole) ? roles : [...roles, validatorRole],
     coordination: { ...coordination, changes, promoteUpTo },

@@ -23,6 +23,16 @@ export interface OrderingStatus {
   readonly unheard?: readonly NodeId[] | undefined;
   /** True if the group once had three validators or more, and now has fewer. */
   readonly hasShrunk?: boolean | undefined;
+  /** True if this node's `coordination.promoteUpTo` asks for fewer than three validators. */
+  readonly staysSmall?: boolean | undefined;
+  /** The highest `coordination.keepAtLeast` of the validators that run. Absent if none asks for more than one seat. */
+  readonly keepAtLeast?: number | undefined;
+  /** The running validators whose own options would keep fewer seats than that. Absent if there are none. */
+  readonly keepingFewer?: readonly NodeId[] | undefined;
+  /** The validators that the founder has seen come and go in the last week. Absent if the others are a quorum. */
+  readonly intermittent?: readonly NodeId[] | undefined;
+  /** While there is no quorum: the running machines that have a copy of the state, with the latest copy first. */
+  readonly copies?: readonly NodeId[] | undefined;
   /** How many validators must agree; 0 while none are known. */
   readonly quorum: number;
   /** How many malicious validators are tolerated. */
@@ -163,6 +173,10 @@ export interface ReplicaHealth extends Progress {
 /** A node that knows of no group yet has a quorum of 0, and can decide nothing. */
 export const hasQuorum = ({ present, quorum }: Pick<OrderingStatus, 'present' | 'quorum'>): boolean =>
   present.length >= Math.max(1, quorum);
+
+/** Reports whether one disk holds the whole state, although the group has had more validators, or is meant to. */
+export const hasOneCopy = ({ validators, hasShrunk, staysSmall, keepAtLeast }: OrderingStatus): boolean =>
+  validators.length === 1 && (keepAtLeast !== undefined || (hasShrunk === true && staysSmall !== true));
 
 /** Nodes announce that they validate this node's group, and no proof leads to them from its anchor. */
 export interface AnchorDispute {

@@ -50,7 +50,7 @@ const kindOf = (name: string, options: { readonly home?: 'byKey' } = {}) =>
   });
 
 export const ledger = kindOf('ledger');
-const till = kindOf('till', { home: 'byKey' });
+export const till = kindOf('till', { home: 'byKey' });
 const vault = kindOf('vault', { home: 'byKey' });
 export const diary = kindOf('diary');
 
@@ -86,6 +86,8 @@ export async function fleet(others = [shopNamed('shop')], options: Partial<Simul
     shop,
     third,
     deploy,
+    /** A test that expects an error takes it out. */
+    errors,
     async [Symbol.asyncDispose]() {
       await sim.stop();
       expect(errors).toEqual([]);

@@ -67,6 +67,7 @@ it('shows stuck, failed and refused messages on any node, also of a site that is
   const metric = figures.find(({ name }) => name === 'quorate.sites.troubled');
   const readings = metric?.read?.({ sites: await worker.links.list() } as unknown as Now) ?? [];
   expect(Object.fromEntries(Array.from(readings, ([count, labels]) => [labels?.['quorate.trouble'], count]))).toEqual({
+    copies: 0,
     stuck: 1,
     failed: 1,
     channels: 1,

@@ -68,7 +68,12 @@ export const probe = linkRequest({
 export const report = linkRequest({
   name: 'link.report',
   servedBy: 'hub',
-  input: v.object({ backlog: count, kinds, condition: v.optional(conditionSchema) }),
+  input: v.object({
+    backlog: count,
+    kinds,
+    condition: v.optional(conditionSchema),
+    hasOneCopy: v.optional(v.boolean()),
+  }),
   // A hub of 0.4.0 drops the condition, and replies with nothing.
   reply: v.optional(v.object({ keepsCondition: v.boolean() })),
 });

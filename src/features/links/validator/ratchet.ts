@@ -33,7 +33,16 @@ export function confirmed({ first, marks }: Ratchet, mark: string): Ratchet {
 }
 
 /**
- * - `follows`: the list continues the admitted one, or begins behind it because the hub has gone back in time.
+ * Renumbers a list so that it begins behind all that the site has presented, also from disks that are lost. The hub
+ * admits it, and takes those disks for copies from then on. `number` must rise with the date, so the latest leap wins.
+ */
+export const leapTo = ({ first, marks }: Ratchet, number: number): Ratchet => ({
+  first: Math.max(first, number),
+  marks,
+});
+
+/**
+ * - `follows`: the list continues the admitted one, or begins behind it: the site has leapt, or the hub was restored.
  * - `overtaken`: a later hello of the same site has arrived first.
  * - `copy`: another disk has connected since this one was copied.
  */

@@ -31,6 +31,7 @@ import * as enrolment from './enrolment/changes.ts';
 import { isOccupied, listPage } from './enrolment/queries.ts';
 import { summaryRow } from './enrolment/rows.ts';
 import { decide } from './enrolment/verdict.ts';
+import { leapTo } from './ratchet.ts';
 import {
   bannedPeers,
   changes,
@@ -115,6 +116,13 @@ export class LinksReducer implements RowReducer<Command, Query> {
     if (hub === undefined) return;
     saveHub({ ...hub, restores: hub.restores + 1 }, context);
     if (context.features.enrolment) saveSummary({ isRestored: true, restoredKey: keyOf(hub) }, context);
+  }
+
+  /** The lost devices may have connected since this disk last heard of them. */
+  survived(context: RowContext): void {
+    const uplink = context.rows.get(uplinkRow, []);
+    if (uplink === undefined) return;
+    context.rows.put(uplinkRow, [], { ...uplink, ratchet: leapTo(uplink.ratchet, context.nextToken()) }, payer);
   }
 
   isBlank(rows: RowReader): boolean {

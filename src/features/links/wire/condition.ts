@@ -35,6 +35,18 @@ export const storedReportSchema = v.object({
 });
 export type StoredReport = v.InferOutput<typeof storedReportSchema>;
 
+/** Adds or removes the finding that one disk holds everything. It says more than the site's own findings about that. */
+export function withCopies(condition: SiteCondition, hasOneCopy: boolean): SiteCondition {
+  const replaced = hasOneCopy ? ['copies', 'margin', 'promotion', 'seats'] : ['copies'];
+  const others = condition.findings.filter(({ check }) => !replaced.includes(check));
+  if (!hasOneCopy) return { ...condition, findings: others };
+  return { ...condition, findings: [...others.slice(0, maxSiteFindings - 1), { check: 'copies', level: 'warn' }] };
+}
+
+export function undated({ at: _, findings, ...rest }: StoredReport): SiteCondition {
+  return { ...rest, findings: findings.map(({ check, level }) => ({ check, level })) };
+}
+
 export function dated(condition: SiteCondition, before: StoredReport | undefined, at: number): StoredReport {
   const sinceOf = (check: string): number => before?.findings.find((one) => one.check === check)?.since ?? at;
   return { ...condition, at, findings: condition.findings.map((one) => ({ ...one, since: sinceOf(one.check) })) };

@@ -3,11 +3,11 @@
  * A validator that is the only one writes why it has not promoted them.
  */
 import * as v from 'valibot';
-import type { NodeId } from '../../../base/identity/node-id.ts';
-import { isValidator } from '../../pbft/group.ts';
+import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
+import { isValidator, maxValidators } from '../../pbft/group.ts';
 import { entryKeys } from '../../sharing/entry-keys.ts';
 import type { SharedEntries } from '../../sharing/shared-entries.ts';
-import { bytesOf } from '../machine/shapes.ts';
+import { bytesOf, whole } from '../machine/shapes.ts';
 import type { AwaitedCandidate } from '../status.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 
@@ -20,8 +20,14 @@ const candidacySchema = v.object({
   h: v.boolean(),
   /** True if the member is about to stop. */
   l: v.boolean(),
-  /** True if the member's bootstrap list names several hosts. */
+  /** True if the member is meant to stay: its bootstrap list names several hosts, or it has `m`. */
   k: v.optional(v.boolean()),
+  /** The member's `coordination.keepAtLeast`. */
+  m: v.optional(whole(1, maxValidators), 1),
+  /** While the group has no quorum: the last sequence in the member's log, if it has one. */
+  s: v.optional(whole()),
+  /** From the founder: the validators that come and go, if the others are no quorum. */
+  i: v.optional(v.pipe(v.array(v.custom<NodeId>(isNodeId)), v.maxLength(maxValidators)), []),
   /** False unless the member was a validator of the group in an earlier process. */
   r: v.optional(v.boolean(), true),
   /** True while a new member waits for the seat of an absent validator. */
@@ -50,26 +56,36 @@ interface Terms {
   readonly hasReturned: boolean;
   readonly isReplacement: boolean;
   readonly isDraining: boolean;
+  readonly intermittent: readonly NodeId[];
+  readonly holds?: number | undefined;
 }
 
 export interface Candidacy extends Terms {
   readonly isFounder: boolean;
   /** Undefined if the member does not say. */
   readonly isListed: boolean | undefined;
+  readonly keepAtLeast: number;
 }
 
 export class Candidacies {
   readonly #entries: Pick<SharedEntries, 'set' | 'delete' | 'of'>;
   readonly #self: NodeId;
   readonly #isListed: boolean | undefined;
-  #terms: Terms = { leaves: false, hasReturned: true, isReplacement: false, isDraining: false };
+  readonly #keepAtLeast: number;
+  #terms: Terms = { leaves: false, hasReturned: true, isReplacement: false, isDraining: false, intermittent: [] };
   /** This node's candidacy, as text. */
   #written: string | undefined;
 
-  constructor(entries: Pick<SharedEntries, 'set' | 'delete' | 'of'>, self: NodeId, isListed?: boolean) {
+  constructor(
+    entries: Pick<SharedEntries, 'set' | 'delete' | 'of'>,
+    self: NodeId,
+    isListed?: boolean,
+    keepAtLeast = 1,
+  ) {
     this.#entries = entries;
     this.#self = self;
-    this.#isListed = isListed;
+    this.#isListed = keepAtLeast > 1 || isListed;
+    this.#keepAtLeast = keepAtLeast;
   }
 
   /** Writes only if something has changed. */
@@ -78,25 +94,34 @@ export class Candidacies {
     const text = JSON.stringify([idOf(group), this.#terms]);
     if (text === this.#written) return;
     this.#written = text;
-    const { leaves: l, hasReturned: r, isReplacement: a, isDraining: d } = this.#terms;
-    const listed = this.#isListed === undefined ? {} : { k: this.#isListed };
-    this.#entries.set(entriesKey, { g: group.id, h: isValidator(group.founders, this.#self), l, r, a, d, ...listed });
+    const { leaves: l, hasReturned: r, isReplacement: a, isDraining: d, intermittent: i, holds: s } = this.#terms;
+    const optional = {
+      ...(this.#isListed !== undefined && { k: this.#isListed }),
+      ...(this.#keepAtLeast > 1 && { m: this.#keepAtLeast }),
+      ...(s !== undefined && { s }),
+      ...(i.length > 0 && { i }),
+    };
+    this.#entries.set(entriesKey, { g: group.id, h: isValidator(group.founders, this.#self), l, r, a, d, ...optional });
   }
 
-  /** Returns the candidacies of live members for the group with this hexadecimal id. */
-  of(group: string): ReadonlyMap<NodeId, Candidacy> {
+  /** Returns the candidacies of live members for the group with this hexadecimal id: all, or those of `among`. */
+  of(group: string, among?: readonly NodeId[]): ReadonlyMap<NodeId, Candidacy> {
     const candidacies = new Map<NodeId, Candidacy>();
     for (const [member, entry] of this.#entries.of(entriesKey)) {
+      if (among?.includes(member) === false) continue;
       const parsed = v.safeParse(candidacySchema, entry);
       if (!parsed.success || Buffer.from(parsed.output.g).toString('hex') !== group) continue;
-      const { h, l, k, r, a, d } = parsed.output;
+      const { h, l, k, m, r, a, d, i, s } = parsed.output;
       candidacies.set(member, {
         isFounder: h,
         leaves: l,
         isListed: k,
+        keepAtLeast: m,
         hasReturned: r,
         isReplacement: a,
         isDraining: d,
+        intermittent: i,
+        holds: s,
       });
     }
     return candidacies;

@@ -29,7 +29,7 @@ import { type GroupOrderingParts, groupTools, lifecycleParts } from './ordering-
 import { type Recipients, routeFrame, routeMessage } from './routing.ts';
 import type { Preparation } from './state/preparation.ts';
 import { StateLinks } from './state/state-links.ts';
-import { absentAfterMs, Switching } from './switching.ts';
+import { absentAfterMs, type LogState, Switching } from './switching.ts';
 import { type GroupTools, GroupTraffic } from './traffic.ts';
 import type { Validator } from './validator.ts';
 import { isFullDisk, ValidatorLifecycle } from './validator-lifecycle.ts';
@@ -290,6 +290,10 @@ export class GroupOrdering implements Ordering {
     return this.#lifecycle.validator;
   }
 
+  get logState(): LogState | undefined {
+    return this.#lifecycle.logState;
+  }
+
   /** The bytes copied so far, while a replica of this node gets its state from others. */
   get copiedBytes(): number | undefined {
     return (this.validator ?? this.#lifecycle.learner)?.copiedBytes;
@@ -514,11 +518,13 @@ export class GroupOrdering implements Ordering {
       trustsMembers: options.trustsMembers === true,
       isOutsider: this.#parts.isOutsider === true,
       group: () => this.group,
-      held: () => {
+      copy: () => {
         // The replica may know of a change that the client does not, and the other way round.
         const groups = [this.group, this.validator?.group];
         const isRemoved = this.validator !== undefined && groups.every((one) => one && !isValidator(one, this.self));
-        return isRemoved ? undefined : this.#lifecycle.logState;
+        const { logState } = this;
+        if (!isRemoved) return { held: logState };
+        return { held: undefined, handedOver: this.group?.validators.length === 1 ? logState?.last : undefined };
       },
       onSwitched: (former, definition, reason) => {
         this.#client?.stop();

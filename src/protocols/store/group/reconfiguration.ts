@@ -13,6 +13,7 @@ import type { Membership } from '../../membership/membership.ts';
 import { type Group, isValidator, quorumOf } from '../../pbft/group.ts';
 import type { OrderingOptions } from '../options.ts';
 import type { AwaitedCandidate, OrderingStatus } from '../status.ts';
+import { Attendance } from './attendance.ts';
 import type { Candidacies, Candidacy } from './candidacies.ts';
 import { idOf } from './definition.ts';
 import type { GroupOrdering } from './group-ordering.ts';
@@ -48,11 +49,16 @@ export interface ReconfigurationParts extends Pick<Runtime, 'clock' | 'onError'>
   readonly ensureConnected: (peer: NodeId) => Promise<void>;
 }
 
+/** What health needs to know about the choice of validators. */
+type Outlook = Pick<OrderingStatus, 'forgoesFourthSeat' | 'keepAtLeast' | 'keepingFewer' | 'intermittent' | 'copies'>;
+
 const lookMs = 1_000;
 /** The time that the other validators get to second a vote, before the next one. */
 const restMs = 2_000;
 /** Membership may count a machine that has lost power as alive for this long. */
 const doubtMs = 10_000;
+/** Machines that start together have no quorum for up to this long. */
+const startMs = 5_000;
 
 export class Reconfiguration {
   readonly #parts: ReconfigurationParts;
@@ -61,8 +67,11 @@ export class Reconfiguration {
   #missedAt = new Map<NodeId, number>();
   #candidateSince = new Map<NodeId, number>();
   #whole: { readonly epoch: number; readonly since: number } | undefined;
+  #lacksQuorumSince: number | undefined;
   #restsUntil = 0;
-  #fourthSeat: { readonly isForgone: boolean; readonly until: number } | undefined;
+  #outlook: { readonly found: Outlook; readonly epoch: number; readonly until: number } | undefined;
+  readonly #attendance = new Attendance();
+  #intermittent: readonly NodeId[] = [];
   #learnedAt: number | undefined;
   /** Undefined until the node has looked for a log from an earlier process. */
   #hasReturned: boolean | undefined;
@@ -93,27 +102,51 @@ export class Reconfiguration {
     const vacancies = this.#vacancies();
     // A failed dial leaves the validator among the vacancies.
     for (const id of vacancies) if (ordering.present.includes(id)) void whenSettled(ensureConnected(id));
-    candidacies.announce(definition, { hasReturned, isReplacement: vacancies.length > 0 });
+    const isReplacement = vacancies.length > 0;
+    const isStuck = clock.now() - (this.#lacksQuorumSince ?? clock.now()) >= startMs;
+    const holds = isStuck && ordering.validator !== undefined ? ordering.logState?.last : undefined;
+    candidacies.announce(definition, { hasReturned, isReplacement, holds, intermittent: this.#intermittent });
   }
 
-  status(): Pick<OrderingStatus, 'awaitsSeat' | 'awaited' | 'forgoesFourthSeat'> {
-    const { ordering, candidacies } = this.#parts;
+  status(): Pick<OrderingStatus, 'awaitsSeat' | 'awaited' | 'staysSmall'> & Outlook {
+    const { ordering, candidacies, upTo } = this.#parts;
     const [only, second] = ordering.group?.validators ?? [];
     const awaited = only === undefined || second !== undefined ? [] : candidacies.awaitedBy(only);
     return {
       awaitsSeat: this.#awaitsSeat(),
       ...(awaited.length > 0 && { awaited }),
-      ...(this.#forgoesFourthSeat() && { forgoesFourthSeat: true }),
+      ...(upTo > 0 && upTo < fewest && { staysSmall: true }),
+      ...this.#recentOutlook(),
     };
   }
 
   /** Each wake of an agent reads the status, and a seating visits all members. So the answer is kept for a moment. */
-  #forgoesFourthSeat(): boolean {
+  #recentOutlook(): Outlook {
     const { ordering, clock } = this.#parts;
-    if (ordering.group?.validators.length !== fewest) return false;
-    if (this.#fourthSeat === undefined || clock.now() >= this.#fourthSeat.until)
-      this.#fourthSeat = { isForgone: forgoesFourthSeat(this.seating(ordering.group)), until: clock.now() + lookMs };
-    return this.#fourthSeat.isForgone;
+    const { group } = ordering;
+    if (group === undefined) return {};
+    if (this.#outlook?.epoch !== group.epoch || clock.now() >= this.#outlook.until)
+      this.#outlook = { found: this.#outlookOf(group), epoch: group.epoch, until: clock.now() + lookMs };
+    return this.#outlook.found;
+  }
+
+  #outlookOf(group: Group): Outlook {
+    const seated = this.#candidates(group.validators);
+    const keepAtLeast = mostKept(group.validators, seated);
+    const keepingFewer = [...seated].flatMap(([id, one]) =>
+      Math.max(one.keepAtLeast, one.isListed === true ? fewest : 1) < keepAtLeast ? [id] : [],
+    );
+    const founder = seated.values().find(({ isFounder }) => isFounder);
+    const { intermittent = [] } = founder ?? {};
+    const isForgone = group.validators.length === fewest && forgoesFourthSeat(this.seating(group));
+    const copies = this.#lacksQuorumSince === undefined ? [] : latestFirst(this.#candidates());
+    return {
+      ...(copies.length > 0 && { copies }),
+      ...(isForgone && { forgoesFourthSeat: true }),
+      ...(keepAtLeast > 1 && { keepAtLeast }),
+      ...(keepingFewer.length > 0 && { keepingFewer }),
+      ...(intermittent.length > 0 && { intermittent }),
+    };
   }
 
   /** Returns what this node sees of the group now. */
@@ -140,7 +173,7 @@ export class Reconfiguration {
       return [{ ...this.#machine(id, candidacy), startedAt: member.startedAt, aliveMs, isReplacement, namesake }];
     });
     const wholeMs = this.#whole?.epoch === epoch ? now - this.#whole.since : 0;
-    return { f, seats, spares, upTo, askedF: asked.f, wholeMs };
+    return { f, seats, spares, upTo, keepAtLeast: mostKept(validators, candidates), askedF: asked.f, wholeMs };
   }
 
   /** Votes for these validators if they have the state. If not, it returns false, and they go on copying it. */
@@ -159,12 +192,15 @@ export class Reconfiguration {
 
   async #look(): Promise<void> {
     const { ordering, candidacies, clock, onError } = this.#parts;
+    const lacksQuorum = ordering.group !== undefined && ordering.present.length < quorumOf(ordering.group);
+    this.#lacksQuorumSince = lacksQuorum ? (this.#lacksQuorumSince ?? clock.now()) : undefined;
     this.announceCandidacy();
     const group = ordering.validator?.group;
     if (group === undefined) return candidacies.announceAwaited([]);
     // Backups keep watch too, because the validator that goes missing may be the primary.
     const seating = this.seating(group);
     this.#noteTimes(seating, group.epoch);
+    this.#intermittent = this.#isServer ? this.#attendance.look(seating) : [];
     candidacies.announceAwaited(this.#awaitedHere(seating));
     // A validator that stops votes for its own hand-over (`departure.ts`).
     const isHandOver = seating.seats.some(({ state }) => state === 'leaving');
@@ -188,6 +224,13 @@ export class Reconfiguration {
     this.#whole = seats.every(({ state }) => state === 'present') ? { epoch, since: now - wholeMs } : undefined;
   }
 
+  /** Only the founder of the root judges who comes and goes. To a laptop that is offline, the server seems to be away. */
+  get #isServer(): boolean {
+    const { ordering, home } = this.#parts;
+    const { definition, self } = ordering;
+    return home === undefined && definition !== undefined && isValidator(definition.founders, self);
+  }
+
   #leads(): boolean {
     const { validator, self } = this.#parts.ordering;
     if (validator === undefined || validator.nextGroup !== undefined) return false;
@@ -195,9 +238,9 @@ export class Reconfiguration {
     return primary === self && active;
   }
 
-  #candidates(): ReadonlyMap<NodeId, Candidacy> {
+  #candidates(among?: readonly NodeId[]): ReadonlyMap<NodeId, Candidacy> {
     const { ordering, candidacies } = this.#parts;
-    return ordering.definition === undefined ? new Map() : candidacies.of(idOf(ordering.definition));
+    return ordering.definition === undefined ? new Map() : candidacies.of(idOf(ordering.definition), among);
   }
 
   #machine(id: NodeId, candidacy: Candidacy | undefined): Machine {
@@ -265,3 +308,14 @@ export class Reconfiguration {
     });
   }
 }
+
+/** Validators that disagree follow the highest number, because that loses no copy. */
+const mostKept = (validators: readonly NodeId[], candidacies: ReadonlyMap<NodeId, Candidacy>): number =>
+  Math.max(1, ...validators.map((id) => candidacies.get(id)?.keepAtLeast ?? 1));
+
+/** Returns the members that say how much of the state they hold. All nodes agree on the order. */
+const latestFirst = (candidacies: ReadonlyMap<NodeId, Candidacy>): NodeId[] =>
+  [...candidacies]
+    .flatMap(([id, { holds }]) => (holds === undefined ? [] : [{ id, holds }]))
+    .sort((a, b) => b.holds - a.holds || (a.id < b.id ? -1 : 1))
+    .map(({ id }) => id);

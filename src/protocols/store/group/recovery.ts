@@ -5,6 +5,7 @@
  * can be contradicted. Its log begins with a checkpoint, which later validators fetch like any other.
  */
 import type { Identity } from '../../../base/identity/identity.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { LogRecord } from '../../pbft/effects.ts';
 import { encodeStable, headDigest } from '../../pbft/encoding.ts';
 import type { Slot } from '../../pbft/log.ts';
@@ -24,6 +25,8 @@ export interface RecoveryParts {
   readonly wallMs: number;
   /** The former group has handed over, so nothing that it confirmed is missing. */
   readonly isComplete?: boolean | undefined;
+  /** The node on whose own disk the log is. Omitted for a backup. */
+  readonly owner?: NodeId | undefined;
 }
 
 export interface Recovery {
@@ -32,21 +35,37 @@ export interface Recovery {
   readonly checkpoint: LogRecord;
   /** The agreed date of the last batch that was carried over, in milliseconds since 1970. */
   readonly time: number;
+  /** Set if other validators may have gone on without the owner, which had kept its seat or handed it over. */
+  readonly survivor?: 'seated' | 'former';
 }
 
 /** Throws `DATA_DIR_UNUSABLE` for a record that cannot be read, and what the machine throws. */
 export function recoverGroup(parts: RecoveryParts): Recovery {
-  return continueGroup(parts, replayLog(parts.former, parts.records, parts.machine, parts.founder));
+  const { former, records, machine, founder, owner } = parts;
+  const replayed = replayLog(former, records, machine, founder);
+  const { validators } = replayed.membership.current;
+  // The disk of an only validator has outlived nobody. It is either current, or an old image.
+  if (owner === undefined || validators.every((id) => id === owner)) return continueGroup(parts, replayed);
+  const survivor = validators.includes(owner) ? 'seated' : 'former';
+  return { ...continueGroup({ ...parts, isSurvivor: true }, replayed), survivor };
 }
 
 /** Like `recoverGroup`, for a machine that has executed the former group's batches up to `executed`. */
 export function continueGroup(
-  { former, machine, founder, wallMs, isComplete }: Omit<RecoveryParts, 'records'>,
+  {
+    former,
+    machine,
+    founder,
+    wallMs,
+    isComplete,
+    isSurvivor,
+  }: Omit<RecoveryParts, 'records'> & { isSurvivor?: boolean },
   { executed: seq, time }: Pick<Replicated, 'executed' | 'time'>,
 ): Recovery {
   const { dateOffset = 0 } = machine;
   // A former recovery may have had a clock that was ahead. The agreed time has then stayed as far ahead.
   machine.skipTo(Math.floor(Math.max(wallMs, wallMs - dateOffset, time)) * tokensPerMs, isComplete);
+  if (isSurvivor === true) machine.survive();
   machine.proofs?.retire(idOf(former));
   const recovers = [{ group: idOf(former), seq }, ...former.recovers];
   // Keep the first group of all: options may name it.

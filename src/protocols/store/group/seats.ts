@@ -8,7 +8,7 @@
  *
  * Invariants:
  * - The members that stay are a quorum of the next validators.
- * - No change goes below the f that the options ask for. Only a hand-over goes below three seats.
+ * - No change goes below the f or the seats that the options ask for. Only a hand-over goes below three seats.
  * - Each improvement raises `worth`, so changes end when the members stay as they are.
  *
  * A restart moves no seat, because a successor would have to copy the whole state.
@@ -24,7 +24,7 @@ export interface Machine {
   /** The home whose outage would take this member along. Undefined within that home's own group. */
   readonly home: string | undefined;
   readonly isFounder: boolean;
-  /** True if the member's bootstrap list names several hosts. Such hosts are meant to stay, unlike laptops or jobs. */
+  /** True if the member is meant to stay, unlike a laptop or a job: it lists several hosts, or has `keepAtLeast`. */
   readonly isListed: boolean;
 }
 
@@ -55,6 +55,8 @@ export interface Seating extends Pick<Group, 'f'> {
   readonly spares: readonly Spare[];
   /** As `coordination.promoteUpTo`. */
   readonly upTo: number;
+  /** The highest `coordination.keepAtLeast` of the validators that run. */
+  readonly keepAtLeast: number;
   /** How many malicious validators the options ask to tolerate. */
   readonly askedF: number;
   /** For how long these validators have all been present. */
@@ -93,7 +95,7 @@ export const isAbsent = ({ state }: Pick<Seat, 'state'>): boolean => state === '
 
 /** No time enters a hand-over, so all validators that stop together vote for the same one. */
 function handOver(seating: Seating): readonly Machine[] | undefined {
-  const { seats, spares, f } = seating;
+  const { seats, spares, f, keepAtLeast } = seating;
   const staying = seats.filter(stays);
   const leaving = seats.filter(({ state }) => state === 'leaving');
   if (staying.length >= quorum(seats.length, f)) {
@@ -107,7 +109,7 @@ function handOver(seating: Seating): readonly Machine[] | undefined {
   if (seats.length < fewest) return [first];
   if (heirs.length >= size) return heirs;
   // A server must outlast the laptops that joined it. Listed hosts never acknowledge what only one disk holds.
-  if (!first.isListed && size === fewest) return [first];
+  if (!first.isListed && size === fewest && keepAtLeast < fewest) return [first];
   const padded = [...heirs, ...leaving].slice(0, size);
   return padded.length === size && heirs.length >= quorumAt(seating, size) ? padded : undefined;
 }
@@ -194,6 +196,7 @@ function* laterChoices(seating: Seating): Generator<readonly Machine[]> {
 function worth(seating: Seating, machines: readonly Machine[]): readonly number[] {
   const size = machines.length;
   return [
+    Math.min(seating.keepAtLeast, size),
     Math.min(seating.askedF, faultyOf(seating, size)),
     -fatal(seating, machines, 'home'),
     Math.min(seating.f, faultyOf(seating, size)),
@@ -247,10 +250,10 @@ const inOrder = (spares: readonly Spare[]): Spare[] =>
 
 const isAtHand = ({ aliveMs, isListed }: Spare): boolean => aliveMs >= (isListed ? urgentMs : restartMs);
 
-/** Returns the fewest seats that keep the f which the options, or an operator who added seats, have asked for. */
-function fewestFor({ seats, upTo, f, askedF }: Seating): number {
+/** Returns the fewest seats that keep what the options, or an operator who added seats, have asked for. */
+function fewestFor({ seats, upTo, f, askedF, keepAtLeast }: Seating): number {
   const kept = seats.length > upTo ? f : Math.min(f, askedF);
-  return Math.max(fewest, 3 * kept + 1);
+  return Math.max(fewest, 3 * kept + 1, Math.min(keepAtLeast, seats.length));
 }
 
 /** Returns how many malicious validators this many seats tolerate: the most, unless the group has chosen fewer. */

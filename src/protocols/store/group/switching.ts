@@ -29,6 +29,8 @@ export interface LogState {
 export interface SwitchFacts {
   /** Undefined if this node is not a validator. */
   readonly held: LogState | undefined;
+  /** The last sequence in the log of a node that has handed its seat to an only validator. No better copy may be left. */
+  readonly handedOver?: number | undefined;
   /** True if the rival takes precedence, or this node's group is absent. */
   readonly givesWay: boolean;
   /** True if a quorum of this node's group announces that it has decided nothing. */
@@ -52,14 +54,14 @@ export const absentAfterMs = 3_000;
 
 /** Returns why this node follows the rival now, or undefined if it stays. Pure. */
 export function reasonToSwitch(facts: SwitchFacts): SwitchReason | undefined {
-  const { held, recoveredAt } = facts;
+  const { held, handedOver, recoveredAt } = facts;
   if (facts.isAsked && facts.trustsMembers) return 'asked';
   if (!facts.givesWay) return undefined;
   if (facts.isOutsider === true) return 'moved';
   // A blank replica alone proves nothing: the others may have decided while it was down.
   if (facts.isGroupBlank && held?.isBlank === true) return 'blank';
   if (facts.absentMs < absentAfterMs) return undefined;
-  if (recoveredAt !== undefined && (held?.last ?? 0) <= recoveredAt) return 'recovered';
+  if (recoveredAt !== undefined && (held?.last ?? handedOver ?? 0) <= recoveredAt) return 'recovered';
   if (held?.isBlank === false) return undefined;
   if (facts.haveMoved) return 'moved';
   return facts.isAsked ? 'asked' : undefined;
@@ -80,7 +82,7 @@ export interface SwitchingParts {
   readonly isOutsider: boolean;
   /** Returns the validators of this node's group, as far as it knows them. */
   readonly group: () => Group | undefined;
-  readonly held: () => LogState | undefined;
+  readonly copy: () => Pick<SwitchFacts, 'held' | 'handedOver'>;
   readonly onSwitched: (former: GroupDefinition, definition: GroupDefinition, reason: SwitchReason) => void;
 }
 
@@ -148,7 +150,7 @@ export class Switching {
   }
 
   #look(): void {
-    const { finder, tools, entries, trustsMembers, isOutsider, held, group: validators } = this.#parts;
+    const { finder, tools, entries, trustsMembers, isOutsider, copy, group: validators } = this.#parts;
     const [former, group, now] = [finder.definition, validators(), tools.clock.now()];
     if (former === undefined || group === undefined) return;
     const { present, splitBrain } = finder.announcements;
@@ -176,7 +178,7 @@ export class Switching {
     if (definition === undefined) return;
     const stayed = group.validators.filter((id) => finder.groupOf(id) !== rival.group);
     const automatic = reasonToSwitch({
-      held: held(),
+      ...copy(),
       givesWay: splitBrain?.givesWay === true && rival === others[0],
       isGroupBlank: own?.isBlank === true,
       absentMs: now - (this.#absentSince ?? now),

@@ -196,6 +196,11 @@ export class CoordinationMachine implements Application {
     this.#skipTo(floor, isComplete);
   }
 
+  /** Tells the reducers, after `skipTo`, that this state has outlived validators which may have gone on without it. */
+  survive(): void {
+    this.#rows.recover('survived');
+  }
+
   /** Commands use this form. A subclass lets `skipTo` begin its newest format, which no replay of a log may do. */
   #skipTo(floor: number, isComplete = false): void {
     const sequencer = this.#sequencer;

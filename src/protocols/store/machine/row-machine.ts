@@ -236,9 +236,9 @@ export class RowMachine {
     for (const name of this.#reducers.keys()) this.#transact(name, (one, context) => one.lost?.(node, epoch, context));
   }
 
-  recover(): void {
-    for (const { name } of this.reducers.filter((reducer) => reducer.recovered))
-      this.#transact(name, (reducer, context) => reducer.recovered?.(context));
+  recover(hook: 'recovered' | 'survived' = 'recovered'): void {
+    for (const { name } of this.reducers.filter((reducer) => reducer[hook]))
+      this.#transact(name, (reducer, context) => reducer[hook]?.(context));
   }
 
   /** Writes rows of the reducer `name`, outside any command. */

@@ -110,6 +110,8 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   lost?(node: NodeId, epoch: number, context: RowContext): void;
   /** Called when this state has been restored, and so may lack what its group did last. Tokens have jumped. */
   recovered?(context: RowContext): void;
+  /** Called after `recovered`, if this state is from a disk that has outlived the other validators. No log replays it. */
+  survived?(context: RowContext): void;
   /** Called when the group has moved to a later format, from one with these features. */
   upgraded?(before: Features, context: RowContext): void;
   /** The reducer that has the runs receives each `answer` of the others, in a transaction of its own. */

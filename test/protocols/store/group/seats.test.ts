@@ -35,7 +35,7 @@ const machine = (id: string, traits?: Traits): Seat & Spare => ({
 /** Each letter is a machine. Those after the `+` are spares. */
 function seatingOf(layout: string, traits: Record<string, Traits> = {}, rest: Partial<Seating> = {}): Seating {
   const [seats = [], spares = []] = layout.split('+').map((ids) => [...ids].map((id) => machine(id, traits[id])));
-  return { seats, spares, f: maxFaulty(seats.length), upTo: 4, askedF: 0, wholeMs: longMs, ...rest };
+  return { seats, spares, f: maxFaulty(seats.length), upTo: 4, keepAtLeast: 1, askedF: 0, wholeMs: longMs, ...rest };
 }
 
 const leaving: Traits = { state: 'leaving' };
@@ -69,6 +69,9 @@ test.each<[string, string, string | undefined, Record<string, Traits>?, Partial<
   ['the only one hands over', 'a+bc', 'b', { a: leaving }],
   ['listed hosts never shrink to one', 'abc', undefined, { a: leaving, c: leaving }],
   ['laptops do', 'abc', 'b', { a: leaving, b: { isListed: false }, c: leaving }],
+  ['unless one keeps three', 'abc', undefined, { a: leaving, b: { isListed: false }, c: leaving }, { keepAtLeast: 3 }],
+  ['four that keep four drop none', 'abcd', undefined, { a: left(longMs) }, { keepAtLeast: 4 }],
+  ['a shard that asks for three gets them', 'a+bc', 'abc', { b: shard, c: shard }, { keepAtLeast: 3 }],
   ['two that stay keep a third disk', 'abcd', 'bca', { a: leaving, d: leaving }],
   ['a shard gets no quorum', 'a+bc', undefined, { b: shard, c: shard }],
   ['two shards get a seat each', 'a+bcd', 'abd', { b: shard, c: shard, d: { home: 't' } }],
@@ -113,6 +116,7 @@ describe('for any machines', () => {
         f: fc.nat(2),
         askedF: fc.constantFrom(0, 0, 1, 2),
         upTo: fc.constantFrom(3, 4, 7),
+        keepAtLeast: fc.constantFrom(1, 1, 3, 4),
       })
       .map((one) => ({ ...one, f: Math.min(one.f, maxFaulty(one.seats.length)), wholeMs: longMs }));
   }
@@ -149,6 +153,8 @@ describe('for any machines', () => {
       expect(stays(after.seats[0]!)).toBe(true);
       expect(marginOf(after)).toBeGreaterThanOrEqual(Math.max(0, Math.min(1, marginOf(before))));
       expect(after.f).toBeGreaterThanOrEqual(Math.min(before.f, before.askedF));
+      if (before.seats.length >= 3)
+        expect(ids.length).toBeGreaterThanOrEqual(Math.min(before.keepAtLeast, before.seats.length));
       if (marginOf(before) < 0) return;
       expect(ids.length).toBeGreaterThanOrEqual(Math.min(3, before.seats.length));
       for (const seat of before.seats) if (seat.isNamed && stays(seat)) expect(ids).toContain(seat.id);
@@ -166,14 +172,14 @@ describe('for any machines', () => {
       seatings(['present', 'present', 'left'], { absentMs: longMs, aliveMs: longMs, isNamed: false, home: undefined }),
       (seating) => {
         fc.pre(marginOf(seating) >= 0 && seating.seats.filter(stays).length + seating.spares.length >= 3);
-        expect(marginOf(settled({ ...seating, askedF: 0, upTo: 7 }))).toBeGreaterThan(0);
+        expect(marginOf(settled({ ...seating, askedF: 0, upTo: 7, keepAtLeast: 3 }))).toBeGreaterThan(0);
       },
     ));
 
   test('a root that survives the outage of any home goes on doing so', () =>
     holds(seatings(['present']), (seating) => {
       fc.pre(survives(seating, 'home'));
-      expect(survives(settled({ ...seating, askedF: 0 }), 'home')).toBe(true);
+      expect(survives(settled({ ...seating, askedF: 0, keepAtLeast: 1 }), 'home')).toBe(true);
     }));
 
   test('no group lowers its f for the sake of zones', () =>
@@ -185,7 +191,7 @@ describe('for any machines', () => {
     holds(seatings(['present'], { aliveMs: longMs, isNamed: false, home: undefined }), (seating) => {
       const zones = new Set([...seating.seats, ...seating.spares].map(({ zone }) => zone));
       fc.pre(zones.size >= 3 && seating.seats.length <= 4 && seating.f === 0);
-      expect(survives(settled({ ...seating, askedF: 0, upTo: 4 }), 'zone')).toBe(true);
+      expect(survives(settled({ ...seating, askedF: 0, upTo: 4, keepAtLeast: 1 }), 'zone')).toBe(true);
     }));
 });
 

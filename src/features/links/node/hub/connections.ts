@@ -74,12 +74,12 @@ export class Connections {
     this.#handshake = new HubHandshake(parts, directory);
     this.#departures = new Departures(parts.homes.root.store);
     this.#reports = new SiteReports(parts.homes.root.store, directory);
-    parts.links.serve(report, async ({ backlog, kinds, condition }, { peer }) => {
+    parts.links.serve(report, async (said, { peer }) => {
       const connection = this.#bySite.get(peer.name);
       if (connection === undefined) return;
-      connection.backlog = backlog;
-      if (condition !== undefined) this.#reports.add({ name: peer.name, connection: connection.id, condition });
-      await this.#handshake.learnKinds(peer.name, connection.id, kinds);
+      connection.backlog = said.backlog;
+      this.#reports.add(peer.name, connection.id, said);
+      await this.#handshake.learnKinds(peer.name, connection.id, said.kinds);
       return { keepsCondition: true };
     });
   }
@@ -251,8 +251,13 @@ export class Connections {
     if (!this.#byId.delete(id) || peer === undefined) return;
     const { name } = peer;
     this.#bySite.delete(name);
-    if (this.#directory.sites.get(name)?.device?.holder?.connection === id)
-      this.#departures.add({ name, connection: id, backlog, agoMs: 0 });
+    if (this.#directory.sites.get(name)?.device?.holder?.connection === id) {
+      const depart = (): void => this.#departures.add({ name, connection: id, backlog, agoMs: 0 });
+      // The validators take no report after the departure.
+      const storing = this.#reports.storeLast(name);
+      if (storing === undefined) depart();
+      else void storing.then(depart);
+    }
     this.#parts.onChange(name);
   }
 }

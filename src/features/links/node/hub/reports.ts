@@ -9,7 +9,8 @@ import { Alarm } from '../../../../base/runtime/alarm.ts';
 import { TokenBucket } from '../../../../base/runtime/token-bucket.ts';
 import { isExpected, type Store, unwrap } from '../../../../protocols/store/store.ts';
 import { type CommandOf, maxReports } from '../../validator/commands.ts';
-import { dated } from '../../wire/condition.ts';
+import { dated, type SiteCondition, undated, withCopies } from '../../wire/condition.ts';
+import type { Report } from '../requests.ts';
 import type { Directory } from './directory.ts';
 
 type Received = CommandOf<'report'>['reports'][number];
@@ -42,9 +43,24 @@ export class SiteReports {
     });
   }
 
-  add(received: Received): void {
-    this.#unstored.set(received.name, received);
+  /** A site needs seconds to know its condition, and tells at once if one disk holds everything. */
+  add(name: string, connection: string, { condition, hasOneCopy = false }: Report): void {
+    const known = condition ?? (hasOneCopy ? this.#latestOf(name) : undefined);
+    if (known === undefined) return;
+    this.#unstored.set(name, { name, connection, condition: withCopies(known, hasOneCopy) });
     this.#alarm.setBy(this.#nextAt);
+  }
+
+  /** Stores the last report of a connection that has ended, if one waits. The site may be off for long. */
+  storeLast(name: string): Promise<void> | undefined {
+    const { client, onError } = this.#store;
+    const last = this.#unstored.get(name);
+    if (last === undefined || !this.#isNews(last)) return undefined;
+    this.#unstored.delete(name);
+    return client
+      .submit({ kind: 'links.report', reports: [last] })
+      .then((answer) => void unwrap(answer))
+      .catch(reportUnless(onError, 'storing the last report of a site', isExpected));
   }
 
   stop(): void {
@@ -69,6 +85,11 @@ export class SiteReports {
       unwrap(await client.submit({ kind: 'links.report', reports }));
       for (const one of reports) if (this.#unstored.get(one.name) === one) this.#unstored.delete(one.name);
     }
+  }
+
+  #latestOf(name: string): SiteCondition {
+    const stored = this.#directory.sites.get(name)?.device?.report;
+    return this.#unstored.get(name)?.condition ?? (stored ? undated(stored) : { releases: [], findings: [] });
   }
 
   /** A site reports anew on each connection, so the report of one that has ended is dropped. */

@@ -1,6 +1,7 @@
 /** What a hub's health says of its sites: one finding for each trouble. All are warnings, as the hub itself is well. Pure. */
 
 import {
+  openFindingsOf,
   type Reporting,
   reportsTrouble,
   type SiteTrouble,
@@ -38,6 +39,12 @@ const wordings: Record<Exclude<SiteTrouble, 'unknown'>, Wording> = {
   },
   storage: { check: 'site storage', what: 'the storage or a disk needs care' },
   mirror: { check: 'site mirrors', what: 'the mirror is out of step' },
+  copies: {
+    check: 'site copies',
+    what: 'one disk holds everything',
+    remedy:
+      "Set coordination.keepAtLeast: 3 on every device there, and run three of them. If the last one is lost, use 'quorate recover' on another.",
+  },
   other: { check: 'site health', what: 'health has other findings' },
 };
 
@@ -63,9 +70,7 @@ export function fleetFindings(sites: readonly Reporting[]): Finding[] {
 function findingOf(trouble: keyof typeof wordings, sites: readonly Reporting[]): Finding {
   const { check, what, remedy } = wordings[trouble];
   const first = sites[0] as Reporting;
-  const reported = sites.flatMap(
-    ({ report }) => report?.findings.filter((one) => troubleOf(one.check) === trouble) ?? [],
-  );
+  const reported = sites.flatMap(openFindingsOf).filter((one) => troubleOf(one.check) === trouble);
   const since = reported.reduce((earliest, one) => Math.min(earliest, one.since), Number.POSITIVE_INFINITY);
   const which = trouble === 'other' ? ` (${few([...new Set(reported.map((one) => one.check))])})` : '';
   const shared = first.report?.releases.filter((one) => sites.every(({ report }) => report?.releases.includes(one)));

@@ -6,6 +6,7 @@ import { QuorateError } from '../../../../base/errors.ts';
 import { hubName } from '../../../../base/links/links.ts';
 import { within } from '../../../../base/runtime/waiting.ts';
 import type { OrderingOptions } from '../../../../protocols/store/options.ts';
+import { hasOneCopy } from '../../../../protocols/store/status.ts';
 import { type Home, servedBy } from '../../../../work/homes/homes.ts';
 import { backlogsByLink } from '../../mail/backlogs.ts';
 import type { LinkSession } from '../../session/session.ts';
@@ -27,10 +28,13 @@ export class Reporter {
   /** What the hub has been told on this connection. */
   #told: Report = { backlog: 0, kinds: [] };
   #tellsCondition = false;
+  /** The open connection, while this device has one. */
+  #session: LinkSession | undefined;
 
   constructor(parts: SideParts) {
     this.#parts = parts;
     this.#checkup = new Checkup(parts);
+    parts.homes.own?.onRoleChange?.(() => this.#tellOfOneCopy());
     parts.links.serve(diagnose, async () => {
       if (this.#hasConsent) return this.#checkup.diagnose();
       const text =
@@ -53,6 +57,8 @@ export class Reporter {
   async reportOver(session: LinkSession): Promise<void> {
     const { homes, clock, onError } = this.#parts;
     this.#tellsCondition = this.#hasConsent;
+    this.#session = session;
+    this.#tellOfOneCopy();
     let due = Promise.withResolvers<void>();
     const unsubscribe = homes.onChange(() => due.resolve());
     void session.closed.then(() => due.resolve());
@@ -69,11 +75,28 @@ export class Reporter {
     return operatesAll(offerOf(options.link?.offer, homes));
   }
 
+  get #hasOneCopy(): boolean {
+    const { own } = this.#parts.homes;
+    return this.#tellsCondition && own !== undefined && hasOneCopy(own.coordination.status());
+  }
+
+  /** The last devices may be switched off within seconds, so this waits neither for a checkup nor for the next report. */
+  #tellOfOneCopy(): void {
+    const { backlog, kinds, hasOneCopy: isTold } = this.#told;
+    if (this.#session?.isOpen !== true || isTold === true || !this.#hasOneCopy) return;
+    this.#told = { ...this.#told, hasOneCopy: true };
+    this.#session
+      .ask(report.name, { backlog, kinds, hasOneCopy: true })
+      .catch(reportUnless(this.#parts.onError, 'reporting to the hub', QuorateError));
+  }
+
   async #report(session: LinkSession): Promise<void> {
     const [backlog, condition] = await Promise.all([this.#latestBacklog(), this.#latestCondition()]);
     const { condition: toldCondition, ...told } = this.#told;
-    const now = { backlog, kinds: this.#kinds() };
-    const news = condition !== undefined && condition !== toldCondition ? { ...now, condition } : now;
+    const now = { backlog, kinds: this.#kinds(), ...(this.#hasOneCopy && { hasOneCopy: true }) };
+    // Only a condition ends the hub's finding about the copies.
+    const isNews = condition !== toldCondition || now.hasOneCopy !== told.hasOneCopy;
+    const news = condition !== undefined && isNews ? { ...now, condition } : now;
     if (isDeepStrictEqual(news, told)) return;
     const reply = checkReply(report, await session.ask(report.name, news));
     this.#told = { ...now, condition };
