@@ -7,6 +7,8 @@ import type { Fill } from '../base/reporting/caps.ts';
 import type { Finding } from '../base/reporting/finding.ts';
 import type { ReducerParts } from '../protocols/coordination/primitives/primitive.ts';
 import type { Reducers, RowReducer } from '../protocols/store/declare.ts';
+import type { Store } from '../protocols/store/store.ts';
+import type { Cipher } from '../storage/encryption/cipher.ts';
 import type { OnBan } from '../work/endings/bans.ts';
 import type { Pass } from '../work/endings/reducer.ts';
 import type { Assembly } from './parts.ts';
@@ -34,6 +36,19 @@ export interface Service<Needed = Parts, Made = unknown> extends ValidatorSide {
   fills?(parts: NoInfer<Needed & Made>): Iterable<Fill>;
   /** What it stores for a subject, for `access.export` and `access.erase`. */
   readonly subjectData?: readonly SubjectData[];
+  /** Counts what it has stored and not yet sent, in data that a changed name or setting has left behind. */
+  readonly unsent?: {
+    /** Reads the agreed state of one group. */
+    inGroup?(state: Pick<Store, 'home' | 'client'>): Promise<Unsent>;
+    /** Reads its own files in a data directory, without changing them. */
+    inDirectory?(path: string, cipher: Cipher | undefined): Promise<Unsent>;
+  };
+}
+
+export interface Unsent {
+  /** In the singular, such as `message`. */
+  readonly noun: string;
+  readonly count: number;
 }
 
 /** What a service adds to the validators' state machine. It must be deterministic, and also runs without a node. */

@@ -35,6 +35,8 @@ export interface Finding {
    * `site runs`, `site failures`, `site channels`, `site storage`, `site mirrors` and `site health`. All these nodes
    * stay ready.
    *
+   * `stranded` names data with unsent work that no process has opened since a name or setting changed. The node stays ready.
+   *
    * `failures` names runs that have failed on this node in the last five minutes, apart from routine refusals. `retries`
    * names a step that has been failing for a minute. Validators have `backlog` while a queue of runs keeps growing.
    *

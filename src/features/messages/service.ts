@@ -14,6 +14,7 @@ import { kindAbove } from '../../work/host-lists.ts';
 import { isFromHome, message } from '../../work/workflows/journal/rows/message.ts';
 import { hasSentToItself, hasWaitingMessages } from './channels/by-agent.ts';
 import type { ChannelCommand } from './channels/commands.ts';
+import { survey } from './channels/survey.ts';
 import { ConvertingChannelsReducer } from './migrate/delay-index.ts';
 import { ChannelDrivers } from './node/drivers.ts';
 import type { MessageCommand } from './validator/commands.ts';
@@ -100,4 +101,13 @@ export const messagesService = defineService({
   findings: ({ channels, homes }) => channels.findingsIn(homes.root),
   homeFindings: ({ channels, homes }) => (homes.own === undefined ? [] : channels.findingsIn(homes.own)),
   subjectData: [messageData],
+  unsent: {
+    async inGroup(state) {
+      const { states, held } = await survey(state);
+      // A group's channel to itself keeps the delayed messages.
+      const outgoing = states.filter(({ channel: [to] }) => to !== state.home);
+      const count = outgoing.reduce((sum, { backlog, refused }) => sum + backlog + (refused?.count ?? 0), 0);
+      return { noun: 'message', count: count + (held?.backlog ?? 0) };
+    },
+  },
 });

@@ -23,6 +23,7 @@ import { lacksStateDirectory, stateDirectory, stateDirectoryIn } from '../../sto
 import { unusable } from '../../storage/whole-file.ts';
 import { assemble } from '../assemble.ts';
 import { checkAddresses } from '../check-addresses.ts';
+import { keepFormerGroups } from '../files/former-groups.ts';
 import { leaveFormerMesh } from '../files/former-member.ts';
 import { ensureNodeKey } from '../files/node-key.ts';
 import { type Opening, openDataDir } from '../files/open-data-dir.ts';
@@ -44,9 +45,12 @@ import { realHost } from './real-host.ts';
 import { shareKeysBeside } from './shared-keys.ts';
 import { type SecondNode, StandbyValidator } from './standby-validator.ts';
 import { stoppedBeside } from './stopped-beside.ts';
+import { watchStrandedWork } from './stranded-work.ts';
 
 const noHomeDirectory =
   'This user has no home directory, so this node can store nothing, and cannot be a validator. Set QUORATE_STATE_DIR or dataDir to a directory that lasts. Until then, durable agents, locks and votes need validators elsewhere.';
+
+const isSecondNode = ({ options }: { readonly options: object }): boolean => 'isBorrowed' in options;
 
 async function assembleCluster<Custom>(
   assembly: Assembly<Custom>,
@@ -56,9 +60,14 @@ async function assembleCluster<Custom>(
     const cipher = await openDataDir(dataDir, keys, assembly.options);
     if (isRootless(assembly.options)) await leaveFormerMesh(dataDir);
     await addChecksums(dataDir, cipher !== undefined);
+    await keepFormerGroups(dataDir, assembly.options);
     return cipher;
   });
-  return assemble(assembly, new ClusterPlatform(assembly, host));
+  const parts = await assemble(assembly, new ClusterPlatform(assembly, host));
+  const { dataDir } = assembly.options;
+  if (dataDir === undefined || isSecondNode(assembly)) return parts;
+  const stranded = await watchStrandedWork(assembly as Assembly<unknown>, dataDir, keys);
+  return { ...parts, findings: () => [...parts.findings(), ...stranded()] };
 }
 
 async function assembleApart<Custom>(
@@ -67,8 +76,7 @@ async function assembleApart<Custom>(
 ): Promise<MeshParts<Custom>> {
   const parts = await assembleCluster(assembly, keys);
   // A second node steps down only if its `StandbyValidator` says so.
-  const isSecond = 'isBorrowed' in assembly.options;
-  if (!isSecond) assembly.lifecycle.add('stepping down', () => parts.stepDown?.());
+  if (!isSecondNode(assembly)) assembly.lifecycle.add('stepping down', () => parts.stepDown?.());
   return parts;
 }
 

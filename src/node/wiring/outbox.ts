@@ -1,8 +1,10 @@
 /** The services of the outbox. Its receipts are needed early, and it delivers only once the agents run. */
 
 import { reportUnless } from '../../base/catching.ts';
+import { listQueues } from '../../protocols/coordination/primitives/tasks/lists.ts';
 import { MeshOutbox, type OutboxParts } from '../../work/outbox/mesh-outbox.ts';
 import { OrphanedOutboxes } from '../../work/outbox/orphaned-outboxes.ts';
+import { ownerOfOutbox } from '../../work/outbox/outbox-store.ts';
 import { SharedReceipts } from '../../work/outbox/shared-receipts.ts';
 import { defineService } from '../service.ts';
 import type { Needs } from '../service-parts.ts';
@@ -34,6 +36,12 @@ export const outboxService = defineService({
       onUndelivered: (lost) => events.emit('undelivered', lost),
     };
     return { outbox: new MeshOutbox(outboxParts), outboxParts };
+  },
+  unsent: {
+    async inGroup({ client }) {
+      const outboxes = (await listQueues(client, '')).filter(({ queue }) => ownerOfOutbox(queue) !== undefined);
+      return { noun: 'message', count: outboxes.reduce((sum, { tasks }) => sum + tasks.ready, 0) };
+    },
   },
 });
 

@@ -31,7 +31,7 @@ export interface Reasons {
   linkTo(home: string): LinkState | undefined;
 }
 
-export async function survey({ client }: Store, options?: ReadOptions): Promise<Survey> {
+export async function survey({ client }: Pick<Store, 'client'>, options?: ReadOptions): Promise<Survey> {
   async function all<Item>(kind: string, item: v.GenericSchema<Item>, keyOf: (last: Item) => Value): Promise<Item[]> {
     const next = (page: Item[]): Value => (page.length === pageSize ? keyOf(page.at(-1) as Item) : undefined);
     return (await Array.fromAsync(client.pages({ kind }, v.array(item), next, options))).flat();
