@@ -61,6 +61,13 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
          */
         readonly offer?: Omit<AccessGrant, 'subject'> | undefined;
         /**
+         * Lets this device check tokens without the site's other devices, also after a restart. Its pages then go on
+         * reading mirrors. It knows only the revocations that have reached it, so one that is cut off accepts a token
+         * that the others revoke meanwhile. Granting a token still needs a quorum. It needs `mode: 'hybrid'`.
+         * @defaultValue `false`: after 30 s without a quorum of the site's validators, the device accepts no token
+         */
+        readonly checkTokensAlone?: boolean | undefined;
+        /**
          * An HTTP proxy through which to dial the hub, such as `http://user:password@proxy.example:3128`. It must allow
          * `CONNECT`, and resolves the hub's name. `HTTPS_PROXY` is not read. See docs/operations/link-networks.md.
          * @defaultValue the value of `QUORATE_LINK_PROXY`. Pass `false` to ignore that variable
@@ -518,6 +525,7 @@ export interface ResolvedOptions<Custom = Record<string, Value>> {
     | (Pace & {
         readonly invitation: string;
         readonly proxy?: string | undefined;
+        readonly checkTokensAlone?: boolean | undefined;
         /** Set if the line is an enrolment key: the prefix that it asks for, and the name that the user has given. */
         readonly naming?: { readonly prefix: string; readonly given: string | undefined };
         /** The name of the site, which is also its `home`. */

@@ -55,6 +55,7 @@ export interface SimulatedLink {
   readonly invitation?: string;
   readonly pingMs?: number;
   readonly pingTimeoutMs?: number;
+  readonly checkTokensAlone?: boolean;
   /** The name of the site. Default: its `home` or `zone`, or else the name of the node, behind the prefix of a key. */
   readonly name?: string;
   readonly offer?: Omit<AccessGrant, 'subject'>;

@@ -34,6 +34,7 @@ import {
   withBan,
 } from './ledger/entries.ts';
 import { Ledger } from './ledger/ledger.ts';
+import { OwnLedger } from './ledger/own-ledger.ts';
 import { LedgerReplica, updateReplicas } from './ledger-replica.ts';
 import { checkMs, OpenTokens } from './open-tokens.ts';
 import { beyondHome, opensAnything } from './own-names.ts';
@@ -48,6 +49,7 @@ export interface AuthorityParts extends Runtime, SignerParts, ProviderParts {
   readonly policies: Policies;
   readonly stopping: AbortSignal;
   readonly mirrorAccess: boolean;
+  readonly checksTokensAlone?: boolean | undefined;
   readonly definitions?: Definitions | undefined;
 }
 
@@ -122,11 +124,13 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     this.#providers = new Providers(trusted, parts);
     this.#open = new OpenTokens(parts);
     const ledgerOf = (home: Home): CachedLedger => {
-      const ledger = new CachedLedger(home, parts);
+      const ledger = parts.checksTokensAlone ? new OwnLedger(home, parts) : new CachedLedger(home, parts);
       ledger.onChange(() => this.#open.checkSoon());
       return ledger;
     };
     this.#root = ledgerOf(widestOf(homes));
+    // The replica keeps across a restart only what its readers have followed.
+    if (parts.checksTokensAlone) void this.#root.confirm();
     this.#leads = new Leads(this.#root, parts.clock);
     this.#signer = new Signer(parts);
     this.#homeKeys = new PerHome((home) => new HomeKeys(home, ledgerOf(home), this.#root, parts));

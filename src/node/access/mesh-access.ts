@@ -79,6 +79,7 @@ export function accessOver(parts: AccessParts): Access {
     followIfBanned().catch(report);
     if (parts.mirrorAccess) authority().catch(report);
   }
+  if (parts.checksTokensAlone) authority().catch(reportUnless(onError, 'following revocations', isExpected));
   const endTokens = async (node: string): Promise<void> => (await authority()).rotateSigningKey({ node, graceMs: 0 });
   const members = parts.member && new Members({ ...parts, ...parts.member, endTokens });
   const isLink = (subject: string): boolean => subject === subjectOfLink(linkIn(parts.links, subject) ?? '');

@@ -32,6 +32,7 @@ export const accessService = defineService({
       links,
       stopping: stopping.signal,
       mirrorAccess: options.mirrorAccess === true,
+      checksTokensAlone: options.link?.checkTokensAlone,
       member: platform.member,
       definitions,
       policies,

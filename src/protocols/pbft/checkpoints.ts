@@ -20,6 +20,8 @@ import { type Snapshot, takeSnapshot } from './replicated.ts';
 import {
   broadcast,
   clearSuspicion,
+  decidesAlone,
+  executedBy,
   inWindow,
   isPrimary,
   parametersOf,
@@ -37,7 +39,7 @@ export function makeCheckpoint(turn: Turn): void {
   const { state } = turn;
   const snapshot = freeze(state);
   if (votes(state)) {
-    persistExecuted(turn, snapshot.head.seq);
+    persistExecuted(turn, snapshot.head.seq - parametersOf(state).checkpointInterval);
     broadcast(turn, voteFor(state, snapshot));
   }
   store(turn, snapshot);
@@ -74,12 +76,19 @@ function voteFor(state: ReplicaState, { head }: Snapshot): Checkpoint {
   return vote;
 }
 
-/** Persists the digests of the batches since the previous checkpoint, and any batch that is not yet on disk. */
-function persistExecuted(turn: Turn, checkpoint: number): void {
+/** Makes the present state outlast a restart before the next checkpoint does. An only validator decides again by itself. */
+export function noteDecisions(turn: Turn): void {
+  const { state } = turn;
+  if (!decidesAlone(state)) persistExecuted(turn, Math.max(state.log.low, state.noted));
+  report(turn, { kind: 'noted', seq: executedBy(state) });
+}
+
+/** Persists the digests of the batches that were executed after a sequence, and any batch that is not yet on disk. */
+function persistExecuted(turn: Turn, after: number): void {
   const { state, effects } = turn;
   const { epoch } = state.group;
   const view = formatOf(state);
-  for (let seq = checkpoint - parametersOf(state).checkpointInterval + 1; seq <= checkpoint; seq++) {
+  for (let seq = after + 1; seq <= executedBy(state); seq++) {
     const slot = state.log.slots.get(seq);
     if (slot?.committed === undefined) throw new Error(`Sequence ${seq} was executed and is not in the log.`);
     const digest = slot.committed;
@@ -87,6 +96,7 @@ function persistExecuted(turn: Turn, checkpoint: number): void {
     const message: Message =
       batch === undefined ? { type: 'committed', epoch, seq, digest } : { type: 'batch', seq, batch };
     effects.push({ type: 'persist', record: { kind: 'executed', epoch, seq, view, bytes: encodeMessage(message) } });
+    state.noted = seq;
   }
 }
 
@@ -101,6 +111,8 @@ const formatOf = (state: ReplicaState): number => state.replicated.application.f
  */
 export function restoreCheckpointVote(state: ReplicaState, format: number): void {
   const snapshot = freeze(state);
+  // A former validator notes decisions too.
+  if (!isValidator(state.group, state.self)) return;
   const { seq, group } = snapshot.head;
   const canGoOn = group.epoch === state.group.epoch && inWindow(state, seq + parametersOf(state).checkpointInterval);
   if (format === formatOf(state) || !canGoOn) voteFor(state, snapshot);

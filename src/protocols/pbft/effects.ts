@@ -42,6 +42,8 @@ export type Input =
   | ({ readonly type: 'fetched'; readonly isComplete: boolean } & Referenced)
   /** The driver wants the next checkpoint now. */
   | { readonly type: 'fill' }
+  /** The driver wants the decisions so far on disk, so that a restart executes them without a quorum. */
+  | { readonly type: 'note' }
   /** While the driver waits for its store or lets the event loop run, the replica votes but executes nothing. */
   | { readonly type: 'congestion'; readonly isCongested: boolean };
 
@@ -89,6 +91,8 @@ export type ReplicaEvent =
       readonly results: readonly RequestResult[];
     }
   | { readonly kind: 'view'; readonly view: number; readonly primary: NodeId; readonly active: boolean }
+  /** The answer to `note`. */
+  | { readonly kind: 'noted'; readonly seq: number }
   | { readonly kind: 'stable'; readonly seq: number; readonly reference?: string }
   | { readonly kind: 'epoch'; readonly group: Group; readonly validator: boolean }
   | {

@@ -49,6 +49,7 @@ export function restore(
     }
   }
   state.readFromLog = state.log.highest;
+  state.noted = executedBy(state);
   state.recorded = records.length > 0;
   // A pre-prepare is sent before it is on disk, so the previous run may have made a proposal that is not in the log.
   const heard = state.recorded && state.group.validators.length > 1;

@@ -15,7 +15,7 @@
  * No clock, randomness, timer or I/O. `state` is changed in place; equal states and inputs give equal effects.
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { onCheckpoint, resumeCheckpoints } from './checkpoints.ts';
+import { noteDecisions, onCheckpoint, resumeCheckpoints } from './checkpoints.ts';
 import type { Effect, Input, Now } from './effects.ts';
 import { witness } from './evidence.ts';
 import { executeReady, onFetchBatch, onRequest } from './execution.ts';
@@ -58,6 +58,7 @@ export function step(state: ReplicaState, input: Input, now: Now): Effect[] {
   else if (input.type === 'stored') onStored(turn, input);
   else if (input.type === 'fetched') onFetched(turn, input, input.isComplete);
   else if (input.type === 'fill') fillToCheckpoint(state);
+  else if (input.type === 'note') noteDecisions(turn);
   else if (input.type === 'congestion') state.isCongested = input.isCongested;
   advance(turn);
   checkViewTimeout(turn);

@@ -157,6 +157,8 @@ export interface ReplicaState extends Timekeeping, Follower {
   viewFloor: number;
   /** Sequences up to this one were in the log at startup, so their timestamps do not reflect the current time. */
   readFromLog: number;
+  /** The log on disk says what was decided up to this sequence. */
+  noted: number;
   readonly log: Log;
   /** Last stable checkpoint. */
   stable: { readonly proof: CheckpointProof; readonly snapshot: Snapshot };
@@ -255,6 +257,7 @@ export function createReplica(setup: ReplicaSetup): ReplicaState {
     reProposed: new Map(),
     viewFloor: 0,
     readFromLog: 0,
+    noted: 0,
     log: createLog(),
     stable: { proof, snapshot },
     previous: undefined,
@@ -297,6 +300,10 @@ export function hasSteppedDown({ steppedDown, group, view }: ReplicaState): bool
 export const votes = ({ group, self, firstEpoch }: Readonly<ReplicaState>): boolean =>
   isValidator(group, self) && group.epoch >= firstEpoch;
 
+/** Returns true if this replica is a quorum by itself. */
+export const decidesAlone = (state: Readonly<ReplicaState>): boolean =>
+  votes(state) && state.group.validators.length === 1;
+
 /** Returns true if this replica has work in progress that may need messages from others. */
 export function isBusy(state: ReplicaState): boolean {
   const waiting = state.log.highest > executedBy(state) || state.pending.count > 0;
@@ -304,7 +311,7 @@ export function isBusy(state: ReplicaState): boolean {
 }
 
 /** Returns true while this replica gets its state from peers. */
-function isCopying({ transfer, fetching, isDamaged }: ReplicaState): boolean {
+export function isCopying({ transfer, fetching, isDamaged }: ReplicaState): boolean {
   return transfer !== undefined || fetching !== undefined || isDamaged;
 }
 

@@ -169,6 +169,26 @@ describe('a killed replica', () => {
     expect(table.states[3]?.ownCheckpoints.get(4)).toEqual(said);
   });
 
+  it('returns without its peers to the state that it has noted, before and after a checkpoint', () => {
+    const table = new Table({ n: 3, f: 0 }).open();
+    const unstable = ({ message }: Letter): boolean => message.type === 'checkpoint';
+    for (let number = 1; number <= 6; number++) {
+      table.order(number, `x${number}`, unstable);
+      table.feed(2, { type: 'note' });
+      expect(table.feed(2, { type: 'note' })).toEqual(['event noted']);
+      table.restart(2);
+      expect(table.executed()[2]).toBe(number + 1);
+      expect(table.chains().size).toBe(1);
+    }
+    table.pause(1_500);
+    expect(table.states.map(({ log }) => log.low)).toEqual([4, 4, 4]);
+  });
+
+  it('alone in its group, writes nothing to note its state', () => {
+    const table = new Table({ n: 1, f: 0 }).open();
+    expect(table.feed(0, { type: 'note' })).toEqual(['event noted']);
+  });
+
   it('alone in its group, executes again what it had decided', () => {
     const table = new Table({ n: 1, f: 0 }).open();
     table.order(1, 'a');

@@ -106,7 +106,7 @@ export class NodeLinks implements Links {
   }
 
   readonly ready: Links['ready'] = async (options) => {
-    if (!this.isReady) await this.refresh(options);
+    if (!this.isReady) await (this.#side ?? (await this.#load())).ready(options);
   };
 
   readonly refresh: Links['refresh'] = async (options) => {

@@ -61,6 +61,7 @@ const linkSchema = v.strictObject({
   invitation: v.pipe(v.string(noInvitation), v.trim()),
   offer: v.optional(v.strictObject({ ...linkGrantEntries, agents: permissionsOf('agents', 'operate') })),
   name: v.optional(siteName),
+  checkTokensAlone: v.optional(v.boolean('must be true or false')),
 });
 
 type Options = MeshOptions<unknown, unknown>;
@@ -140,6 +141,8 @@ function conflicts(
   if (options.acceptLinks !== undefined)
     problems['acceptLinks'] = `is for a hub, and this node is the site '${name}'; leave it out, or pass link: false`;
   if (mode === 'cluster') {
+    if (typeof options.link === 'object' && options.link?.checkTokensAlone === true)
+      problems['link.checkTokensAlone'] = "is for the devices of a site; leave it out, or use mode: 'hybrid'";
     if (mesh === meshOfHub && options.discover !== false)
       problems['mesh'] =
         `is also the name of the hub's mesh, which this node would join on the same machine; choose another, or pass discover: false`;

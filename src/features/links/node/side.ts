@@ -84,8 +84,7 @@ export interface SideParts extends NodeParts, LateParts {
   readonly onChange: (peer: string) => void;
 }
 
-export interface Side
-  extends Omit<Links, 'site' | 'onChange' | 'serve' | 'whenUsed' | 'ask' | 'follow' | 'preload' | 'ready'> {
+export interface Side extends Omit<Links, 'site' | 'onChange' | 'serve' | 'whenUsed' | 'ask' | 'follow' | 'preload'> {
   readonly transport: LinkTransport | undefined;
   readonly api: Omit<MeshLinks, 'site' | 'grants' | 'enrolment'>;
   /** Only a hub has these. */

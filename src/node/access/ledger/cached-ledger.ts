@@ -57,8 +57,8 @@ export class CachedLedger extends Ledger {
   #onEvent: (() => void) | undefined;
   #unsubscribe: (() => void) | undefined;
 
-  constructor(home: Home, parts: Runtime, prefix = '', sizes = defaultSizes) {
-    super(home, prefix);
+  constructor(home: Home, parts: Runtime, prefix = '', sizes = defaultSizes, client = home.store.client) {
+    super(home, prefix, client);
     this.#parts = parts;
     this.#sizes = sizes;
     this.#sweeper = new Sweeper(this.map, prefix, parts);
@@ -118,6 +118,8 @@ export class CachedLedger extends Ledger {
     this.#sweeper.onWrite();
   }
 
+  protected beforeConfirming?(): Promise<void>;
+
   get #caches(): LedgerCache[] {
     return this.#next === undefined ? [this.cache] : [this.cache, this.#next];
   }
@@ -144,6 +146,7 @@ export class CachedLedger extends Ledger {
       onEvent: (payload) => this.#take(payload),
       onGap: () => void this.#confirm(),
     });
+    if (this.beforeConfirming !== undefined) await this.beforeConfirming();
     const { cache } = this;
     const { newest } = cache;
     this.#heard = 0;

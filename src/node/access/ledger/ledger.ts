@@ -31,10 +31,10 @@ export class Ledger {
   protected readonly prefix: string;
   readonly #moveHead = sharedRun(() => this.map.set(this.prefix + head, null));
 
-  /** `prefix` sets this ledger's keys apart from the others in the map. */
-  constructor({ coordination, store }: Home, prefix = '') {
+  /** `prefix` sets this ledger's keys apart from the others in the map. `read` and `update` do not use `client`. */
+  constructor({ coordination, store }: Home, prefix = '', client = store.client) {
     this.map = coordination.map(accessMap);
-    this.client = store.client;
+    this.client = client;
     this.prefix = prefix;
   }
 

@@ -188,6 +188,11 @@ export class ReplicaDriver {
     if (this.#running) this.#feed({ type: 'fill' });
   }
 
+  /** Writes the decisions so far to the log. The event `noted` follows. */
+  noteDecisions(): void {
+    if (this.#running) this.#feed({ type: 'note' });
+  }
+
   noteTiming(timing: Timing): void {
     if (this.#running) this.#feed({ type: 'timed', ...timing });
   }

@@ -24,7 +24,7 @@ import { maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
 import type { OrderingOptions, ReadOptions } from '../options.ts';
 import { answerIn, decodeStored, parseReply, unwrap } from './answers.ts';
 import type { TopicListener } from './keyed-waits.ts';
-import type { CommandOptions, Ordering, RetryOptions, Sent, SubmitOptions } from './ordering.ts';
+import type { CommandOptions, Ordering, Reads, RetryOptions, Sent, SubmitOptions } from './ordering.ts';
 import { ValueLoader } from './value-loader.ts';
 import { ValueSender } from './value-sender.ts';
 import { type Follow, type Following, type Wait, type Watch, Watcher } from './watcher.ts';
@@ -54,6 +54,8 @@ const longestFormatPauseMs = 500;
 
 export interface ClientParts {
   readonly ordering: Ordering;
+  /** Default: `ordering`. */
+  readonly reads?: Reads;
   readonly clock: Clock;
   readonly rng: Rng;
   /** The default timeout of one attempt, in milliseconds. */
@@ -75,6 +77,7 @@ export class CommandClient {
   /** The number of commands that have been answered. */
   answered = 0;
   readonly #parts: ClientParts;
+  readonly #reads: Reads;
   readonly #sender: ValueSender;
   readonly #loader: ValueLoader;
   readonly #watcher: Watcher;
@@ -87,10 +90,12 @@ export class CommandClient {
   readonly #heldCalls = new Set<() => void>();
   /** When `isKnownToSupport` last asked the group. */
   #askedAt = Number.NEGATIVE_INFINITY;
+  #replica: CommandClient | undefined;
   #hasStopped = false;
 
   constructor(parts: ClientParts) {
     this.#parts = parts;
+    this.#reads = parts.reads ?? parts.ordering;
     this.#sender = new ValueSender({
       ...parts,
       repeat: (command, options) => this.#repeat(command, options),
@@ -103,12 +108,24 @@ export class CommandClient {
     });
   }
 
+  /**
+   * A client whose queries, watches and large values need no quorum, because they come from this node's own replica.
+   * They may be behind the group, but never go back. Only `consistency: 'linearizable'` asks a quorum.
+   */
+  get replica(): CommandClient {
+    const reads = this.#parts.ordering.replica;
+    if (reads === undefined || reads === this.#reads || this.#hasStopped) return this;
+    this.#replica ??= new CommandClient({ ...this.#parts, reads, checkReach: undefined });
+    return this.#replica;
+  }
+
   /** Ends all waits and watches with `STOPPED`. They would otherwise notice only at their next read. */
   stop(): void {
     this.#hasStopped = true;
     this.#sender.stop();
     this.#loader.stop();
     this.#watcher.stop();
+    this.#replica?.stop();
   }
 
   /** Throws `STOPPED` after `stop`. */
@@ -256,7 +273,7 @@ export class CommandClient {
   }
 
   async #ask(query: Sent, options?: ReadOptions): Promise<Answer> {
-    return decodeAnswer(await this.#parts.ordering.query(encodePayload(query, maxQueryBytes), options));
+    return decodeAnswer(await this.#reads.query(encodePayload(query, maxQueryBytes), options));
   }
 
   /**
@@ -327,7 +344,7 @@ export class CommandClient {
   }
 
   subscribe(topic: string, subscriber: TopicListener): () => void {
-    return this.#parts.ordering.subscribe(topic, (bytes) => {
+    return this.#reads.subscribe(topic, (bytes) => {
       const decoded = bytes && decodePayload(bytes);
       if (decoded?.ok) subscriber.onEvent(decoded.value);
       else subscriber.onGap();

@@ -43,8 +43,12 @@ export type Subscriber = (payload: Uint8Array | undefined) => void;
 /** Subscribers by topic. */
 export type Topics = Emitter<Record<string, Uint8Array | undefined>>;
 
+export type Reads = Pick<Ordering, 'query' | 'subscribe'>;
+
 export interface Ordering {
   readonly values: ValueCarrier;
+  /** Reads that need no quorum. Omitted where none does. */
+  readonly replica?: Reads;
   /**
    * Runs a command once, and returns the machine's answer. Rejects with `NO_VALIDATORS`, `NO_QUORUM` (it has certainly
    * not run), `UNKNOWN_OUTCOME` (it may have run, or may still), `REJECTED` (too many commands are queued),

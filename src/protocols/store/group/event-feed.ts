@@ -84,6 +84,11 @@ export class EventFeed {
     };
   }
 
+  /** Returns the revision of a topic's last event. */
+  revisionOf(name: string): number {
+    return this.#topics.get(name)?.revision ?? 0;
+  }
+
   #rest(name: string): void {
     this.#dormant.delete(name);
     this.#dormant.add(name);

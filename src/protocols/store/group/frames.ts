@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { encodePayload } from '../../../base/encoding/codec.ts';
 import { openPacket, type Packet } from '../../pbft/encoding.ts';
 import type { CheckpointProof } from '../../pbft/messages.ts';
-import { coordinationParameters, maxAnswerBytes, maxCommandBytes } from '../machine/limits.ts';
+import { coordinationParameters, maxAnswerBytes, maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
 import { bytes, bytesOf, frameAs, whole } from '../machine/shapes.ts';
 import { maxDefinitionBytes } from './definition.ts';
 
@@ -43,6 +43,9 @@ const frames = v.variant('type', [
     signature: v.optional(bytesOf(64)),
     succession,
   }),
+  /** Asks for an answer from a validator's own replica. One that has not reached `revision` stays silent. */
+  v.strictObject({ type: v.literal('peek'), id: whole(), query: bytes(maxQueryBytes), revision: whole() }),
+  v.strictObject({ type: v.literal('peeked'), id: whole(), result: bytes(maxAnswerBytes), revision: whole() }),
   /** Asks a validator for its progress. */
   v.strictObject({ type: v.literal('health'), id: whole() }),
   v.strictObject({

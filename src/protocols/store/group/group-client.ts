@@ -5,7 +5,7 @@ import { stopped } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { ClientDriver, type ClientRequestOptions } from '../../pbft/driver/client-driver.ts';
 import { encodeMessage } from '../../pbft/encoding.ts';
-import type { Group } from '../../pbft/group.ts';
+import { type Group, weakQuorumOf } from '../../pbft/group.ts';
 import { emptyStatus } from '../../pbft/messages.ts';
 import { createReplica } from '../../pbft/state.ts';
 import { catchUpFrom, latestOf } from '../../pbft/succession.ts';
@@ -16,6 +16,7 @@ import { Certifier } from './certifier.ts';
 import type { GroupDefinition } from './definition.ts';
 import { EventFeed } from './event-feed.ts';
 import { type GroupFrame, proofsIn } from './frames.ts';
+import type { Peeked } from './own-replica.ts';
 import { Questions } from './questions.ts';
 import type { GroupTools } from './traffic.ts';
 import type { Progress } from './validators.ts';
@@ -42,6 +43,7 @@ export class GroupClient {
   readonly #tools: GroupTools;
   readonly #certifier: Certifier;
   readonly #health: Questions<Health>;
+  readonly #peeks: Questions<Peeked>;
 
   constructor(parts: GroupClientParts) {
     const { tools, definition, defer } = parts;
@@ -69,6 +71,7 @@ export class GroupClient {
     this.history = new History({ ...parts, founders, driver: this.driver, signal: this.#stopping.signal });
     this.#certifier = new Certifier(tools);
     this.#health = new Questions(clock);
+    this.#peeks = new Questions(clock);
   }
 
   /** True while this client reads pages of proofs, and so knows that `driver.group` is out of date. */
@@ -94,6 +97,28 @@ export class GroupClient {
   /** Reads the state. With `mayOrder`, a query that finds no quorum is ordered. Without it, the answer may be stale. */
   query(query: Uint8Array, mayOrder: boolean, options: ClientRequestOptions): Promise<Uint8Array> {
     return this.driver.read(query, mayOrder ? orderedRead(query) : undefined, options);
+  }
+
+  /** Returns what f + 1 of these validators answer from a state of at least this revision, or undefined on timeout. */
+  async peek(
+    whom: readonly NodeId[],
+    query: Uint8Array,
+    revision: number,
+    options: ClientRequestOptions,
+  ): Promise<Peeked | undefined> {
+    const { group } = this.driver;
+    const ask = (id: number): void => {
+      for (const validator of whom) this.#tools.traffic.sendFrame(validator, { type: 'peek', id, query, revision });
+    };
+    const agreed = (answers: ReadonlyMap<NodeId, Peeked>): Peeked | undefined => {
+      const recent = [...answers.values()].filter((answer) => answer.revision >= revision);
+      const isAgreed = ({ result }: Peeked): boolean =>
+        recent.filter((other) => sameBytes(other.result, result)).length >= weakQuorumOf(group);
+      // A malicious validator could name a revision that no other reaches, so the lowest counts.
+      return recent.toSorted((one, other) => one.revision - other.revision).find(isAgreed);
+    };
+    // With all validators as the asked ones, too few answers do not end the wait, and so the caller does not spin.
+    return (await this.#peeks.put(group.validators, ask, agreed, options)).result;
   }
 
   certify(query: Uint8Array, options: ClientRequestOptions): Promise<Certificate> {
@@ -146,6 +171,7 @@ export class GroupClient {
     // The validators have changed. The answer to this status is the proof.
     if ('epoch' in frame && frame.epoch > epoch) this.#tools.traffic.send(from, encodeMessage(emptyStatus(epoch)));
     if (frame.type === 'certified') this.#certifier.onCertified(from, frame);
+    else if (frame.type === 'peeked') this.#peeks.answer(from, frame.id, frame);
     else if (frame.type === 'healthy') {
       const { type: _, id, ...health } = frame;
       this.#health.answer(from, id, health);

@@ -47,6 +47,11 @@ export function noneInHome(home: string, afterMs: number): QuorateError {
   return new QuorateError('NO_VALIDATORS', message, { home, afterMs });
 }
 
+export function noReplica(afterMs: number): QuorateError {
+  const message = `This node has no usable copy of the agreed state, and no validator that is as recent as its earlier reads has answered within ${duration(afterMs)}. Start a validator, or restore the connection to it. 'quorate doctor' names them.`;
+  return new QuorateError('NO_QUORUM', message, { reason: 'no-replica', afterMs });
+}
+
 export function anchorMissing(anchor: string, afterMs: number): QuorateError {
   const message = `No validator has sent the anchor ${anchor} within ${duration(afterMs)}. Start the validators, or compare coordination.anchor (--anchor) with what 'quorate validators' prints on one of them.`;
   return new QuorateError('NO_VALIDATORS', message, { anchor, afterMs });

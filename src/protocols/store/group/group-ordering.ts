@@ -26,6 +26,7 @@ import { FoundingDriver } from './founding-driver.ts';
 import { GroupClient, type Health } from './group-client.ts';
 import { anchorDisputed, anchorMissing, noneInHome, noValidators, switched, twoGroups } from './group-errors.ts';
 import { type GroupOrderingParts, groupTools, lifecycleParts } from './ordering-parts.ts';
+import { ReplicaReads } from './replica-reads.ts';
 import { type Recipients, routeFrame, routeMessage } from './routing.ts';
 import type { Preparation } from './state/preparation.ts';
 import { StateLinks } from './state/state-links.ts';
@@ -54,6 +55,7 @@ export class GroupOrdering implements Ordering {
   /** Set when this node begins to stop. Other validators that stop ask for it (`departure.ts`). */
   isStopping = false;
   readonly values: GroupValues;
+  readonly replica: ReplicaReads;
   readonly preparation: Preparation;
   readonly anchoring: Anchoring;
   readonly #parts: GroupOrderingParts;
@@ -106,9 +108,11 @@ export class GroupOrdering implements Ordering {
       onOpened: (peer) => this.#client?.events.resubscribe(peer),
       onGone: (peer) => this.#lifecycle.forget(peer),
     });
+    this.replica = new ReplicaReads(this, parts);
     this.#tools = groupTools(parts, {
       traffic: this.#traffic,
       ownFailure: () => this.failure,
+      ownEvents: () => this.replica.ownEvents,
       replicateValues: (kept) => this.values.replicatorFor(kept),
     });
     this.#state = new StateLinks({

@@ -59,7 +59,7 @@ export type GroupEvent =
 
 export function groupTools(
   parts: GroupOrderingParts,
-  own: Pick<GroupTools, 'traffic' | 'ownFailure' | 'replicateValues'>,
+  own: Pick<GroupTools, 'traffic' | 'ownFailure' | 'replicateValues' | 'ownEvents'>,
 ): GroupTools {
   const { identity, clock, rng, nameOf, wouldDiverge, makeArchive } = parts;
   const { verifier = new SignatureVerifier(), onListenerError: onError } = parts;

@@ -33,7 +33,7 @@ const forClients: ReadonlySet<number> = new Set([
   messageNumbers.status,
 ]);
 /** The frames that validators send to clients. */
-const answers: ReadonlySet<string> = new Set(['certified', 'healthy', 'subscribed', 'event', 'gap']);
+const answers: ReadonlySet<string> = new Set(['certified', 'healthy', 'peeked', 'subscribed', 'event', 'gap']);
 
 export function routeMessage(to: Recipients, from: NodeId, packet: Packet): void {
   const number = numberOf(packet);

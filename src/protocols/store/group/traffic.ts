@@ -20,6 +20,7 @@ import type { MakeArchive } from '../archive/archive.ts';
 import type { CoordinationMachine } from '../machine/machine.ts';
 import type { GroupValues } from '../values/group-values.ts';
 import { decodeGroupFrame, encodeGroupFrame, type GroupFrame, groupProtocol, maxGroupFrameBytes } from './frames.ts';
+import type { OwnEvents } from './own-replica.ts';
 import { isNote } from './votes/notes.ts';
 
 export const pbftProtocol = '/quorate/pbft/1';
@@ -85,6 +86,7 @@ export interface GroupTools extends Runtime {
   readonly wouldDiverge?: ((validator: NodeId, machine: CoordinationMachine) => boolean) | undefined;
   readonly makeArchive?: MakeArchive | undefined;
   readonly replicateValues: GroupValues['replicatorFor'];
+  readonly ownEvents?: () => OwnEvents | undefined;
 }
 
 export interface TrafficParts {

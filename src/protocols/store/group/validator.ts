@@ -36,6 +36,7 @@ import { fewChanges } from './anchors/choice.ts';
 import { encodeDefinition, type GroupDefinition, idOf } from './definition.ts';
 import { EventServer } from './event-server.ts';
 import type { GroupFrame } from './frames.ts';
+import { gapTopic, OwnReplica } from './own-replica.ts';
 import { PrimaryWatch } from './primary-watch.ts';
 import { ProofRecorder } from './proof-recorder.ts';
 import { DiskCheck } from './state/disk-check.ts';
@@ -96,6 +97,7 @@ export class Validator {
   readonly replica: ReplicaDriver;
   readonly values: ValueReplicator;
   readonly events: EventServer;
+  readonly own: OwnReplica;
   readonly primaryWatch: PrimaryWatch;
   readonly flow: FlowControl;
   readonly syncs: SyncTimes;
@@ -156,6 +158,7 @@ export class Validator {
       onRefused: traffic.refuse,
       onEvent: (event) => this.#onEvent(event),
     });
+    this.own = new OwnReplica(this.replica, parts.machine, (query) => this.query(query));
     this.#recorder = new ProofRecorder(parts, this.replica.state);
     this.primaryWatch = new PrimaryWatch(this.replica, clock, parts.tools.onError);
     const { values } = parts.machine;
@@ -221,6 +224,7 @@ export class Validator {
     this.#tickFor = undefined;
     this.#isStopped = true;
     this.archive?.stop();
+    this.own.stop();
     this.primaryWatch.stop();
     this.#recorder.stop();
     this.#check.stop();
@@ -235,6 +239,7 @@ export class Validator {
     if (frame.type === 'subscribe') this.events.subscribe(from, frame.topic);
     else if (frame.type === 'unsubscribe') this.events.unsubscribe(from, frame.topic);
     else if (frame.type === 'certify') this.#certify(from, frame.id, frame.query);
+    else if (frame.type === 'peek') this.#answerPeek(from, frame);
     else if (frame.type === 'health') {
       const { epoch, view, active, executed, stable, logBytes } = this.replica.status();
       const health = { epoch, view, active, executed, stable, logBytes };
@@ -368,8 +373,9 @@ export class Validator {
 
   #onEvent(event: ReplicaEvent): void {
     this.archive?.onEvent(event);
+    if (event.kind === 'noted') this.own.onNoted(event.seq);
     if (event.kind === 'executed') {
-      for (const happened of this.#application.take(event.seq)) this.events.publish(happened);
+      for (const happened of this.#application.take(event.seq)) this.#publish(happened);
       const hasExpired = this.#tickFor !== undefined && this.#tickFor <= event.time;
       this.#reclaimer.onExecuted(event, this.#parts.machine.storedBytes, hasExpired || !event.results.every(isTick));
       // A batch handles a limited number of deadlines. If some are left, the next tick must not wait.
@@ -381,9 +387,28 @@ export class Validator {
       this.#tickFor = undefined;
       this.#planTick();
     }
-    if (this.#application.wasReplaced()) this.events.gap();
+    if (this.#application.wasReplaced()) this.#publish(undefined);
     this.#parts.onEvent(event);
     if (this.replica.state.replicated.membership.recorded < this.group.epoch) this.#recorder.offer();
+  }
+
+  /** Tells subscribers of an event, or of a gap. */
+  #publish(event: MachineEvent | undefined): void {
+    if (event === undefined) this.events.gap();
+    else this.events.publish(event);
+    const ownEvents = this.#parts.tools.ownEvents?.();
+    const topic = event?.topic ?? gapTopic;
+    if (this.#parts.isLearner || !ownEvents?.listenerCount(topic)) return;
+    void this.own.note().then((isNoted) => isNoted && ownEvents.emit(topic, event));
+  }
+
+  #answerPeek(from: NodeId, { id, query, revision }: Extract<GroupFrame, { type: 'peek' }>): void {
+    if (!this.own.hasReached(revision) || this.own.isFarBehind) return;
+    const { traffic, onError } = this.#parts.tools;
+    this.own.peek(query).then(
+      (peeked) => peeked && traffic.sendFrame(from, { type: 'peeked', id, ...peeked }),
+      (error: unknown) => onError(error, 'answering a read'),
+    );
   }
 
   /** Anything may have been deleted before this validator started, or got its state. */

@@ -128,6 +128,11 @@ export class CoordinationMachine implements Application {
     return featuresOf(this.format).dates ? this.#sequencer.dateOffset : undefined;
   }
 
+  /** The revision of the last event. */
+  get revision(): number {
+    return this.#sequencer.revision;
+  }
+
   get setBack(): SetBack | undefined {
     return this.#sequencer.setBack;
   }

@@ -1,4 +1,7 @@
-/** What a site has mirrored. It is a map of the site's home, which each of its devices keeps in memory. */
+/**
+ * What a site has mirrored. It is a map of the site's home, which each of its devices keeps in memory. It comes from the
+ * same replica as the copies of maps, so a copy that it calls complete is complete there.
+ */
 
 import { reportUnless } from '../../../../base/catching.ts';
 import { encodeLarge } from '../../../../base/encoding/codec.ts';
@@ -9,8 +12,11 @@ import { delay } from '../../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { Versioned } from '../../../../protocols/coordination/primitives/atoms/atoms.ts';
 import { watchMap } from '../../../../protocols/coordination/primitives/atoms/map-watch.ts';
+import { mapOver } from '../../../../protocols/coordination/primitives/atoms/ordered-atoms.ts';
 import { keyPart } from '../../../../protocols/sharing/entry-keys.ts';
-import { isExpected, unwrap } from '../../../../protocols/store/store.ts';
+import { integer } from '../../../../protocols/store/declare.ts';
+import type { OrderingOptions } from '../../../../protocols/store/options.ts';
+import { isExpected, parseReply, unwrap } from '../../../../protocols/store/store.ts';
 import type { Home } from '../../../../work/homes/homes.ts';
 import type { Pattern, Sort } from '../patterns.ts';
 import type { Change } from '../rows/requests.ts';
@@ -73,6 +79,8 @@ export class Catalog {
   readonly #home: Home;
   readonly #stopping: AbortSignal;
   #records = new Map<string, Versioned<unknown>>();
+  /** The version of the last change that this device has. */
+  #version = 0;
   /** How full the mirror is. It is undefined from a change of an item until it is read again. */
   #fill: Fill | undefined;
   readonly #listeners = new Set<() => void>();
@@ -105,6 +113,13 @@ export class Catalog {
       unsubscribe();
       resolve();
     });
+  }
+
+  /** Resolves once this device has all that a quorum has now. Rejects as a query does. */
+  async catchUp(options: OrderingOptions): Promise<void> {
+    const answer = await this.#home.store.client.query({ kind: 'map.last', name: catalogMap }, options);
+    const latest = parseReply(integer, unwrap(answer));
+    await this.until(() => this.isLoaded && this.#version >= latest, options.signal);
   }
 
   /** Sets or deletes a record, with changes of a copy. Rejects with `CONFLICT` if another device has changed the record. */
@@ -158,15 +173,18 @@ export class Catalog {
   }
 
   async #follow(): Promise<void> {
-    const { store, coordination } = this.#home;
+    const client = this.#home.store.client.replica;
     const signal = this.#stopping;
-    const all = await Array.fromAsync(coordination.map(catalogMap).entries({ signal, timeoutMs: store.timeoutMs }));
+    const version = parseReply(integer, unwrap(await client.query({ kind: 'map.last', name: catalogMap }, { signal })));
+    const all = await Array.fromAsync(mapOver(client, catalogMap).entries({ signal }));
+    this.#version = version;
     this.#records = new Map(all.map((entry) => [entry.key, entry]));
     this.isLoaded = true;
     this.#notify();
     const seen = new Map(all.map(({ key, version }) => [key, version]));
-    const target = { client: store.client, map: catalogMap, prefix: '', exact: false, everyMs: checkMs };
+    const target = { client, map: catalogMap, prefix: '', exact: false, everyMs: checkMs };
     for await (const change of watchMap({ ...target, seen, signal })) {
+      this.#version = Math.max(this.#version, change.version);
       if (change.deleted) this.#records.delete(change.key);
       else this.#records.set(change.key, change);
       this.#notify();

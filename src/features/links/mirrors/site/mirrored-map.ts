@@ -1,9 +1,10 @@
-/** One of the hub's maps, as a site sees it: reads go to its copy, and writes are refused. */
+/** One of the hub's maps, as a site sees it: reads go to this device's replica of its copy, and writes are refused. */
 import { checkCall } from '../../../../base/checks/arguments.ts';
 import { entriesOrPage, watchOptions } from '../../../../base/deprecated.ts';
 import { closable, endsNormally } from '../../../../base/runtime/closable.ts';
 import { firstOf } from '../../../../base/runtime/waiting.ts';
 import type { MapChange, StrongMap, WatchOptions } from '../../../../protocols/coordination/primitives/atoms/atoms.ts';
+import { mapOver } from '../../../../protocols/coordination/primitives/atoms/ordered-atoms.ts';
 import type { ReadOptions } from '../../../../protocols/store/options.ts';
 import { readArguments } from '../../../../protocols/store/store.ts';
 import { copyOf } from './catalog.ts';
@@ -11,7 +12,7 @@ import type { SiteParts } from './parts.ts';
 import { Reading } from './reading.ts';
 
 export function mirroredMap<V>(parts: SiteParts, name: string): StrongMap<V> {
-  const copy = parts.home.coordination.map<V>(copyOf(name));
+  const copy = mapOver<V>(parts.home.store.client.replica, copyOf(name));
   const reading = new Reading(parts, 'maps', name);
   const refuse = (): Promise<never> => Promise.reject(reading.readOnly());
 

@@ -1,6 +1,6 @@
 /** The mirror of a site: the hub's maps and variables that its grant lets it read, in the rows of its own home. */
 
-import { reportUnless } from '../../../../base/catching.ts';
+import { ignoring, reportUnless } from '../../../../base/catching.ts';
 import { stopped } from '../../../../base/errors.ts';
 import { hubName } from '../../../../base/links/links.ts';
 import type { MirrorAge } from '../../../../base/links/mirror-age.ts';
@@ -9,6 +9,7 @@ import { type Finding, warn } from '../../../../base/reporting/finding.ts';
 import { within } from '../../../../base/runtime/waiting.ts';
 import type { Coordination } from '../../../../protocols/coordination/coordination.ts';
 import type { SharedEntries } from '../../../../protocols/sharing/shared-entries.ts';
+import { isExpected } from '../../../../protocols/store/store.ts';
 import type { VariableMirror } from '../../../../protocols/variables/mirror.ts';
 import type { Home } from '../../../../work/homes/homes.ts';
 import type { Links } from '../../wire/links.ts';
@@ -43,11 +44,11 @@ export class SiteMirror {
     this.#subscriptions = [links.onChange(() => this.#update()), catalog.onChange(() => this.#update())];
   }
 
-  /** Resolves when the mirror has been read from the disk, or the site's validators have not answered. */
+  /** Resolves when this device has what the others have mirrored while it was off, or a quorum has not answered. */
   async load(): Promise<void> {
     const { home, catalog } = this.#parts;
-    const loaded = catalog.until(() => catalog.isLoaded);
-    await within(home.store.clock, validatorsWaitMs, loaded);
+    const caughtUp = catalog.catchUp({ timeoutMs: validatorsWaitMs }).catch(ignoring(isExpected));
+    await within(home.store.clock, validatorsWaitMs, Promise.all([caughtUp, catalog.until(() => catalog.isLoaded)]));
   }
 
   /** Returns the coordination in which the maps of the whole mesh are the mirrored ones. */

@@ -95,6 +95,7 @@ export class HubSide implements Side {
     return Number.isFinite(this.#directory.confirmedAt);
   }
 
+  readonly ready: Side['ready'] = (options) => this.refresh(options);
   readonly refresh: Side['refresh'] = (options) => this.#directory.refresh(options);
   readonly forget: Side['forget'] = (name, options) => this.api.forget(name, options);
 

@@ -103,6 +103,7 @@ export class SiteSide implements Side {
     return this.#stored.isRead;
   }
 
+  readonly ready: Side['ready'] = (options) => this.#stored.readOwn(options);
   readonly refresh: Side['refresh'] = async (options) => void (await this.#stored.read(options));
   readonly forget = onlyAtHub;
 

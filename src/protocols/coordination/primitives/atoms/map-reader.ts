@@ -56,7 +56,8 @@ export class MapReader<V> {
         if (!isReleased(error)) throw error;
         if (loads === maxLoads) throw tooHot(key);
       }
-      stored = await this.#stored(key, { ...options, consistency: 'linearizable' });
+      // The release was found with the client's default consistency. A `local` read may not show it yet.
+      stored = await this.#stored(key, { ...options, consistency: undefined });
     }
     return undefined;
   }

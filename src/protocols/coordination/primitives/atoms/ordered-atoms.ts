@@ -111,7 +111,7 @@ function number(answer: Answer, whose: string): number {
   return parseReply(integer, accepted(answer, { LIMIT_EXCEEDED: tooFar }));
 }
 
-function mapOver<V>(client: CommandClient, name: string): StrongMap<V> {
+export function mapOver<V>(client: CommandClient, name: string): StrongMap<V> {
   const reader = new MapReader<V>(client, name);
   // Writes of one key keep their order, although a large value is uploaded first.
   const submit = (command: Sent & { key: string }, options: OrderingOptions | undefined) =>
