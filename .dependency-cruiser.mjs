@@ -286,9 +286,12 @@ export default {
     ),
     rule(
       'client-stays-light',
-      'The client runs wherever there is a WebSocket. Of the mesh, it may import only types.',
-      { path: layers('client') },
-      { pathNot: [layers('client', 'base'), 'node_modules/(yjs|y-protocols)/'], dependencyTypesNot: ['type-only'] },
+      'The client runs wherever there is a WebSocket. Of the mesh, it may import only types and counters.',
+      { path: layers('client', 'crdt/documents/counters') },
+      {
+        pathNot: [layers('client', 'base', 'crdt/documents/counters'), 'node_modules/(yjs|y-protocols)/'],
+        dependencyTypesNot: ['type-only'],
+      },
     ),
     rule(
       'sources-ship-alone',

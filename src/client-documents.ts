@@ -2,3 +2,4 @@
 
 export type { ClientDocument } from './client/documents.ts';
 export { openDocument } from './client/documents.ts';
+export type { DocumentCounter, DocumentCounters } from './crdt/documents/counters/counter.ts';

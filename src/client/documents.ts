@@ -4,12 +4,15 @@ import * as Y from 'yjs';
 import { applicationYjs } from '../base/application-yjs.ts';
 import { callUncaught, isOneOf } from '../base/catching.ts';
 import { QuorateError } from '../base/errors.ts';
+import type { DocumentCounters } from '../crdt/documents/counters/counter.ts';
+import { countersOf } from '../crdt/documents/counters/counters.ts';
+import { CounterWriter } from '../crdt/documents/counters/writer.ts';
 import type { Client, RequestOptions } from './client.ts';
 import { after, backoff } from './connection.ts';
 import { hasUserLeft } from './tokens.ts';
 
 /** Yjs' own `isSynced` and `sync` event say whether it follows the mesh now. */
-export interface ClientDocument extends Y.Doc, AsyncDisposable {
+export interface ClientDocument extends Y.Doc, DocumentCounters, AsyncDisposable {
   readonly name: string;
   /**
    * The state of each other client has its verified `$subject`. So all readers see your subject. A client has one state
@@ -38,6 +41,8 @@ interface Start {
   readonly generation: number;
   readonly vector: Uint8Array;
   readonly canWrite: boolean;
+  /** The same for each visit of this subject to this node. Nodes before 0.6.0 send none. */
+  readonly writer?: string;
 }
 type News = { readonly start?: Start; readonly update?: Uint8Array; readonly awareness?: Uint8Array };
 type Kind = 'edits' | 'state';
@@ -85,6 +90,7 @@ class Link {
   readonly #refusals: { [Of in Kind]?: unknown } = {};
   #ended: unknown;
   #start: Start | undefined;
+  #writer: CounterWriter | undefined;
   #watch = new AbortController();
   /** Undefined stands for all that the node lacked when the watch began. */
   #unsent: Uint8Array[] | undefined = [];
@@ -100,6 +106,7 @@ class Link {
     };
     this.#client = client;
     Object.assign(doc, {
+      ...countersOf(doc, () => (this.#writer ??= new CounterWriter(this.#start?.writer ?? `${doc.clientID}`))),
       name,
       awareness,
       saved,
@@ -186,6 +193,8 @@ class Link {
       const others = [...awareness.getStates().keys()].filter((id) => id !== awareness.clientID);
       callUncaught(() => removeAwarenessStates(awareness, others, this));
       this.#forgetAbsent();
+      // Other pages of this user may fold its sheet while it is away, so offline adds go on one that they do not know.
+      if (doc.isSynced) this.#writer = undefined;
       if (doc.isSynced) doc.emit('sync', [false, doc]);
       await this.#until(() => false, { timeoutMs: pauses.next() });
     }

@@ -1,5 +1,5 @@
 /** Shared documents, for programs that have Yjs. Its updates may be repeated, so no request needs a record. */
-import { randomUUID } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import * as v from 'valibot';
 import { QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
@@ -26,6 +26,10 @@ const generation = option(
 const visits = new Map<string, Awaited<ReturnType<Mesh['documents']['visit']>>>();
 const keyOf = (...parts: readonly (string | undefined)[]): string => JSON.stringify(parts);
 
+/** Under this name a client adds to counters. It has the node in it, because sites may use the same subject apart. */
+const writerOf = (mesh: Mesh, subject: string | undefined): string =>
+  createHash('sha256').update(keyOf(mesh.id, subject)).digest('base64url').slice(0, 16);
+
 const watch = operation({
   name: 'documents watch',
   summary: 'follow the content and presence of a document',
@@ -35,7 +39,13 @@ const watch = operation({
     update: sentBytes,
     awareness: sentBytes,
     start: v.optional(
-      v.object({ visit: replies.text, generation: replies.whole, vector: sentBytes, canWrite: replies.yes }),
+      v.object({
+        visit: replies.text,
+        generation: replies.whole,
+        vector: sentBytes,
+        canWrite: replies.yes,
+        writer: replies.text,
+      }),
     ),
   }),
   isReading: true,
@@ -46,12 +56,13 @@ const watch = operation({
     const id = randomUUID();
     const key = keyOf(client?.subject, name, id);
     const canWrite = client?.may({ verb: 'write', resource: 'documents', name }) ?? true;
+    const writer = writerOf(mesh, client?.subject);
     visits.set(key, visit);
     try {
       for (;;) {
         const { isAnswer, ...news } = await visit.next();
         yield isAnswer
-          ? { ...news, start: { visit: id, generation: visit.generation, vector: visit.vector(), canWrite } }
+          ? { ...news, start: { visit: id, generation: visit.generation, vector: visit.vector(), canWrite, writer } }
           : news;
       }
     } finally {
