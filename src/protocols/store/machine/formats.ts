@@ -180,6 +180,8 @@ export const featureFormats = {
   awaitedAgents: 11,
   /** A strict rate grants requests whole and takes tokens back, and a strict total counts lapsed reservations. */
   exactLimits: 11,
+  /** Each change of a durable document has a numbered notice, and the latest deletions are listed. */
+  documentChanges: 11,
 } as const;
 
 export type Feature = keyof typeof featureFormats;
