@@ -1,19 +1,21 @@
 /** A device of a site reads the mirror and its link without the other devices. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { ignoring } from '../../../src/base/catching.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { linksOf } from '../../../src/features/links/node/node-links.ts';
-import { httpHandler } from '../../../src/http.ts';
 import type { Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
+import { transports } from '../../access/transports.ts';
 import { seeds } from '../seeds.ts';
 import { contentsOf, quiet, until } from './mirrors.ts';
 
-const grant = { maps: [{ name: 'prices', can: ['read'] }], variables: [{ name: 'vat', can: ['read'] }] } as const;
+const grant = { maps: [{ name: 'prices', can: ['read'] }], variables: [{ prefix: 'v', can: ['read'] }] } as const;
 const percent = { min: 0, max: 100, default: 0 };
 const logo = new Uint8Array(200_000).map((_, index) => index % 251);
 const pricesOf = (mesh: Mesh) => mesh.coordination.map('prices');
 const teaAt = async (mesh: Mesh) => (await pricesOf(mesh).get('tea', { timeoutMs: 1_000 }))?.value;
+const variantOf = (mesh: Mesh) => mesh.variables.choice('variant', { choices: ['a', 'b'], default: 'a', learn: true });
+const volumeOf = (mesh: Mesh) => mesh.variables.float('volume', { ...percent, sync: 'strong' });
 const validatorsOf = (mesh: Mesh) => mesh.coordination.status().zone?.validators ?? [];
 
 /** Starts a hub and a shop in which three tills have seats, and all have the prices. */
@@ -26,6 +28,8 @@ async function shop({ tills = 3, seed = 1, link = {} } = {}): Promise<SimulatedM
   await pricesOf(hub).set('logo', logo);
   await pricesOf(hub).set('tea', 350);
   await hub.variables.float('vat', percent).coordinate({ value: 19 });
+  await volumeOf(hub).set(7);
+  variantOf(hub);
   await sim.advance(10_000);
   return sim;
 }
@@ -41,6 +45,8 @@ async function expectReadsAtOnce(sim: SimulatedMesh, till: Mesh): Promise<void> 
     break;
   }
   expect(await till.variables.float('vat', percent).get()).toBe(19);
+  expect(await volumeOf(till).get()).toBe(7);
+  expect(['a', 'b']).toContain(await variantOf(till).get());
   await linksOf(till.links).ready();
   expect(linksOf(till.links).grantAt('hub')).toMatchObject(grant);
   expect(sim.now - began).toBeLessThan(100);
@@ -136,31 +142,43 @@ it.each(seeds(6))('no read or watch goes back, through cuts and power losses (se
     await until(sim, async () => (await teaAt(till).catch(({ code }) => code)) === price);
 });
 
-/** Resolves with the status and the body of a page's request for the price of tea. */
-async function askAsPage(till: Mesh, token: string): Promise<[number, unknown]> {
-  const headers = { authorization: `Bearer ${token}` };
-  const body = JSON.stringify({ map: 'prices', key: 'tea' });
-  const answer = httpHandler(till, { token: 'the-token-of-the-operator' });
-  const response = await answer(new Request('http://till/v1/map/get', { method: 'POST', headers, body }));
-  return [response.status, await response.json()];
-}
-
-it.each([true, false])('a lone till serves a page only with checkTokensAlone (%s)', async (checkTokensAlone) => {
-  await using sim = await shop({ link: { checkTokensAlone } });
+/** Resolves with a till that has restarted alone, a valid token, and one that was revoked before. */
+async function aloneWithTokens(sim: SimulatedMesh): Promise<[alone: Mesh, valid: string, revoked: string]> {
   const [first, second, last] = tillsOf(sim);
-  const tokenOf = (subject: string) => first.access.grant({ subject, maps: grant.maps });
-  const [kept, revoked] = [await tokenOf('ada'), await tokenOf('bob')];
-  expect(await askAsPage(second, revoked)).toMatchObject([200, { value: 350 }]);
+  const tokenOf = (subject: string) => first.access.grant({ subject, ...grant });
+  const [valid, revoked] = [await tokenOf('ada'), await tokenOf('bob')];
+  expect(await second.access.verify(revoked)).toMatchObject({ subject: 'bob' });
   await second.access.revoke({ token: revoked });
   await expect(second.access.verify(revoked)).rejects.toMatchObject({ data: { reason: 'revoked' } });
   await sim.advance(1_000);
   for (const node of [sim.nodes[0] as Mesh, first, second, last]) sim.crash(node);
-
   const alone = await sim.restart(last);
   await sim.advance(60_000);
-  if (!checkTokensAlone) return expect((await askAsPage(alone, kept))[0]).toBe(503);
+  return [alone, valid, revoked];
+}
+
+it('a lone till accepts no token by default', async () => {
+  await using sim = await shop();
+  const [alone, valid] = await aloneWithTokens(sim);
+  await expect(alone.access.verify(valid)).rejects.toMatchObject({ code: 'NO_QUORUM' });
+});
+
+it('with checkTokensAlone it serves its pages, and keeps the revocations', async () => {
+  await using sim = await shop({ link: { checkTokensAlone: true } });
+  const [alone, valid, revoked] = await aloneWithTokens(sim);
   const began = sim.now;
-  expect(await askAsPage(alone, kept)).toMatchObject([200, { value: 350 }]);
+  expect(await alone.access.verify(valid)).toMatchObject({ subject: 'ada' });
   expect(sim.now - began).toBeLessThan(100);
   await expect(alone.access.verify(revoked)).rejects.toMatchObject({ data: { reason: 'revoked' } });
+  alone.variables.float('vat', percent);
+  for (const transport of Object.values(transports)) {
+    const server = await transport(alone);
+    onTestFinished(async () => void (await server.stop()));
+    const ask = server.as(valid);
+    const tea = { status: 200, body: { value: 350 } };
+    expect(await ask('map/get', { map: 'prices', key: 'tea' })).toMatchObject(tea);
+    expect(JSON.stringify(await ask('map/watch', { map: 'prices', prefix: 't' }))).toContain('"value":350');
+    expect(await ask('map/entries', { map: 'prices', prefix: 't' })).toMatchObject({ status: 200 });
+    expect(await ask('variables/get', { name: 'vat' })).toMatchObject({ body: { variable: { value: 19 } } });
+  }
 });

@@ -8,6 +8,8 @@ import type { Fill } from '../../../../base/reporting/caps.ts';
 import { type Finding, warn } from '../../../../base/reporting/finding.ts';
 import { within } from '../../../../base/runtime/waiting.ts';
 import type { Coordination } from '../../../../protocols/coordination/coordination.ts';
+import type { StrongMap } from '../../../../protocols/coordination/primitives/atoms/atoms.ts';
+import { mapOver } from '../../../../protocols/coordination/primitives/atoms/ordered-atoms.ts';
 import type { SharedEntries } from '../../../../protocols/sharing/shared-entries.ts';
 import { isExpected } from '../../../../protocols/store/store.ts';
 import type { VariableMirror } from '../../../../protocols/variables/mirror.ts';
@@ -65,9 +67,14 @@ export class SiteMirror {
   variables(): VariableMirror {
     const { home, age } = this.#parts;
     const hlc = new SiteClock(() => age.date());
+    // A variable that learns reads the site's own trials first, which must not wait for a quorum either.
+    const map = <V>(name: string): StrongMap<V> => {
+      const { entries, watch } = mapOver<V>(home.store.client.replica, name);
+      return { ...home.coordination.map<V>(name), entries, watch };
+    };
     return {
       hlc,
-      coordination: home.coordination,
+      coordination: { map },
       open: (definition, onChange) => new HubValue(definition, this.#copyOf(definition.name), hlc, onChange),
       trials: { of: (name) => this.#trialsOf(name) },
     };
