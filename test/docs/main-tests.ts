@@ -9,6 +9,8 @@ const contract: MainTest = ['contract/agent/contract', 'keeps the contract acros
 export const mainTests: Readonly<Record<string, MainTest>> = {
   'it is on the disks of a quorum': ['simulation/operations/operations', 'seed %i'],
   'Writes happen in one order': ['process/linearizability', 'are linearizable'],
+  'never goes back to an older value': ['simulation/links/lone-device', 'no read or watch goes back'],
+  'names them in its health until they are sent': ['mesh/stranded-work', 'names the sales that it leaves behind'],
   'new work is refused': ['work/workflows/no-room', 'a run ends in the reserve'],
   'Idempotency keys are dropped last': ['simulation/agents/retention', 'health warns before the first key goes'],
   'before they make its hub refuse other work': ['simulation/links/floods', 'waits at its sites'],

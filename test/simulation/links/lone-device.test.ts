@@ -178,7 +178,7 @@ it('with checkTokensAlone it serves its pages, and keeps the revocations', async
     const tea = { status: 200, body: { value: 350 } };
     expect(await ask('map/get', { map: 'prices', key: 'tea' })).toMatchObject(tea);
     expect(JSON.stringify(await ask('map/watch', { map: 'prices', prefix: 't' }))).toContain('"value":350');
-    expect(await ask('map/entries', { map: 'prices', prefix: 't' })).toMatchObject({ status: 200 });
+    expect(await ask('map/list', { map: 'prices', prefix: 't' })).toMatchObject({ status: 200 });
     expect(await ask('variables/get', { name: 'vat' })).toMatchObject({ body: { variable: { value: 19 } } });
   }
 });

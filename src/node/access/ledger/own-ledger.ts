@@ -15,7 +15,7 @@ import { CachedLedger } from './cached-ledger.ts';
 /** The wait for a quorum that may have just been lost. Milliseconds. */
 const quorumMs = 500;
 /** A former validator learns of decisions once a second. */
-const catchUpMs = 2_500;
+const replicaMs = 2_500;
 
 export class OwnLedger extends CachedLedger {
   readonly #home: Home;
@@ -34,7 +34,7 @@ export class OwnLedger extends CachedLedger {
     if (latest === undefined) return;
     await this.client.until({
       topic: topicOf(accessMap),
-      deadline: { afterMs: catchUpMs, error: isBehind },
+      deadline: { afterMs: replicaMs, error: isBehind },
       read: async (signal) => (await lastVersion(this.client, { signal })) >= latest || undefined,
     });
   }
