@@ -25,6 +25,9 @@ export interface Finding {
    *
    * `margin` says that one more failure would stop a group of validators that once survived one. The node stays ready.
    *
+   * `seats` says that machines which come and go hold the root's quorum, or that `coordination.keepAtLeast` is not met or
+   * not set on every validator. The node stays ready.
+   *
    * `chains`, on validators, names a chain of calls that has been getting deeper for minutes. The node stays ready.
    *
    * `deadlocks`, on validators, names runs that wait for each other until one is cancelled. The node stays ready.
@@ -32,8 +35,8 @@ export interface Finding {
    * At a hub, `enrolment` counts the devices that wait for approval, and `restore` lasts until a restore is confirmed.
    * `link` says why a site has no link. A hub has `clones` for a day after it has refused a copy of a site's disk, and
    * `links` while no node accepts links. It has no finding for being off. What its sites have last reported is in
-   * `site runs`, `site failures`, `site channels`, `site storage`, `site mirrors` and `site health`. All these nodes
-   * stay ready.
+   * `site runs`, `site failures`, `site channels`, `site storage`, `site mirrors`, `site copies` and `site health`. All
+   * these nodes stay ready.
    *
    * `stranded` names data with unsent work that no process has opened since a name or setting changed. The node stays ready.
    *

@@ -1,6 +1,12 @@
 /** The links of a hub or a site, in the words that the command line and the dashboard share. Pure. */
 import { hubName } from '../../base/links/links.ts';
-import { reportsTrouble, type SiteReport, troubleOf, troublesOf } from '../../base/links/site-report.ts';
+import {
+  openFindingsOf,
+  reportsTrouble,
+  type SiteReport,
+  troubleOf,
+  troublesOf,
+} from '../../base/links/site-report.ts';
 import { byteSize } from '../../base/reporting/byte-size.ts';
 import { countLinks, fleetInWords, linkStates } from '../../base/reporting/link-counts.ts';
 import type { StorageSummary } from '../../base/reporting/storage-summary.ts';
@@ -21,7 +27,7 @@ const isUnreported = (link: LinkRow): boolean => troublesOf(link).includes('unkn
 /** Returns, for example, `stuck, failed`. The checks that belong to no sort are named. Empty without trouble. */
 export function troubleInWords(link: LinkRow): string {
   if (isUnreported(link)) return 'not reporting';
-  const others = link.report?.findings.map(({ check }) => check).filter((check) => troubleOf(check) === 'other') ?? [];
+  const others = openFindingsOf(link).flatMap(({ check }) => (troubleOf(check) === 'other' ? [check] : []));
   return troublesOf(link)
     .flatMap((trouble) => (trouble === 'other' ? others : trouble))
     .join(', ');
@@ -43,9 +49,9 @@ export const storageInWords = ({ usedBytes, quotaBytes }: StorageSummary): strin
 
 /** Being off is normal for a site, so by itself that is not doubtful. Only a site that reports can be good. */
 export function toneOfLink(link: LinkRow): Tone {
-  const { name, state, backlog, problem, report } = link;
+  const { name, state, backlog, problem } = link;
   if (problem !== undefined) return name === hubName ? 'doubtful' : 'bad';
-  if (reportsTrouble(link)) return report?.findings.some(({ level }) => level === 'fail') ? 'bad' : 'doubtful';
+  if (reportsTrouble(link)) return openFindingsOf(link).some(({ level }) => level === 'fail') ? 'bad' : 'doubtful';
   if (state === 'online') return isUnreported(link) ? 'quiet' : 'good';
   return state === 'expired' || state === 'pending' || (state === 'offline' && backlog.outgoing > 0)
     ? 'doubtful'
