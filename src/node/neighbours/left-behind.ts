@@ -24,7 +24,8 @@ export interface LeftBehind {
 
 type Options = Pick<ResolvedOptions, 'mesh' | 'mode' | 'home' | 'link' | 'discover'>;
 
-export async function leftBehind(given: string, options: Options): Promise<LeftBehind[]> {
+/** `isGuest` says that another directory of this machine has the validator of this node's home. */
+export async function leftBehind(given: string, options: Options, isGuest: boolean): Promise<LeftBehind[]> {
   const dataDir = resolve(given);
   const opened = groupsFor(dataDir, options);
   const isClosed = ({ folder, definition }: KeptGroup): boolean =>
@@ -36,7 +37,7 @@ export async function leftBehind(given: string, options: Options): Promise<LeftB
   for (const other of others?.filter(({ path }) => path !== dataDir) ?? []) {
     const groups = (await groupsKeptIn(other.path).catch(ignoring('DATA_DIR_UNUSABLE'))) ?? [];
     if (!groups.some((group) => mayHaveBeenOwn(group, other, options))) continue;
-    found.push({ dataDir: other.path, isOwn: false, groups: await apartFrom(opened, groups) });
+    found.push({ dataDir: other.path, isOwn: false, groups: await apartFrom(opened, groups, isGuest) });
   }
   return found.filter(({ groups }) => groups.length > 0);
 }
@@ -82,13 +83,17 @@ function mayHaveBeenOwn({ definition, folder }: KeptGroup, { path, isGiven }: Di
   return !isOfCluster || options.mode === 'hybrid' || options.link !== undefined;
 }
 
-/** Leaves out the groups that this node follows itself, or is still looking for. Its own health speaks for those. */
-async function apartFrom(opened: ReturnType<typeof groupsFor>, groups: readonly KeptGroup[]): Promise<KeptGroup[]> {
+/** Leaves out the groups that this node follows, or as a guest is about to. Its own health speaks for those. */
+async function apartFrom(
+  opened: ReturnType<typeof groupsFor>,
+  groups: readonly KeptGroup[],
+  isGuest: boolean,
+): Promise<KeptGroup[]> {
   const own = new Map(
     await Promise.all(opened.map(async ({ folder, name }) => [name, await groupIn(folder)] as const)),
   );
   return groups.filter(({ definition }) => {
     const followed = own.get(definition.name);
-    return !own.has(definition.name) || (followed !== undefined && !continues(followed, idOf(definition)));
+    return followed === undefined ? !(isGuest && own.has(definition.name)) : !continues(followed, idOf(definition));
   });
 }

@@ -24,7 +24,7 @@ interface Stranded {
   readonly place: LeftBehind;
   /** What the place holds, such as "has 3 unsent messages". */
   readonly holds: string;
-  /** Changes when the place is used or deleted. */
+  /** Changes when the place is used. */
   readonly stamp: string;
   /** Another process has opened it, and sends the work. */
   readonly isOpen: boolean;
@@ -39,20 +39,22 @@ export async function watchStrandedWork(
   const { options, clock, lifecycle, onError } = assembly;
   const inspect = async (place: LeftBehind, before?: Stranded): Promise<Stranded[]> => {
     const stamp = await stampOf(place);
-    if (stamp === undefined) return [];
     // A directory that is in use when this node starts is that of another site on the machine.
     const isOpen = !place.isOwn && (await hasOwner(place.dataDir)) && isHeld(place.dataDir);
     if (isOpen) return before ? [{ ...before, isOpen }] : [];
     const holds = before?.stamp === stamp && !before.isOpen ? before.holds : await unsentIn(place, keys, assembly);
     return holds === undefined ? [] : [{ place, holds, stamp, isOpen }];
   };
+  const places = (): Promise<LeftBehind[]> => leftBehind(dataDir, options, assembly.mayDecide === false);
   let stranded: Stranded[] = [];
-  for (const place of await leftBehind(dataDir, options)) stranded.push(...(await inspect(place)));
+  for (const place of await places()) stranded.push(...(await inspect(place)));
   for (const one of stranded) options.logger.warn(`${describe(one)} ${adviceOn(one)}`, { path: one.place.dataDir });
   if (stranded.length === 0) return () => [];
 
   const look = sharedRun(async () => {
-    stranded = (await Promise.all(stranded.map((one) => inspect(one.place, one)))).flat();
+    const before = new Map(stranded.map((one) => [one.place.dataDir, one]));
+    const left = (await places()).filter((place) => before.has(place.dataDir));
+    stranded = (await Promise.all(left.map((place) => inspect(place, before.get(place.dataDir))))).flat();
     if (stranded.length === 0) stopLooking();
   });
   const stopLooking = every(clock, lookMs, () => look().catch((error) => onError(error, 'looking at stranded work')));
@@ -65,12 +67,10 @@ export async function watchStrandedWork(
   };
 }
 
-/** Resolves with undefined if the groups are deleted. Each run of a node writes its feeds. */
-async function stampOf({ dataDir, isOwn, groups }: LeftBehind): Promise<string | undefined> {
-  const changedAt = async (path: string): Promise<number | undefined> => (await ifPresent(path, stat(path)))?.mtimeMs;
-  const ofGroups = await Promise.all(groups.map(({ file }) => changedAt(file)));
-  if (ofGroups.every((at) => at === undefined)) return undefined;
-  return String([...ofGroups, isOwn || (await changedAt(join(dataDir, feedsName)))]);
+/** Each run of a node writes its feeds. */
+async function stampOf({ dataDir, isOwn, groups }: LeftBehind): Promise<string> {
+  const feeds = isOwn ? undefined : await ifPresent(dataDir, stat(join(dataDir, feedsName)));
+  return String([feeds?.mtimeMs, ...groups.map(({ file }) => file)]);
 }
 
 /** Resolves with undefined if nothing is unsent. */
