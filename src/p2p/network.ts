@@ -99,6 +99,8 @@ export interface ConnectOptions {
   readonly timeoutMs: number;
   /** True if the operator configured the address, as opposed to a peer announcing it. Default false. */
   readonly configured?: boolean;
+  /** True if the caller limits such dials for the mesh as a whole. Default false. */
+  readonly paced?: boolean;
 }
 /**
  * How long to wait for the first response from a dialled address, in milliseconds. A dial fails only after two packets
@@ -127,7 +129,7 @@ export interface Network {
    * Resolves immediately for the address of a connected peer, unless it would spare that peer's connection a relay.
    *
    * After repeated dials that reach no peer, a host is not dialled for a while, because a malicious peer may have
-   * announced it to attack a third party. Addresses marked `configured` are exempt.
+   * announced it to attack a third party. Addresses marked `configured` or `paced` are exempt.
    */
   connect(address: string, options: ConnectOptions): Promise<NodeId>;
   /**

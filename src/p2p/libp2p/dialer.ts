@@ -85,10 +85,11 @@ export class Dialer {
     return untilAborted(dial, options.signal);
   }
 
-  async #dial(target: Multiaddr, address: string, { timeoutMs, configured }: ConnectOptions): Promise<NodeId> {
+  async #dial(target: Multiaddr, address: string, options: ConnectOptions): Promise<NodeId> {
+    const { timeoutMs, configured, paced } = options;
     const late = () => unanswered(address, `no answer within ${timeoutMs} ms`);
     using timeout = new Deadline(this.#port.clock, timeoutMs, late);
-    if (configured !== true) {
+    if (configured !== true && paced !== true) {
       const host = await untilAborted(hostOf(target), timeout.signal);
       if (!this.#backoff.begin(host, peerOf(target))) throw inBackoff(address);
     }

@@ -1,5 +1,5 @@
 /**
- * Connects to members by id, trying their addresses in turn. Concurrent requests for the same member share one dial.
+ * Connects to members by id, trying all their addresses in turn. Concurrent requests for the same member share one dial.
  *
  * An address does not tell who can dial it. So when a member's own addresses fail, this node asks its relays, even if
  * the member announces none. It remembers a relay that got through, so that the next dial need not wait for a timeout.
@@ -13,6 +13,8 @@ import { backoffDelay } from '../../base/runtime/backoff.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { Network } from '../../p2p/network.ts';
+import { entryLimits } from './entries.ts';
+import { inTurn, turnOf } from './in-turn.ts';
 
 export type DialOutcome =
   | { readonly ok: true }
@@ -26,10 +28,8 @@ export type DialOutcome =
  * also take seconds. Abandoning a handshake means repeating it, which makes an overload worse.
  */
 export const dialTimeoutMs = 8_000;
-/** Maximum number of addresses that one dial tries. */
-const maxAddresses = 4;
-/** The same limit including addresses that do not count: this node's own, undialable ones, and outdated ones. */
-const maxAttempts = 16;
+/** Maximum number of relays that one dial tries. */
+const maxDetours = 4;
 /** How long the direct addresses are tried before the relays are tried too, if the peer is known to be hard to dial. */
 const headStartMs = 500;
 /** The pauses between the direct dials of a peer that is connected through a relay. They double. */
@@ -47,12 +47,17 @@ interface Dial {
   readonly startedAt: number;
 }
 
-interface Attempt {
+interface Target {
   readonly peer: NodeId;
-  readonly address: string;
   /** Returns the addresses that are still worth an attempt. */
   readonly among: () => readonly string[];
-  /** Aborted when this address is no longer among those, or the dialer stops. */
+  /** As in `ConnectOptions`. */
+  readonly paced?: boolean;
+}
+
+interface Attempt extends Target {
+  readonly address: string;
+  /** Aborted when this address is no longer worth an attempt, or the dialer stops. */
   readonly over: AbortController;
 }
 
@@ -70,6 +75,8 @@ export class Dialer {
   readonly #attempts = new Set<Attempt>();
   /** The error of the last dial, for each peer that was unreachable. */
   readonly #lost = new Map<NodeId, QuorateError>();
+  /** The address at which each peer was last reached directly. It is tried first. */
+  readonly #latest = new Map<NodeId, string>();
   /** The address that led to a peer through a relay, when its own addresses last failed. */
   readonly #detours = new Map<NodeId, string>();
   /** A peer whose direct connection broke, and that refuses a dial, has ended. Otherwise it dials this node itself. */
@@ -108,6 +115,11 @@ export class Dialer {
     return answer ?? { ok: false, refused: false, error };
   }
 
+  /** Dials an absent peer at the addresses that it once had. The caller must limit the rate. Never rejects. */
+  search(peer: NodeId, addresses: readonly string[]): Promise<DialOutcome> {
+    return this.#tryAddresses({ peer, among: () => addresses, paced: true });
+  }
+
   /** Aborts attempts at addresses that the peer no longer announces, so that its new addresses are tried. */
   moved(peer: NodeId): void {
     for (const attempt of this.#attempts) {
@@ -134,7 +146,7 @@ export class Dialer {
   }
 
   forget(peer: NodeId): void {
-    for (const byPeer of [this.#lost, this.#detours, this.#direct]) byPeer.delete(peer);
+    for (const byPeer of [this.#lost, this.#latest, this.#detours, this.#direct]) byPeer.delete(peer);
   }
 
   /** Records that the peer is reachable again. */
@@ -173,7 +185,9 @@ export class Dialer {
     // A peer that is only slow to shake hands gets no relay, because that would add to its load.
     const early = await (isHard ? within(this.#clock, headStartMs, direct) : Promise.race([direct, silence.promise]));
     if (early !== undefined && (early.ok || this.#isFinal(peer, early))) return early;
-    const relayed = this.#tryAddresses(peer, () => [...this.#knownDetours(peer), ...this.#guessedDetours(peer)]);
+    const detours = (): string[] =>
+      [...new Set([...this.#knownDetours(peer), ...this.#guessedDetours(peer)])].slice(0, maxDetours);
+    const relayed = this.#tryAddresses({ peer, among: detours });
     const first = await Promise.race([direct, relayed]);
     if (first.ok) return first;
     const [own, last] = await Promise.all([direct, relayed]);
@@ -200,55 +214,68 @@ export class Dialer {
   }
 
   #tryDirect(peer: NodeId, onSilence?: () => void): Promise<DialOutcome> {
-    return this.#tryAddresses(peer, () => directOnes(this.#addressesOf(peer)), onSilence);
+    const among = (): readonly string[] => {
+      const isLatest = (address: string): number => Number(address === this.#latest.get(peer));
+      return directOnes(this.#addressesOf(peer)).toSorted((one, other) => isLatest(other) - isLatest(one));
+    };
+    return this.#tryAddresses({ peer, among }, onSilence);
   }
 
   /** Calls `onSilence` for each address from which nothing comes back. */
-  async #tryAddresses(peer: NodeId, among: Attempt['among'], onSilence?: () => void): Promise<DialOutcome> {
-    const tried = new Set<string>();
-    // Read the addresses again each time, because they may change (see `moved`).
-    const next = (): string | undefined => among().find((address) => !tried.has(address));
+  async #tryAddresses(target: Target, onSilence?: () => void): Promise<DialOutcome> {
+    const { peer, among } = target;
+    const attempts = new Map<string, Attempt>();
     const isConnected = (): boolean => this.#network.isConnected(peer);
     const wasConnected = isConnected();
-    let refused = true;
-    let dialled = 0;
-    let left = maxAddresses;
-    let error: QuorateError | undefined;
-    for (let address = next(); address !== undefined && left > 0 && tried.size < maxAttempts; address = next()) {
-      tried.add(address);
-      left -= 1;
-      const attempt = { peer, address, among, over: new AbortController() };
-      try {
-        const found = await this.#connect(attempt);
-        if (found === peer) this.#onReached(peer, address);
-        if (found === peer || (isConnected() && !wasConnected)) return { ok: true };
-        error = new QuorateError(
-          'PEER_UNREACHABLE',
-          `${address} is ${this.#nameOf(found)} now, not ${this.#nameOf(peer)}.`,
-          { address, peer, found },
-        );
-      } catch (thrown) {
-        const failure = asQuorateError(thrown, address);
-        const hasMoved = attempt.over.signal.aborted && !this.#stop.signal.aborted;
-        // These failures reveal nothing about the peer. Its loopback address may be this node's own, if both listen on
-        // all interfaces. The address may also be outdated, or use an unsupported transport.
-        if (failure.data['self'] === true || isUndialable(failure) || hasMoved) {
-          left += 1;
-          continue;
-        }
-        dialled += 1;
-        error = failure;
-        if (failure.data['unanswered'] === true || error.code !== 'PEER_UNREACHABLE') refused = false;
-        if (failure.data['unanswered'] === true && failure.data['stalled'] !== true) onSilence?.();
-      }
+    const failures: QuorateError[] = [];
+    let isReached = false;
+    // Read the addresses again each time, because they may change (see `moved`). A peer cannot prolong a dial that way.
+    const next = (): string | undefined =>
+      attempts.size < entryLimits.addresses ? among().find((address) => !attempts.has(address)) : undefined;
+    await inTurn(this.#clock, next, async (address) => {
+      const attempt = { ...target, address, over: new AbortController() };
+      attempts.set(address, attempt);
+      const result = await this.#tryOne(attempt);
       // The peer may have connected to this node in the meantime.
-      if (isConnected() && !wasConnected) return { ok: true };
-      if (this.#stop.signal.aborted) break;
-    }
-    error ??= new QuorateError('PEER_UNREACHABLE', `${this.#nameOf(peer)} has announced no address to dial.`, { peer });
+      isReached ||= result === 'reached' || (isConnected() && !wasConnected);
+      if (isReached || typeof result === 'string') return isReached ? 'over' : 'failed';
+      failures.push(result);
+      const turn = turnOf(result);
+      if (turn === 'silent') onSilence?.();
+      return this.#stop.signal.aborted ? 'over' : turn;
+    });
+    for (const attempt of attempts.values()) if (this.#attempts.has(attempt)) attempt.over.abort();
+    if (isReached) return { ok: true };
+    // A peer that has answered at one address says more than the silence at its others.
+    const error =
+      failures.find(({ code, data }) => code !== 'PEER_UNREACHABLE' || data['stalled'] === true) ??
+      failures.at(-1) ??
+      new QuorateError('PEER_UNREACHABLE', `${this.#nameOf(peer)} has announced no address to dial.`, { peer });
+    const dialled = failures.filter(({ data }) => data['found'] === undefined);
     // A member that was forgotten during the dial has no addresses left.
-    if (dialled > 0 && !isConnected() && among().length > 0) this.#remember(peer, error);
-    return { ok: false, refused: refused && dialled > 0, error };
+    if (dialled.length > 0 && !isConnected() && this.#addressesOf(peer).length > 0) this.#remember(peer, error);
+    const refused = dialled.every(({ code, data }) => code === 'PEER_UNREACHABLE' && data['unanswered'] !== true);
+    return { ok: false, refused: refused && dialled.length > 0, error };
+  }
+
+  /** Returns `skipped` for a failure that reveals nothing about the peer. */
+  async #tryOne(attempt: Attempt): Promise<QuorateError | 'reached' | 'skipped'> {
+    const { peer, address, over } = attempt;
+    try {
+      const found = await this.#connect(attempt);
+      if (found === peer) {
+        this.#onReached(peer, address);
+        return 'reached';
+      }
+      const text = `${address} is ${this.#nameOf(found)} now, not ${this.#nameOf(peer)}.`;
+      return new QuorateError('PEER_UNREACHABLE', text, { address, peer, found });
+    } catch (thrown) {
+      const failure = asQuorateError(thrown, address);
+      // The peer's loopback address may be this node's own, if both listen on all interfaces. The address may also be
+      // outdated, or use an unsupported transport.
+      const hasMoved = over.signal.aborted && !this.#stop.signal.aborted;
+      return failure.data['self'] === true || isUndialable(failure) || hasMoved ? 'skipped' : failure;
+    }
   }
 
   async #connect(attempt: Attempt): Promise<NodeId> {
@@ -258,7 +285,7 @@ export class Dialer {
       if (relay !== undefined && !this.#network.isConnected(relay)) await this.#tryDirect(relay);
       // Not `firstOf`, which would use memory for each dial until the node stops.
       const { signal } = this.#stop.signal.aborted ? this.#stop : attempt.over;
-      const options = { signal, timeoutMs: dialTimeoutMs };
+      const options = { signal, timeoutMs: dialTimeoutMs, paced: attempt.paced === true };
       return await this.#network.connect(attempt.address, options).catch((error) => {
         // A page in a browser cannot dial by TCP, but its relays can.
         const [own] = isUndialable(error) ? this.#network.addresses().flatMap((address) => relayOf(address) ?? []) : [];
@@ -271,8 +298,8 @@ export class Dialer {
   }
 
   #onReached(peer: NodeId, address: string): void {
-    if (isRelayed(address)) keepNewest(this.#detours, peer, address, maxLost);
-    else this.#detours.delete(peer);
+    keepNewest(isRelayed(address) ? this.#detours : this.#latest, peer, address, maxLost);
+    if (!isRelayed(address)) this.#detours.delete(peer);
   }
 
   #remember(peer: NodeId, error: QuorateError): void {

@@ -12,10 +12,10 @@ import type { Clock, Rng, Timer } from '../../base/runtime/clock.ts';
 import type { Network } from '../../p2p/network.ts';
 import { notQuorate } from '../../p2p/network-errors.ts';
 import { asQuorateError, dialTimeoutMs } from './dialer.ts';
+import { entryLimits } from './entries.ts';
+import { inTurn, type Turn, turnOf } from './in-turn.ts';
 
 const maxDials = 4;
-/** The most addresses of one peer that are dialled in one attempt. */
-const maxAddresses = 4;
 const maxAttempts = 6;
 const firstRetryMs = 1_000;
 const maxRetryMs = 30_000;
@@ -115,24 +115,32 @@ export class FoundPeers {
   async #dial(peer: NodeId, found: Found): Promise<void> {
     const { network, clock, onReached } = this.#port;
     const { signal } = this.#stop;
+    const addresses = found.addresses.values().take(entryLimits.addresses);
+    let reachedAt: string | undefined;
     let dialled = 0;
     found.attemptsLeft -= 1;
-    for (const address of found.addresses) {
+    const attempt = async (address: string): Promise<Turn> => {
       try {
         await network.connect(address, { signal, timeoutMs: dialTimeoutMs });
+        reachedAt ??= address;
+        return 'over';
       } catch (thrown) {
-        const { code, data } = asQuorateError(thrown, address);
+        if (reachedAt !== undefined || signal.aborted) return 'over';
+        const error = asQuorateError(thrown, address);
+        const { code, data } = error;
         // A loopback address of the peer may be this node's own, if both listen on all interfaces.
-        if (data['self'] === true || data['undialable'] === true) continue;
+        if (data['self'] === true || data['undialable'] === true) return 'failed';
         if (code !== 'PEER_UNREACHABLE' || data['why'] === notQuorate) found.attemptsLeft = 0;
         dialled += 1;
-        if (dialled < maxAddresses && !signal.aborted) continue;
-        break;
+        return turnOf(error);
       }
+    };
+    await inTurn(clock, () => addresses.next().value, attempt);
+    if (reachedAt !== undefined) {
       found.dueAt = undefined;
       found.attemptsLeft = maxAttempts;
       found.backoff.reset();
-      if (!signal.aborted) onReached(address, peer);
+      if (!signal.aborted) onReached(reachedAt, peer);
       return;
     }
     if (dialled === 0) found.attemptsLeft = 0;

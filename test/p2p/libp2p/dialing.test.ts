@@ -139,10 +139,11 @@ it('leaves a host alone that has nothing to do with the mesh, whatever names and
   expect(dialled).toBeLessThan(50);
   const before = dialled;
   await expect(a.connect(hearsay(0), { timeoutMs: 10_000, configured: true })).rejects.toThrow();
-  expect(dialled).toBe(before + 1);
+  await expect(a.connect(hearsay(0), { timeoutMs: 10_000, paced: true })).rejects.toThrow();
+  expect(dialled).toBe(before + 2);
   // Where a peer is, another may be.
   await (await start()).connect(a.addresses()[0] as string, { timeoutMs: 10_000 });
   await expect(a.connect(hearsay(0), { timeoutMs: 10_000 })).rejects.toThrow();
-  expect(dialled).toBe(before + 2);
+  expect(dialled).toBe(before + 3);
   thirdParty.close();
 });

@@ -85,17 +85,17 @@ it('a peer that was reported once, before the start, is retried until it answers
   expect(dialled).toHaveLength(6);
 });
 
-it('a flood of reports makes four dials at a time, of the newest 1,024 peers and four addresses of each', async () => {
+it('a flood of reports makes four dials at a time, of the newest 1,024 peers and 16 addresses of each', async () => {
   const gate = Promise.withResolvers<void>();
   const { found, dialled, timers, report } = finder(() =>
     gate.promise.then(() => Promise.reject(unreachable('', notQuorate))),
   );
   found.start();
-  for (let peer = 0; peer < 2_000; peer++) report(`${peer}`, '/a', '/b', '/c', '/d', '/e');
+  for (let peer = 0; peer < 2_000; peer++) report(`${peer}`, ...'abcdefghijklmnopq');
   expect(dialled).toHaveLength(4);
   gate.resolve();
   await vi.advanceTimersByTimeAsync(60_000);
-  expect(dialled).toHaveLength(4 * (4 + 1_024));
+  expect(dialled).toHaveLength(16 * (4 + 1_024));
   found.stop();
   expect(timers.size).toBe(0);
 });
