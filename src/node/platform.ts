@@ -19,6 +19,7 @@ import type { SharedEntries } from '../protocols/sharing/shared-entries.ts';
 import type { Store } from '../protocols/store/store.ts';
 import type { Groups } from '../work/homes/homes.ts';
 import type { MemberParts } from './access/members.ts';
+import type { Host } from './host.ts';
 import type { MeshParts, PlatformReport } from './parts.ts';
 import type { Directory } from './wiring/store.ts';
 
@@ -58,7 +59,7 @@ export interface Platform<Custom> {
   readonly replicationLag: (() => number) | undefined;
   readonly report: PlatformReport;
   /** Undefined when there are no other nodes. */
-  readonly member?: MemberParts;
+  readonly member?: MemberParts & Pick<Host, 'partials'>;
   /** Read after `join`. */
   readonly libp2p?: MeshParts<Custom>['libp2p'];
 }

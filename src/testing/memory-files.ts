@@ -1,5 +1,7 @@
 /** An in-memory disk for the logs of simulated nodes. It survives simulated restarts and never fails. */
 import { getOrInsert } from '../base/collections/maps.ts';
+import type { KnownPeer } from '../protocols/membership/known-peers.ts';
+import type { PeersFile } from '../protocols/membership/seeker.ts';
 import type { GroupDefinition } from '../protocols/store/group/definition.ts';
 import type { StoreFiles, StoreName } from '../protocols/store/group/state/stores.ts';
 import { type ChunkStore, MemoryChunkStore } from '../storage/chunk-store.ts';
@@ -83,6 +85,14 @@ export class MemoryChunks extends MemoryChunkStore {
     const copy = new MemoryChunks(this.#delay);
     for (const name of this.names('', Number.POSITIVE_INFINITY)) copy.put(name, this.get(name) as Uint8Array);
     return copy;
+  }
+}
+
+export class MemoryPeersFile implements PeersFile {
+  stored: readonly KnownPeer[] = [];
+
+  async save(peers: readonly KnownPeer[]): Promise<void> {
+    this.stored = peers;
   }
 }
 

@@ -12,7 +12,7 @@ import { recoverGroup } from '../protocols/store/group/recovery.ts';
 import type { VoteFiles } from '../protocols/store/group/votes/vote-memory.ts';
 import type { Reducers } from '../protocols/store/machine/machine.ts';
 import { RowTree } from '../storage/tree/row-tree.ts';
-import { type DiskDelay, MemoryChunks, MemoryFiles, MemoryStores } from './memory-files.ts';
+import { type DiskDelay, MemoryChunks, MemoryFiles, MemoryPeersFile, MemoryStores } from './memory-files.ts';
 
 /** What a validator keeps of one group. */
 interface GroupFiles {
@@ -27,6 +27,8 @@ export class SimulatedDisk implements ValidatorFiles {
   feeds: MemoryFiles;
   states: MemoryChunks;
   documents: MemoryChunks;
+  partials: MemoryChunks;
+  readonly peersFile = new MemoryPeersFile();
   readonly gatekeeperFile = {
     stored: undefined as GatekeeperRecord | undefined,
     async save(record: GatekeeperRecord): Promise<void> {
@@ -57,6 +59,7 @@ export class SimulatedDisk implements ValidatorFiles {
     this.feeds = new MemoryFiles(delay);
     this.states = new MemoryChunks(delay);
     this.documents = new MemoryChunks(delay);
+    this.partials = new MemoryChunks(delay);
   }
 
   async openLog(group: GroupDefinition): Promise<WriteAheadLog> {
@@ -98,6 +101,8 @@ export class SimulatedDisk implements ValidatorFiles {
     copy.feeds = this.feeds.copy();
     copy.states = this.states.copy();
     copy.documents = this.documents.copy();
+    copy.partials = this.partials.copy();
+    copy.peersFile.stored = this.peersFile.stored;
     copy.gatekeeperFile.stored = this.gatekeeperFile.stored;
     copy.#followed = this.#followed;
     copy.#anchor = this.#anchor;

@@ -490,6 +490,8 @@ class Simulation implements SimulatedMesh {
       gatekeeperFile: files.gatekeeperFile,
       openStates: async () => files.states,
       openDocuments: async () => files.documents,
+      peersFile: files.peersFile,
+      partials: { open: async () => files.partials, freeBytes: async () => Number.POSITIVE_INFINITY },
       verifier: this.#verifier,
       defer: queueMicrotask,
     };

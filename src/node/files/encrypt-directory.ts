@@ -25,10 +25,12 @@ import { openFile, syncDirectory } from '../../storage/file-system.ts';
 import { keyName, loadOrCreateIdentity } from '../../storage/key-file.ts';
 import { createWhole, isTemporary, renameOver } from '../../storage/whole-file.ts';
 import { gatekeeperName } from './gatekeeper-file.ts';
+import { peersName } from './peers-file.ts';
 import { recode } from './recode.ts';
 import { isStore } from './store-names.ts';
 
 const recoded = /^(node\.key|feeds\.log|.*\/pbft\.log)$/;
+const sealedWhole = [gatekeeperName, peersName];
 /** Kept for the operator. Nothing reads them again. */
 const keptAside = /(^|\/)((feeds|documents|values)\.damaged(-wal)?|pbft\.log\.format-\d+)$/;
 const pieceBytes = 1 << 20;
@@ -96,7 +98,7 @@ async function stage(name: string, path: string, cipher: Cipher): Promise<boolea
     // The time of the feeds tells which node of a machine stopped last.
     const { atime, mtime } = await stat(path);
     await utimes(copy, atime, mtime);
-  } else if (name === gatekeeperName) await createWhole(copy, cipher.seal(await readFile(path), gatekeeperName));
+  } else if (sealedWhole.includes(name)) await createWhole(copy, cipher.seal(await readFile(path), name));
   else if (keptAside.test(name)) await createWhole(copy, sealedPieces(path, cipher));
   return isWhole;
 }

@@ -150,6 +150,8 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       store: this.#store,
       network,
       former: this.former,
+      peersFile: host.peersFile,
+      isExcluded: (peer) => this.#gatekeeper.excluded.has(peer),
       replication: this.#replication,
       neededPeers: () => [
         ...this.#replication.neededPeers(),
@@ -165,6 +167,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     lifecycle.add('membership', async () => {
       await membership.leave();
       membership.stop();
+      await membership.saved;
     });
     this.#departures = new Departures(membership, clock, this.#store);
     lifecycle.add('departures', () => this.#departures.stop());
@@ -319,15 +322,16 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     };
   }
 
-  get member(): MemberParts {
+  get member(): MemberParts & Pick<Host, 'partials'> {
     const { store, coordination } = this.#coordination;
-    const { network } = this.#host;
+    const { network, partials } = this.#host;
     return {
       gatekeeper: this.#gatekeeper,
       network,
       membership: this.membership,
       validators: coordination.validators,
       store,
+      partials,
     };
   }
 

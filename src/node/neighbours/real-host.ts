@@ -20,6 +20,8 @@ import { documentsIn } from '../files/document-file.ts';
 import { openGatekeeperFile } from '../files/gatekeeper-file.ts';
 import { groupDirectories } from '../files/group-directories.ts';
 import { openArchive } from '../files/open-archive.ts';
+import { partialsIn } from '../files/partials-file.ts';
+import { openPeersFile } from '../files/peers-file.ts';
 import { type ValidatorFiles, validatorFiles } from '../files/validator-files.ts';
 import type { Host } from '../host.ts';
 import { type Assembly, partOf } from '../parts.ts';
@@ -60,11 +62,14 @@ export async function realHost<Custom>(assembly: Assembly<Custom>, open?: Open):
     files: await filesIn(directories?.root),
     homeFiles: options.home === undefined ? undefined : await filesIn(directories?.home),
     gatekeeperFile: dataDir === undefined ? undefined : await openGatekeeperFile(dataDir, cipher),
+    peersFile:
+      dataDir === undefined ? undefined : await openPeersFile(dataDir, networkName(options), options.logger, cipher),
     journal,
     makeArchive: archive?.make,
     makeHomeArchive: ofHome?.make,
     openStates: statesIn(assembly, cipher),
     openDocuments: documentsIn(dataDir, options.logger, cipher),
+    partials: dataDir === undefined ? undefined : partialsIn(dataDir, cipher),
     lookAtDisk: dataDir === undefined ? undefined : () => lookAtDisk(dataDir),
     room: () => roomIn(coordination.durable ? dataDir : undefined),
   };

@@ -7,6 +7,7 @@ import type { Network } from '../../p2p/network.ts';
 import { formerMembers } from '../../protocols/membership/entries.ts';
 import { zoneOnlyRole } from '../../protocols/membership/membership.ts';
 import { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
+import type { SeekerOptions } from '../../protocols/membership/seeker.ts';
 import type { Replication } from '../../protocols/replication/replication.ts';
 import type { Assembly } from '../parts.ts';
 
@@ -16,13 +17,15 @@ export function makeMembership<Custom>(
     readonly store: FeedStore;
     readonly network: Network;
     readonly former: readonly FormerFeed[];
+    readonly peersFile: SeekerOptions['peersFile'];
+    readonly isExcluded: (peer: NodeId) => boolean;
     readonly replication: Replication;
     readonly neededPeers: () => Iterable<NodeId>;
     readonly busyPeers: () => Iterable<NodeId>;
     readonly onMisbehaviour: (peer: NodeId, reason: string) => void;
   },
 ): MeshMembership {
-  const { store, network, former, replication, neededPeers, busyPeers, onMisbehaviour } = parts;
+  const { store, network, former, peersFile, isExcluded, replication, neededPeers, busyPeers, onMisbehaviour } = parts;
   const membership = new MeshMembership(
     { feeds: store, network, clock, rng },
     {
@@ -31,6 +34,8 @@ export function makeMembership<Custom>(
       isOptional: options.mode === 'hybrid',
       discovers: options.libp2p.peerDiscovery.length > 0,
       former: formerMembers(former, network.self),
+      peersFile,
+      isExcluded,
       description: {
         name: options.name ?? defaultNodeName(network.self, options.dataDir),
         zone: options.zone,

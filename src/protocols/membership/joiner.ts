@@ -1,6 +1,6 @@
 /**
- * Joins a mesh by whichever way works first: a bootstrap address, peer discovery, a member from this node's previous
- * run, or a member that connects to this node. The join is complete when the first exchange of feeds with it is done.
+ * Joins a mesh by whichever way works first: a bootstrap address, peer discovery, a member that this node has known,
+ * or a member that connects to this node. The join is complete when the first exchange of feeds with it is done.
  */
 
 import { whenSettled } from '../../base/catching.ts';
@@ -11,7 +11,7 @@ import type { Clock, Rng } from '../../base/runtime/clock.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { Network } from '../../p2p/network.ts';
 import { Bootstrap } from './bootstrap.ts';
-import type { Dialer } from './dialer.ts';
+import type { Dialer, DialOutcome } from './dialer.ts';
 import type { SelfEntry } from './entries.ts';
 import { FoundPeers } from './found-peers.ts';
 import type { Membership } from './membership.ts';
@@ -142,6 +142,13 @@ export class Joiner {
     }
     this.#joinThrough(peer);
     await whenSettled(this.#joined.promise);
+  }
+
+  /** Dials an absent member, and joins through it if this node has not joined yet. */
+  async search(peer: NodeId, addresses: readonly string[]): Promise<DialOutcome> {
+    const outcome = await this.#host.dialer.search(peer, addresses);
+    if (outcome.ok && !this.#hasSynced) this.#joinThrough(peer);
+    return outcome;
   }
 
   /** Joins through a member that has connected to this node, if no bootstrap address is left to wait for. */

@@ -24,6 +24,7 @@ import type { Accusation, Checkup, Member, Membership } from './membership.ts';
 import { gossipPeers, relayPeers, searchChance } from './needed-peers.ts';
 import type { MeshMembershipDependencies, MeshMembershipEvents, MeshMembershipOptions } from './options.ts';
 import { type Announcement, firstIncarnation, OwnMember } from './own-member.ts';
+import { Seeker } from './seeker.ts';
 import { MembershipView, type ViewChange } from './view.ts';
 import { ViewUpdater } from './view-updater.ts';
 import { WatchList } from './watch-list.ts';
@@ -44,6 +45,7 @@ export class MeshMembership implements Membership {
   readonly #dialer: Dialer;
   readonly #joiner: Joiner;
   readonly #healer: Healer;
+  readonly #seeker: Seeker;
   readonly #links = new Links();
   readonly #watchList: WatchList;
   readonly #own: OwnMember;
@@ -52,6 +54,7 @@ export class MeshMembership implements Membership {
   readonly #unsubscribe: (() => void)[] = [];
   #state: 'new' | 'started' | 'left' | 'stopped' = 'new';
   #maintenance: Timer | undefined;
+  #saved = Promise.resolve();
   #recheckedAt = Number.NEGATIVE_INFINITY;
 
   /** Construct it before `network.start`. */
@@ -131,6 +134,16 @@ export class MeshMembership implements Membership {
       chanceOf: (peer) => searchChance(this.#view, this.self, peer),
       dial: (peer) => void this.#joiner.redial(peer),
     });
+    this.#seeker = new Seeker(
+      {
+        clock,
+        rng,
+        members: this,
+        isConnected: (peer) => network.isConnected(peer),
+        dial: (...absent) => this.#joiner.search(...absent),
+      },
+      options,
+    );
     this.#watchList = new WatchList(this.#view, this.self, clock, (subjects) =>
       this.#driver.step({ type: 'subjects', subjects }),
     );
@@ -251,11 +264,17 @@ export class MeshMembership implements Membership {
     for (const unsubscribe of this.#unsubscribe.splice(0)) unsubscribe();
     this.#joiner.stop();
     this.#healer.stop();
+    this.#saved = this.#seeker.stop();
     this.#dialer.stop();
     this.#watchList.stop();
     this.#driver.stop();
     this.#updater.stop();
     this.#maintenance?.cancel();
+  }
+
+  /** After `stop`, resolves when the known peers are on disk. Never rejects. */
+  get saved(): Promise<void> {
+    return this.#saved;
   }
 
   /**
@@ -378,6 +397,7 @@ export class MeshMembership implements Membership {
     // Observers normally dial this node. It dials them too, in case it cannot be reached from outside.
     for (const id of [...observers, ...gossiping]) if (!this.#links.has(id)) void this.#dialer.dial(id);
     this.#dialer.seekShortcuts();
+    this.#seeker.search(maintenanceMs);
     this.#accuser.prune();
     this.#driver.prune();
     this.#updater.recompute();

@@ -7,6 +7,7 @@ import type { Network } from '../../p2p/network.ts';
 import type { ProbeOptions } from './detector-driver.ts';
 import type { JoinOptions } from './joiner.ts';
 import type { Accusation, MemberInfo, MembershipEvents } from './membership.ts';
+import type { SeekerOptions } from './seeker.ts';
 
 export interface MeshMembershipEvents extends MembershipEvents {
   /** Joining through a bootstrap address failed. If `final` (with `IDENTITY_IN_USE`), no address is tried again. */
@@ -24,7 +25,7 @@ export interface MeshMembershipDependencies {
   readonly rng: Rng;
 }
 
-export interface MeshMembershipOptions extends ProbeOptions, JoinOptions {
+export interface MeshMembershipOptions extends ProbeOptions, JoinOptions, SeekerOptions {
   /** What this node announces about itself. */
   readonly description: Omit<MemberInfo, 'addresses' | 'incarnation' | 'startedAt'>;
   /** Default 1. */

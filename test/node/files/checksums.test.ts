@@ -65,7 +65,8 @@ const ofProcesses = /\/(node\.lock|node\.owner|running\/[^/]+|\w+\.db-shm)$/;
 function isChecked(file: string): boolean {
   const content = text(file);
   if (content === '' || checkThemselves.test(file) || ofProcesses.test(file)) return true;
-  if (content.startsWith('encrypted key of node')) return true;
+  // An encrypted file is authenticated.
+  if (content.startsWith('encrypted key of node') || file.endsWith(join('sealed', 'peers.json'))) return true;
   const copy = fs.existsSync(`${file}.copy`) ? text(`${file}.copy`) : content;
   return hasChecksum(copy) && verified(copy) !== undefined;
 }

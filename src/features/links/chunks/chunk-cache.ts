@@ -1,5 +1,6 @@
 /**
- * Keeps the large values that peers are sending, in memory, from one connection to the next.
+ * Keeps the large values that peers are sending from one connection to the next: in memory, and on a `Shelf` if they
+ * take longer than a moment.
  *
  * Intuition. If new values evicted half-received ones, a crowd of slow sites would finish none. So a transfer reserves
  * room for all its values before it fetches a byte, and otherwise waits.
@@ -7,16 +8,20 @@
  * Invariant. A transfer sees only chunks that its own peer has sent. So a hash tells a peer nothing about the store, or
  * about other peers.
  */
+import { attempt } from '../../../base/catching.ts';
 import { getOrInsert } from '../../../base/collections/maps.ts';
+import { MalformedFrame } from '../../../base/encoding/payload-reader.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import type { Cap, Fill } from '../../../base/reporting/caps.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { Condition } from '../../../base/runtime/condition.ts';
+import { inSlices, type Sliced } from '../../../base/runtime/slices.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import { keyOfValue } from '../../../protocols/store/store.ts';
 import { sizeOf } from './outline.ts';
 import { type Fragment, PartialValue } from './partial-value.ts';
+import type { Owner, Presence, Shelf } from './shelf.ts';
 
 /**
  * Large values that a node is receiving over all its links. Further ones wait at their senders.
@@ -28,10 +33,7 @@ const maxArrivingBytes = 256 * 2 ** 20;
  * @limit Links
  */
 const maxArrivingBytesPerPeer = 32 * 2 ** 20;
-/**
- * How long a node keeps a large value whose transfer over a link was interrupted. After that, it is sent anew.
- * @limit Links
- */
+/** How long memory keeps an interrupted value. For one that is not on disk, only the time with a link counts. */
 const keepInterruptedMs = 3_600_000;
 /** Each peer has this much beyond the limits, so that a modest value never waits for the files of others. */
 const reserveBytes = 2 ** 20;
@@ -40,6 +42,8 @@ const stalledMs = 120_000;
 /** A refused request comes again, and the next edition of a value shares most of its chunks. */
 const keepUsedMs = 300_000;
 const sweepMs = 30_000;
+/** What has arrived goes to the disk after this time, unless its value is complete by then. */
+const saveAfterMs = 2_000;
 /** A transfer looks for its chunks in so many of the peer's latest values. */
 const maxRelatives = 8;
 
@@ -51,7 +55,7 @@ const arrivingCap: Cap = {
 };
 
 interface Entry {
-  readonly owner: string;
+  readonly owner: Owner;
   readonly value: PartialValue;
   readonly bytes: number;
   /** Shared by the values of the transfer that has used this one last. */
@@ -62,7 +66,7 @@ interface Use {
   /** A `spare` value has been delivered, so it is the first to be evicted. */
   state: 'arriving' | 'interrupted' | 'spare';
   activeAt: number;
-  keepMs: number;
+  expiresAt: number;
   onEvicted?: (() => void) | undefined;
 }
 
@@ -85,18 +89,36 @@ export interface PeerChunks {
   gather(value: PartialValue, signal: AbortSignal): Promise<void>;
 }
 
+export interface CacheParts {
+  readonly clock: Clock;
+  /** Undefined if the node has no disk. */
+  readonly shelf?: Shelf | undefined;
+  readonly presenceOf: (peer: string) => Presence;
+}
+
 export class ChunkCache {
   readonly #clock: Clock;
+  readonly #shelf: Shelf | undefined;
+  readonly #presenceOf: CacheParts['presenceOf'];
   readonly #owners = new Map<string, Map<string, Entry>>();
   /** The oldest first. */
   readonly #entries = new Set<Entry>();
+  /** The entries that may have grown since they were saved. */
+  readonly #unsaved = new Set<Entry>();
   readonly #changed = new Condition();
   readonly #sweeping: Alarm;
+  readonly #saving: Alarm;
   #bytes = 0;
+  #hasStopped = false;
 
-  constructor(clock: Clock) {
+  constructor({ clock, shelf, presenceOf }: CacheParts) {
     this.#clock = clock;
+    this.#shelf = shelf;
+    this.#presenceOf = presenceOf;
     this.#sweeping = new Alarm(clock, () => this.#sweep());
+    this.#saving = new Alarm(clock, () => this.#save());
+    // An earlier process may have left values of peers that are gone by now.
+    if (shelf !== undefined) this.#sweepSoon();
   }
 
   get fill(): Fill {
@@ -104,47 +126,79 @@ export class ChunkCache {
   }
 
   async reserve(
-    owner: string,
+    owner: Owner,
     ...[references, signal, onEvicted]: Parameters<PeerChunks['reserve']>
   ): Promise<Reservation> {
-    while (!this.#makeRoom(owner, references)) await untilAborted(this.#changed.wait(), signal);
-    const use: Use = { state: 'arriving', activeAt: this.#clock.now(), keepMs: keepInterruptedMs, onEvicted };
-    const relatives = this.#entriesOf(owner)
+    await this.#shelf?.open();
+    for (;;) {
+      for (const reference of references) this.#shelf?.want(owner.id, reference);
+      if (this.#makeRoom(owner.id, references)) break;
+      await untilAborted(this.#changed.wait(), signal);
+    }
+    const now = this.#clock.now();
+    const use: Use = { state: 'arriving', activeAt: now, expiresAt: now + keepInterruptedMs, onEvicted };
+    const relatives = this.#entriesOf(owner.id)
       .slice(-maxRelatives)
       .map(({ value }) => keyOfValue(value.reference));
+    const borrowFromDisk = this.#shelf?.lender(owner.id, maxRelatives);
+    const absent = references.filter((reference) => this.#find(owner.id, reference) === undefined);
+    const entries = references.map((reference) => this.#take(owner, reference, use));
+    for (const entry of new Set(entries.filter(({ value }) => absent.includes(value.reference)))) {
+      await inSlices(this.#clock, this.#restore(entry));
+    }
+    const keepFor = (ms: number): void => {
+      use.activeAt = this.#clock.now();
+      use.expiresAt = use.activeAt + ms;
+    };
     return {
-      values: references.map((reference) => this.#take(owner, reference, use)),
-      borrow: (hash) => relatives.map((key) => this.#owners.get(owner)?.get(key)?.value.chunk(hash)).find(Boolean),
+      values: entries.map(({ value }) => value),
+      borrow: (hash) =>
+        relatives.map((key) => this.#owners.get(owner.id)?.get(key)?.value.chunk(hash)).find(Boolean) ??
+        borrowFromDisk?.(hash),
       onProgress: () => {
-        use.activeAt = this.#clock.now();
+        keepFor(keepInterruptedMs);
+        this.#saveSoon(entries);
       },
       release: (state) => {
         use.state = state;
         use.onEvicted = undefined;
+        if (state === 'interrupted') this.#saveSoon(entries);
+        else for (const reference of references) this.#shelf?.drop(owner.id, reference);
         this.#changed.notify();
       },
-      onUsed: () => {
-        use.activeAt = this.#clock.now();
-        use.keepMs = keepUsedMs;
-      },
+      onUsed: () => keepFor(keepUsedMs),
     };
   }
 
-  /** Returns what this node has of a value that another node goes on with. */
-  handOver(owner: string, reference: ValueReference): Fragment[] {
-    const entry = this.#find(owner, reference);
-    if (entry?.use.state === 'interrupted') {
-      entry.use = { state: 'spare', activeAt: this.#clock.now(), keepMs: keepUsedMs };
-      this.#changed.notify();
-    }
-    return entry?.value.fragments() ?? [];
+  /** Returns the keys of the values of which this node has something. */
+  async keysOf(owner: string): Promise<string[]> {
+    await this.#shelf?.open();
+    return [...new Set([...(this.#owners.get(owner)?.keys() ?? []), ...(this.#shelf?.keysOf(owner) ?? [])])];
   }
 
-  stop(): void {
+  /** Yields what this node has of a value that another node goes on with, and then gives that value up. */
+  async *handOver(owner: string, reference: ValueReference): AsyncGenerator<Fragment, void> {
+    await this.#shelf?.open();
+    const entry = this.#find(owner, reference);
+    yield* entry?.value.fragments() ?? this.#shelf?.fragmentsOf(owner, reference) ?? [];
+    this.#shelf?.drop(owner, reference);
+    if (entry?.use.state !== 'interrupted') return;
+    const now = this.#clock.now();
+    entry.use = { state: 'spare', activeAt: now, expiresAt: now + keepUsedMs };
+    this.#changed.notify();
+  }
+
+  /** Resolves when what has arrived is on disk. */
+  async stop(): Promise<void> {
+    this.#hasStopped = true;
     this.#sweeping.cancel();
+    this.#saving.cancel();
+    if (this.#unsaved.size > 0) await this.#save();
     this.#owners.clear();
     this.#entries.clear();
+    this.#unsaved.clear();
     this.#bytes = 0;
+    await this.#shelf?.close();
   }
 
   #find(owner: string, reference: ValueReference): Entry | undefined {
@@ -155,15 +209,37 @@ export class ChunkCache {
     return [...(this.#owners.get(owner)?.values() ?? [])];
   }
 
-  #take(owner: string, reference: ValueReference, use: Use): PartialValue {
+  #take(owner: Owner, reference: ValueReference, use: Use): Entry {
     const { bytes } = reference;
-    const entry = this.#find(owner, reference) ?? { owner, value: new PartialValue(reference), bytes, use };
+    const entry = this.#find(owner.id, reference) ?? { owner, value: new PartialValue(reference), bytes, use };
     entry.use = use;
     if (!this.#entries.delete(entry)) this.#bytes += bytes;
     this.#entries.add(entry);
-    getOrInsert(this.#owners, owner, () => new Map()).set(keyOfValue(reference), entry);
-    this.#sweeping.setBy(this.#clock.now() + sweepMs);
-    return entry.value;
+    getOrInsert(this.#owners, owner.id, () => new Map()).set(keyOfValue(reference), entry);
+    this.#sweepSoon();
+    return entry;
+  }
+
+  *#restore({ owner, value }: Entry): Sliced<void> {
+    for (const fragment of this.#shelf?.fragmentsOf(owner.id, value.reference) ?? []) {
+      // The peer sends a damaged chunk again.
+      attempt(() => value.merge(fragment), MalformedFrame);
+      yield;
+    }
+  }
+
+  #saveSoon(entries: readonly Entry[]): void {
+    if (this.#shelf === undefined || this.#hasStopped) return;
+    for (const entry of entries) if (this.#entries.has(entry)) this.#unsaved.add(entry);
+    this.#saving.setBy(this.#clock.now() + saveAfterMs);
+  }
+
+  async #save(): Promise<void> {
+    await this.#shelf?.save(() => {
+      const unfinished = [...this.#unsaved].filter(({ use }) => use.state !== 'spare');
+      this.#unsaved.clear();
+      return unfinished.map(({ owner, value }) => [owner, value]);
+    });
   }
 
   /** A transfer of any size passes while a limit is not reached, or smaller ones could starve it. */
@@ -192,18 +268,32 @@ export class ChunkCache {
   }
 
   #evict(entry: Entry): void {
-    const own = this.#owners.get(entry.owner) as Map<string, Entry>;
+    const own = this.#owners.get(entry.owner.id) as Map<string, Entry>;
     own.delete(keyOfValue(entry.value.reference));
-    if (own.size === 0) this.#owners.delete(entry.owner);
+    if (own.size === 0) this.#owners.delete(entry.owner.id);
     this.#entries.delete(entry);
+    this.#unsaved.delete(entry);
     this.#bytes -= entry.bytes;
     entry.use.onEvicted?.();
   }
 
-  #sweep(): void {
+  #sweepSoon(): void {
+    if (!this.#hasStopped) this.#sweeping.setBy(this.#clock.now() + sweepMs);
+  }
+
+  async #sweep(): Promise<void> {
     const now = this.#clock.now();
-    for (const entry of this.#entries) if (now >= entry.use.activeAt + entry.use.keepMs) this.#evict(entry);
-    if (this.#entries.size > 0) this.#sweeping.set(now + sweepMs);
+    const shelf = this.#shelf;
+    for (const entry of this.#entries) {
+      const { owner, value, use } = entry;
+      const presence = this.#presenceOf(owner.peer);
+      if (use.state === 'arriving') shelf?.want(owner.id, value.reference);
+      const isOnlyCopy = use.state === 'interrupted' && presence === 'apart' && !shelf?.holds(owner.id, value);
+      if (isOnlyCopy) use.expiresAt = now + keepInterruptedMs;
+      if (presence === 'gone' || now >= use.expiresAt) this.#evict(entry);
+    }
     this.#changed.notify();
+    if (this.#entries.size > 0 || shelf?.isEmpty === false) this.#sweepSoon();
+    if (shelf?.isEmpty === false) await shelf.sweep(sweepMs, this.#presenceOf);
   }
 }

@@ -10,12 +10,12 @@ import { isExpected } from '../../../protocols/store/store.ts';
 import type { Replies } from '../session/responder.ts';
 import type { LinkSession } from '../session/session.ts';
 import type { LinkCallOptions, LinkRequest, Links } from '../wire/links.ts';
-import { LinkChunks } from './link-chunks.ts';
+import { type ChunkRoutes, LinkChunks } from './link-chunks.ts';
 import { Relay } from './relay.ts';
 import { checkReply } from './requests.ts';
 import type { SideParts } from './side.ts';
 
-export interface Routes {
+export interface Routes extends ChunkRoutes {
   /** Returns this node's connection to a peer. */
   sessionOf(peer: string): LinkSession | undefined;
   holderOf(peer: string): NodeId | undefined;
@@ -42,7 +42,7 @@ export class LinkRouter implements Pick<Links, 'ask' | 'follow' | 'preload'> {
     this.#self = parts.entries.self;
     this.#routes = routes;
     this.#relay = new Relay(parts, (name, input, signal) => this.#serveNode(name, input, signal));
-    this.chunks = new LinkChunks(parts, this.#relay, (peer) => routes.holderOf(peer));
+    this.chunks = new LinkChunks(parts, this.#relay, routes);
   }
 
   readonly ask: Links['ask'] = async (peer, request, input, options) => {
@@ -103,10 +103,10 @@ export class LinkRouter implements Pick<Links, 'ask' | 'follow' | 'preload'> {
     this.#relay.accept(channel);
   }
 
-  stop(): void {
+  stop(): Promise<void> {
     this.#hasStopped = true;
     this.#relay.stop();
-    this.chunks.cache.stop();
+    return this.chunks.cache.stop();
   }
 
   #relayTo(peer: string, signal: AbortSignal | undefined): Promise<LinkSession> {
@@ -117,6 +117,7 @@ export class LinkRouter implements Pick<Links, 'ask' | 'follow' | 'preload'> {
 
   #serveNode(name: string, input: unknown, signal: AbortSignal): Replies | undefined {
     if (name === 'backlogs') return this.backlogsAt(this.#self, signal);
+    if (name === 'partials') return this.chunks.serveKeys(input);
     if (name === 'chunks') return this.chunks.serve(input);
     if (name === 'preload') {
       const [peer, value] = v.parse(preloaded, input);

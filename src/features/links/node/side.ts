@@ -10,6 +10,7 @@ import type { Fill } from '../../../base/reporting/caps.ts';
 import type { ChannelStatus } from '../../../base/reporting/channel-status.ts';
 import type { Finding } from '../../../base/reporting/finding.ts';
 import type { Runtime } from '../../../base/runtime/runtime.ts';
+import type { PartialsFile } from '../../../node/files/partials-file.ts';
 import type { ResolvedOptions } from '../../../node/options.ts';
 import type { LinkTransport } from '../../../p2p/link/transport.ts';
 import type { Channel, Network } from '../../../p2p/network.ts';
@@ -44,6 +45,7 @@ export interface Served {
 interface Networking {
   readonly network: Network;
   readonly membership: Pick<MeshMembership, 'ensureConnected' | 'get' | 'members'>;
+  readonly partials?: PartialsFile | undefined;
 }
 
 export interface NodeParts extends Runtime {

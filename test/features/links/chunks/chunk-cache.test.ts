@@ -4,12 +4,14 @@ import { SimulatedWorld } from '../../../../src/p2p/simulated/world.ts';
 
 function setUp() {
   const world = new SimulatedWorld({ seed: 1 });
-  const cache = new ChunkCache(world.clock);
+  const cache = new ChunkCache({ clock: world.clock, presenceOf: () => 'up' });
   const granted = new Map<string, Reservation>();
   const evicted: string[] = [];
   async function reserve(peer: string, hash: string, megabytes: number): Promise<Reservation> {
     const value = { hash, bytes: megabytes * 2 ** 20 };
-    const reservation = await cache.reserve(peer, [value], new AbortController().signal, () => evicted.push(hash));
+    const reservation = await cache.reserve({ peer, id: peer }, [value], new AbortController().signal, () =>
+      evicted.push(hash),
+    );
     granted.set(hash, reservation);
     return reservation;
   }

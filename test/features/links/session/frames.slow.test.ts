@@ -68,7 +68,10 @@ describe.each(seeds(3))('with seed %i', (seed) => {
     const rng = seededRng(seed);
     for (let round = 0; round < 100; round++) {
       const world = new SimulatedWorld({ seed });
-      const { hub, fromSite, errors } = sessionPair({ world, cache: new ChunkCache(world.clock) });
+      const { hub, fromSite, errors } = sessionPair({
+        world,
+        cache: new ChunkCache({ clock: world.clock, presenceOf: () => 'up' }),
+      });
       const asked = Promise.allSettled([0, 1, 2].map((input) => hub.ask('echo', input)));
       for (let sent = 0; sent < 10; sent++) {
         const bytes = encodeFrame(randomFrame(rng));

@@ -16,7 +16,7 @@ const lengthOf = async (_: string, input: unknown): Promise<number> => (input as
 /** Each connection finds the chunks that the earlier ones have left. */
 function redialling(common: PairOptions = {}) {
   const world = new SimulatedWorld({ seed: 1 });
-  const cache = new ChunkCache(world.clock);
+  const cache = new ChunkCache({ clock: world.clock, presenceOf: () => 'up' });
   return async (options: PairOptions = {}) => {
     const pair = sessionPair({ world, cache, bytesPerSecond: 16_000, ...common, ...options });
     await world.run(100);

@@ -60,7 +60,7 @@ export function sessionPair(options: PairOptions = {}) {
   for (const session of limits === false ? [] : [site, hub]) {
     const peer = session === site ? 'hub' : siteName;
     const chunks: PeerChunks | undefined = cache && {
-      reserve: (...given) => cache.reserve(peer, ...given),
+      reserve: (...given) => cache.reserve({ peer, id: peer }, ...given),
       gather: async () => undefined,
     };
     session.admit({ requestsPerSecond: 100, openRequests: 256, maxBytes: 8 << 20, ...limits }, chunks);

@@ -62,6 +62,8 @@ export class HubSide implements Side {
     this.router = new LinkRouter(parts, {
       sessionOf: (name) => this.#connections.sessionOf(name),
       holderOf: (name) => this.#holderOf(name),
+      possibleHolders: () => this.#listeners.nodes(),
+      isGone: (name) => !this.has(name) || this.#directory.sites.get(name)?.isBanned === true,
       refresh: () => this.refresh(),
       whyDown: (name) => this.#whyDown(name),
       backlogs: () => this.#connections.backlogs(),
@@ -79,8 +81,7 @@ export class HubSide implements Side {
   async stop(): Promise<void> {
     this.#directory.stop();
     this.#listeners.stop();
-    this.router.stop();
-    await this.#connections.stop();
+    await Promise.all([this.router.stop(), this.#connections.stop()]);
   }
 
   get origin(): string | undefined {

@@ -69,6 +69,8 @@ export class SiteSide implements Side {
     this.router = new LinkRouter(parts, {
       sessionOf: (peer) => (this.has(peer) ? this.#dialer.session : undefined),
       holderOf: (peer) => (this.has(peer) ? this.#dialer.holder : undefined),
+      possibleHolders: () => parts.entries.nodes(),
+      isGone: () => this.#stored.isBanned,
       whyDown: () => `This site has no link: ${this.#dialer.problem?.message}.`,
     });
     parts.links.serve(newTerms, (terms, { signal }) => this.#takeTerms(terms, signal));
@@ -83,8 +85,7 @@ export class SiteSide implements Side {
 
   async stop(): Promise<void> {
     this.#stored.stop();
-    this.router.stop();
-    await this.#dialer.stop();
+    await Promise.all([this.router.stop(), this.#dialer.stop()]);
   }
 
   get origin(): string | undefined {
