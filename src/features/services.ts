@@ -1,6 +1,7 @@
 /** The services of the features, by their place among the core's (`node/services.ts`). A new one usually goes `last`. */
 import {
   hubMirrorsService,
+  inheritanceService,
   linkRoutesService,
   linksService,
   linkTrafficService,
@@ -14,7 +15,7 @@ import { importsService } from './transfer/import/service.ts';
 export const featureServices = {
   // The links stop after the agents, which may still need the other side.
   beforeHomes: [linksService],
-  beforeVariables: [linkRoutesService, siteMirrorService],
+  beforeVariables: [linkRoutesService, siteMirrorService, inheritanceService],
   afterVariables: [hubMirrorsService],
   afterWorkers: [messagesService],
   last: [roundsService, exportsService, importsService, linkTrafficService],

@@ -47,11 +47,18 @@ export class SimulatedDisk implements ValidatorFiles {
       this.#anchor = anchor;
     },
   };
+  readonly formerMemory: ValidatorFiles['memory'] = {
+    load: async () => this.#former,
+    save: async (groups) => {
+      this.#former = groups;
+    },
+  };
   readonly #clock: Pick<Clock, 'wallNow'>;
   readonly #delay: DiskDelay | undefined;
   readonly #groups = new Map<string, GroupFiles>();
   #followed: Uint8Array | undefined;
   #anchor: Uint8Array | undefined;
+  #former: Uint8Array | undefined;
 
   constructor(clock: Pick<Clock, 'wallNow'>, delay?: DiskDelay) {
     this.#clock = clock;
@@ -106,6 +113,7 @@ export class SimulatedDisk implements ValidatorFiles {
     copy.gatekeeperFile.stored = this.gatekeeperFile.stored;
     copy.#followed = this.#followed;
     copy.#anchor = this.#anchor;
+    copy.#former = this.#former;
     return copy;
   }
 
@@ -138,6 +146,7 @@ export class SimulatedDisk implements ValidatorFiles {
   /** Deletes the validator's logs and stores, which a node with another identity must not use. */
   dropSeats(): void {
     this.#groups.clear();
+    this.#former = undefined;
   }
 
   #filesOf(group: GroupDefinition): GroupFiles {

@@ -63,6 +63,20 @@ export const siteMirrorService = defineService({
   findings: ({ mirror, links }) => mirror?.findings() ?? unmirroredFindings(links),
 });
 
+export const inheritanceService = defineService({
+  name: 'former groups',
+  logsAs: 'coordination',
+  async start({ lifecycle, options: { logger } }, { homes }: Needs<'homes'>) {
+    const home = homes.own;
+    if (!canLink || home?.formerGroups === undefined) return { inheritance: undefined };
+    const { Inheritance } = await lazyCode.inheritance();
+    const inheritance = new Inheritance({ home, takesMessages: !homes.hasRoot, logger });
+    lifecycle.add('former groups', () => inheritance.stop());
+    return { inheritance };
+  },
+  findings: ({ inheritance }) => inheritance?.findings() ?? [],
+});
+
 /** Warns a partner that the hub has granted it what only a mirror could read. */
 function unmirroredFindings(links: NodeLinks): Finding[] {
   const { maps = [], variables = [] } = (links.site !== undefined && links.grantAt(hubName)) || {};

@@ -13,7 +13,7 @@ import { servedBy } from '../../work/homes/homes.ts';
 import { kindAbove } from '../../work/host-lists.ts';
 import { isFromHome, message } from '../../work/workflows/journal/rows/message.ts';
 import { hasSentToItself, hasWaitingMessages } from './channels/by-agent.ts';
-import type { ChannelCommand } from './channels/commands.ts';
+import type { ChannelCommand, Leftover } from './channels/commands.ts';
 import { survey } from './channels/survey.ts';
 import { ConvertingChannelsReducer } from './migrate/delay-index.ts';
 import { ChannelDrivers } from './node/drivers.ts';
@@ -34,6 +34,9 @@ function namesSpokenFor({ message: given }: { readonly message: unknown }): read
   return given.kind === 'call' ? [...callee, given.sender.agent ?? given.sender.run] : callee;
 }
 
+const namesInLeftover = (leftover: Leftover): readonly string[] =>
+  'call' in leftover && leftover.call !== undefined ? namesSpokenFor(leftover.call) : [];
+
 const guards = guardsOf<ChannelCommand | MessageCommand>({
   'journal.receive': internal,
   'journal.bounce': internal,
@@ -46,6 +49,7 @@ const guards = guardsOf<ChannelCommand | MessageCommand>({
   'channels.skip': ({ receiver }, sender) => unlessValidator(sender, ofName(receiver, sender)),
   // No group knows the validators of another. So any member may deliver what a home could have sent.
   'channels.deliver': ({ envelopes }, sender) => ofNames(envelopes.flatMap(namesSpokenFor), sender),
+  'channels.adopt': ({ leftovers }, sender) => ofNames(leftovers.flatMap(namesInLeftover), sender),
   // The reducer checks the hosts of each message.
   'channels.discardSent': open,
   'channels.dismiss': open,

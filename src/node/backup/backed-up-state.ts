@@ -2,8 +2,8 @@
 
 import { referenceIn } from '../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../base/errors.ts';
-import type { FetchChunks, StateReader } from '../../protocols/store/store.ts';
-import { assemble } from '../../protocols/store/values/tree-walk.ts';
+import type { StateReader } from '../../protocols/store/store.ts';
+import { assemble, fetchFrom } from '../../protocols/store/values/tree-walk.ts';
 import type { ChunkStore } from '../../storage/chunk-store.ts';
 import { readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { rootName } from '../../work/homes/names.ts';
@@ -47,13 +47,7 @@ const readerOf = ({ home, machine, values }: ReplayedGroup, backup: string): Sta
 
 async function load(stored: Uint8Array, values: ChunkStore, backup: string): Promise<Uint8Array> {
   const reference = referenceIn(stored);
-  const fetch: FetchChunks = async (hashes, onChunk) => {
-    for (const hash of hashes) {
-      const chunk = values.get(hash);
-      if (chunk !== undefined) onChunk(hash, chunk);
-    }
-  };
-  const value = reference === undefined ? stored : await assemble(reference, fetch);
+  const value = reference === undefined ? stored : await assemble(reference, fetchFrom(values));
   if (typeof value !== 'string') return value;
   const text = `${backup} lacks a large value, which may be in the archive. Check the live mesh, or a restored copy of it.`;
   throw new QuorateError('DATA_DIR_UNUSABLE', text, { backup });

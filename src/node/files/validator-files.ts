@@ -30,6 +30,8 @@ export interface ValidatorFiles extends StoreFiles, StandingFiles {
   readonly memory: GroupMemory;
   /** Its latest anchor. Omitted if the node keeps nothing. */
   readonly anchorMemory?: GroupMemory;
+  /** The groups that it has left (`modes/former-groups.ts`). Omitted if the node keeps nothing. */
+  readonly formerMemory?: GroupMemory;
   /** Returns when this node created its log for the group, in milliseconds since 1970, or undefined if it has none. */
   beganAt(definition: GroupDefinition): Promise<number | undefined>;
   /** If the log is from a backup and the group has not been told so, resolves with a function that notes that it has. */
@@ -45,6 +47,7 @@ export const validatorFiles = (
   pageBudget,
   memory: groupMemory(dataDir),
   anchorMemory: groupMemory(dataDir, anchorFile),
+  formerMemory: groupMemory(dataDir, formerFile),
   openLog: (definition) => openValidatorLog({ dataDir, durable }, definition, cipher),
   openVotes: async (definition) => (durable && dataDir !== undefined ? openVoteFiles(dataDir, definition) : undefined),
   async setLogAside(definition) {
@@ -83,6 +86,7 @@ export const memoryFile = 'validators';
 export const adviceOnGroup =
   'The node learns its validators again from other nodes, or from its options. If the mesh has no other machine, delete that file and start again. Check the disk.';
 const anchorFile = 'anchor';
+const formerFile = 'former-validators';
 
 const hexOf = ({ id }: Pick<GroupDefinition, 'id'>): string => Buffer.from(id).toString('hex');
 

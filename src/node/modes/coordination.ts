@@ -25,9 +25,9 @@ import type { Assembly } from '../parts.ts';
 import type { PlatformCoordination } from '../platform.ts';
 import { isRootless } from '../rootless.ts';
 import { defaultSeatsOfHome } from '../seat-options.ts';
-import { type ClusterCoordinationParts, type CommonParts, FollowedGroup } from './followed-group.ts';
+import { type ClusterCoordinationParts, type CommonParts, FollowedGroup, type GroupParts } from './followed-group.ts';
 import { announcedHomes, entriesOf, homesOfMembers, onAnnouncement } from './home-entries.ts';
-import { HomeFounding, mayValidateHome } from './home-founding.ts';
+import { HomeFounding, homeFoundingRole, mayValidateHome } from './home-founding.ts';
 import { linkedGroup } from './linked-group.ts';
 import { OtherHomes } from './other-homes.ts';
 
@@ -50,11 +50,12 @@ export function clusterCoordination<Custom>(
   const { zone, home } = options;
   const { verifier = new SignatureVerifier() } = host;
   const parts = { ...given, verifier, networks: new GroupNetworks(host.network, given.membership) };
-  const own = home === undefined ? undefined : followHome(assembly, host, parts, home);
+  const role = home === undefined ? undefined : homeFoundingRole(assembly, parts, home);
+  const own = home === undefined ? undefined : followHome(assembly, host, { ...parts, founding: role }, home);
   const ownRoot = isRootless(options) ? undefined : followRoot(assembly, host, parts, own?.ordering);
   const root = ownRoot ?? linkedGroup(assembly, host, parts, { name: rootName, link: hubName, own: own?.home });
   const widest = (ownRoot ?? own) as FollowedGroup<Custom>;
-  const founding = own && new HomeFounding(assembly, { ...parts, own, root: root.home });
+  const founding = own && new HomeFounding(assembly, { ...parts, search: role?.search, own, root: root.home });
   const otherHomes = new OtherHomes(assembly, host, parts);
   const followed = [own, ownRoot].filter((group) => group !== undefined);
   const all = () => [...followed, ...otherHomes.followed.values()];
@@ -164,7 +165,7 @@ function followRoot<Custom>(
 function followHome<Custom>(
   assembly: Assembly<Custom>,
   host: Host,
-  parts: CommonParts,
+  parts: CommonParts & Pick<GroupParts, 'founding'>,
   home: string,
 ): FollowedGroup<Custom> {
   const { options } = assembly;

@@ -26,6 +26,7 @@ import type { GroupEntries } from '../../protocols/store/group/announcements.ts'
 import { Candidacies } from '../../protocols/store/group/candidacies.ts';
 import { Departure } from '../../protocols/store/group/departure.ts';
 import { Equivocators } from '../../protocols/store/group/equivocators.ts';
+import type { GroupMemory } from '../../protocols/store/group/finder.ts';
 import type { FoundingRole } from '../../protocols/store/group/founding-driver.ts';
 import type { GroupNetwork, GroupNetworks } from '../../protocols/store/group/group-networks.ts';
 import { GroupOrdering } from '../../protocols/store/group/group-ordering.ts';
@@ -51,6 +52,7 @@ import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
 import { createMachine, createReducers } from '../reducers.ts';
 import { type Directory, stateMachines, storeFor, verifyWith, watchDeclaration } from '../wiring/store.ts';
+import { formerGroupsIn } from './former-groups.ts';
 import { lastingSplitMs, reportEquivocation, reportGroupEvent, reportLastingSplit } from './group-events.ts';
 import { GroupTenure } from './group-tenure.ts';
 
@@ -80,7 +82,7 @@ export interface GroupParts extends Omit<CommonParts, 'entries'> {
   readonly files: ValidatorFiles;
   readonly entries: GroupEntries;
   readonly network: GroupNetwork;
-  readonly founding?: FoundingRole;
+  readonly founding?: FoundingRole | undefined;
   /** The group of this node's home, if it has one. */
   readonly ofZone?: GroupOrdering | undefined;
   /** Whether this node also works without the group. Commands then fail fast if too few validators are reachable. */
@@ -121,7 +123,8 @@ export class FollowedGroup<Custom> {
     this.#parts = parts;
     this.#machines = stateMachines(assembly);
     this.#startedAt = Math.floor(clock.wallNow());
-    const ordering = this.#makeOrdering();
+    const formerGroups = options.link && parts.home !== undefined ? this.#makeFormerGroups() : undefined;
+    const ordering = this.#makeOrdering(formerGroups?.memory ?? parts.files.memory);
     this.ordering = ordering;
     this.#equivocators = new Equivocators({
       entries,
@@ -168,6 +171,7 @@ export class FollowedGroup<Custom> {
       store: this.#store,
       coordination: this.primitives.coordination,
       onRoleChange: (listener) => void this.#roleListeners.push(listener),
+      formerGroups,
     };
   }
 
@@ -250,7 +254,16 @@ export class FollowedGroup<Custom> {
     };
   }
 
-  #makeOrdering(): GroupOrdering {
+  #makeFormerGroups(): ReturnType<typeof formerGroupsIn> {
+    const { files, verifier } = this.#parts;
+    return formerGroupsIn(files, {
+      identity: this.#host.identity,
+      freshReducers: () => createReducers(verifyWith(verifier), this.#machines),
+      logsClosed: () => this.ordering.logsClosed,
+    });
+  }
+
+  #makeOrdering(memory: GroupMemory): GroupOrdering {
     const { options, clock, rng, onError } = this.#assembly;
     const { identity, defer, makeArchive } = this.#host;
     const { name, files, entries, founding, onMisbehaviour, network, verifier } = this.#parts;
@@ -280,7 +293,7 @@ export class FollowedGroup<Custom> {
       isUnaware: (peer) => lacksRollCall(this.#parts.membership.get(peer)),
       stores: files,
       makeArchive: makeArchive && ((source) => makeArchive(source, this.tenure)),
-      memory: files.memory,
+      memory,
       anchorMemory: files.anchorMemory,
       validatedBefore: async (definition) => (await files.beganAt(definition)) !== undefined,
       entries,

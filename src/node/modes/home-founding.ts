@@ -1,18 +1,17 @@
 /**
  * Founds the group of this node's home, if it has none.
  *
- * A hybrid node must do so offline. The nodes of its zone take turns, so that those that start together found only one
- * group. A cluster node asks the root instead. It founds under a lock, and never for a home that has had a group: an
+ * A hybrid node must do so offline. It needs the promises of the nodes that it has found (`founding.ts`), so those that
+ * know each other found only one group. A cluster node asks the root instead. It founds under a lock, and never for a home that has had a group: an
  * empty one would answer in its place.
  */
 
 import { homesPage, type Listing } from '../../agents/shared/policy/home-commands.ts';
 import { ignoring, whenSettled } from '../../base/catching.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { delay } from '../../base/runtime/clock.ts';
-import { ownerOf } from '../../protocols/sharing/owner.ts';
+import { delay, pause } from '../../base/runtime/clock.ts';
 import { validatorsKey } from '../../protocols/store/group/announcements.ts';
-import { nameOfGroup } from '../../protocols/store/group/definition.ts';
+import type { FoundingRole } from '../../protocols/store/group/founding-driver.ts';
 import { mayBelongTo } from '../../protocols/store/group/group-networks.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { type CommandClient, isExpected } from '../../protocols/store/store.ts';
@@ -33,33 +32,57 @@ export function mayValidateHome<Custom>({ options, mayDecide = true }: Assembly<
   return mayDecide && (options.mode === 'hybrid' || options.dataDir !== undefined || !options.coordination.durable);
 }
 
-interface HomeFoundingParts extends Pick<ClusterCoordinationParts, 'membership' | 'entries'> {
+type Neighbours = Pick<ClusterCoordinationParts, 'membership' | 'entries'>;
+
+const mayFound = <Custom>(assembly: Assembly<Custom>): boolean =>
+  mayValidateHome(assembly) && assembly.options.coordination.zoneValidators === undefined;
+
+/** Returns this node's part in founding its home by promises. A cluster node only gives them. Call it before the node joins. */
+export function homeFoundingRole<Custom>(assembly: Assembly<Custom>, parts: Neighbours, home: string): FoundingRole {
+  const { membership } = parts;
+  const silence = untilSearchEnds(membership.self, assembly);
+  const members = (): NodeId[] => membersOf(home, parts);
+  return {
+    founder: assembly.options.mode === 'hybrid' && mayFound(assembly) ? membership.self : undefined,
+    // A node that merely has the zone's name follows no group there, and would never answer.
+    list: () =>
+      members()
+        .filter((node) => membership.get(node)?.home === home)
+        .sort()
+        .map((peer) => ({ address: membership.nameOf(peer), peer })),
+    async search() {
+      await pause(assembly.clock, 0);
+      // Without bootstrap addresses, no node can be starting concurrently: nodes on one machine start in sequence.
+      const isTold = assembly.options.bootstrap.length > 0;
+      if (!isTold) await whenSettled(membership.whenJoined()); // The event `joinFailed` says why it rejects.
+      if (isTold || members().length > 1) await silence;
+    },
+  };
+}
+
+interface HomeFoundingParts extends Neighbours, Pick<FoundingRole, 'search'> {
   readonly own: Pick<FollowedGroup<unknown>, 'home' | 'ordering'>;
   readonly root: Home;
 }
 
+/** Founds the home of a cluster node. */
 export class HomeFounding<Custom> {
   readonly #assembly: Assembly<Custom>;
   readonly #parts: HomeFoundingParts;
   readonly #stopping = new AbortController();
-  readonly #silence: Promise<void>;
   #obstacle: string | undefined;
   #logged: string | undefined;
 
-  /** Must be called before the node joins. */
   constructor(assembly: Assembly<Custom>, parts: HomeFoundingParts) {
     this.#assembly = assembly;
     this.#parts = parts;
-    this.#silence = untilSearchEnds(parts.membership.self, assembly);
   }
 
   start(): void {
-    const { options, clock, onError } = this.#assembly;
-    if (!mayValidateHome(this.#assembly) || options.coordination.zoneValidators !== undefined) return;
-    clock.after(0, () => {
-      this.#found().catch((error: unknown) => {
-        if (!this.#stopping.signal.aborted) onError(error, `founding the home '${this.#home}'`);
-      });
+    const { options, onError } = this.#assembly;
+    if (options.mode === 'hybrid' || !mayFound(this.#assembly)) return;
+    this.#found().catch((error: unknown) => {
+      if (!this.#stopping.signal.aborted) onError(error, `founding the home '${this.#home}'`);
     });
   }
 
@@ -80,21 +103,11 @@ export class HomeFounding<Custom> {
   }
 
   async #found(): Promise<void> {
-    const { options, clock } = this.#assembly;
-    // Without bootstrap addresses, no node can be starting concurrently: nodes on one machine start in sequence.
-    const isTold = options.bootstrap.length > 0;
-    if (!isTold) await whenSettled(this.#parts.membership.whenJoined()); // The event `joinFailed` says why it rejects.
-    if (isTold || this.#members().length > 1) await this.#silence;
-    for (let turn = 0; this.#isNeeded; turn++) {
-      await (options.mode === 'hybrid' ? this.#inTurn(turn) : this.#withRoot().catch(ignoring(isExpected)));
-      if (this.#isNeeded) await delay(clock, lookMs, this.#stopping.signal);
+    await this.#parts.search?.();
+    while (this.#isNeeded) {
+      await this.#withRoot().catch(ignoring(isExpected));
+      if (this.#isNeeded) await delay(this.#assembly.clock, lookMs, this.#stopping.signal);
     }
-  }
-
-  async #inTurn(turn: number): Promise<void> {
-    const { membership, own } = this.#parts;
-    const name = nameOfGroup(this.#assembly.options.mesh, this.#home);
-    if (ownerOf(name, this.#members(), turn) === membership.self) await own.ordering.found();
   }
 
   async #withRoot(): Promise<void> {
@@ -102,7 +115,7 @@ export class HomeFounding<Custom> {
     const { root, own } = this.#parts;
     const { signal } = this.#stopping;
     // A member that is no validator knows the group too.
-    own.ordering.askForGroup(this.#members());
+    own.ordering.askForGroup(membersOf(this.#home, this.#parts));
     if (this.#waitsFor(await this.#formerValidators())) return;
     const lock = await root.coordination
       .lock(`founding/${this.#home}`, { wait: false, signal })
@@ -142,15 +155,14 @@ export class HomeFounding<Custom> {
     this.#obstacle = obstacle;
     return obstacle !== undefined;
   }
+}
 
-  /** Returns the live nodes of the home, with this one. */
-  #members(): NodeId[] {
-    const { membership, entries } = this.#parts;
-    return entries.nodes().filter((node) => {
-      const member = membership.get(node);
-      return member !== undefined && mayBelongTo(this.#home, member);
-    });
-  }
+/** Returns the live nodes of the home, with this one. */
+function membersOf(home: string, { membership, entries }: Neighbours): NodeId[] {
+  return entries.nodes().filter((node) => {
+    const member = membership.get(node);
+    return member !== undefined && mayBelongTo(home, member);
+  });
 }
 
 async function listingOf(client: CommandClient, home: string, signal: AbortSignal): Promise<Listing | undefined> {

@@ -6,6 +6,7 @@ import type { Coordination } from '../../protocols/coordination/coordination.ts'
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import type { Store } from '../../protocols/store/store.ts';
+import type { FormerGroups } from './former-group.ts';
 import type { HomeScheme } from './names.ts';
 
 export interface Home {
@@ -17,6 +18,8 @@ export interface Home {
   readonly coordination: Coordination;
   /** Calls the listener when this node may have become a validator of the group, or ceased to be one. */
   readonly onRoleChange?: ((listener: () => void) => void) | undefined;
+  /** At a linked site: the groups that this node has left. */
+  readonly formerGroups?: FormerGroups | undefined;
 }
 
 export type Seats = Pick<OrderingStatus, 'validators' | 'present' | 'quorum'>;

@@ -92,6 +92,9 @@ export const mayBeIdle: Reasons = {
     ...reducers('ledger'),
     ...tables('ledger.index', 'ledger.changed'),
   ],
+  'Only once a site has given up one of two groups, whose devices may return at any time': tables(
+    ...['channels.adopted', 'channels.adoptedUpTo'],
+  ),
   'Only while a device waits for an operator': tables('links.pending', 'links.pendingByKey'),
   'Only while a wait names an agent. The tests of expiry check that no row is left': tables(
     'expiry.keep',

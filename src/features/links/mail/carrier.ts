@@ -8,6 +8,7 @@ import type { Homes } from '../../../work/homes/homes.ts';
 import { rootName } from '../../../work/homes/names.ts';
 import type { Carrier, LinkState, Receiver, SendingGroup } from '../../messages/channels/carrier.ts';
 import type { Batch, Lane, Mark } from '../../messages/channels/commands.ts';
+import { endsOf } from '../../messages/channels/former-names.ts';
 import { beginning } from '../../messages/channels/history.ts';
 import type { Links } from '../wire/links.ts';
 import { exportBatch, largestValue } from './border.ts';
@@ -79,7 +80,7 @@ export class LinkCarrier implements Carrier {
     // This site has moved to another hub, which takes over only the channel to the former hub's root.
     if (hub !== links.origin && group.home !== rootName) return undefined;
     const isSure = known !== undefined && !this.#doubted.has(home);
-    const origin = isSure ? known : (await this.#ask(group, { lane: 'calls' }, signal)).origin;
+    const origin = isSure ? known : (await this.#ask(home, group, { lane: 'calls' }, signal)).origin;
     if (origin === known) this.#doubted.delete(home);
     return origin === undefined ? undefined : this.#receiver(home, group, origin, signal);
   }
@@ -87,7 +88,7 @@ export class LinkCarrier implements Carrier {
   #receiver(name: string, group: FarGroup, origin: string, signal: AbortSignal): Receiver {
     const { links, from } = this.#parts;
     const exchange = async (lane: Lane, batch?: WireBatch): Promise<Mark | undefined> => {
-      const receipt = await this.#ask(group, { lane, expected: origin, batch }, signal);
+      const receipt = await this.#ask(name, group, { lane, expected: origin, batch }, signal);
       if (receipt.turns) this.#withTurns.add(name);
       else this.#withTurns.delete(name);
       if (receipt.origin === origin) return receipt.cursor;
@@ -119,6 +120,7 @@ export class LinkCarrier implements Carrier {
   }
 
   async #ask(
+    channel: string,
     group: FarGroup,
     part: Pick<Delivery, 'lane' | 'expected' | 'batch'>,
     stop: AbortSignal,
@@ -128,7 +130,8 @@ export class LinkCarrier implements Carrier {
     const bytes = part.batch?.values.reduce((sum, value) => sum + value.length, 0) ?? 0;
     const late = (): QuorateError => new QuorateError('TIMED_OUT', 'The other side of the link does not answer.');
     using deadline = new Deadline(clock, answerMs + bytes / slowestBytesPerMs, late);
-    const delivery = { from: from.name, origin: from.origin() as string, to: group.home, ...part };
+    const { origin = from.origin() as string } = endsOf(channel);
+    const delivery = { from: from.name, origin, to: group.home, ...part };
     return await links.ask(group.peer, deliverRequest, delivery, { signal: deadline.signal, inOrder: true });
   }
 

@@ -7,6 +7,7 @@
  */
 import { hubName } from '../../../base/links/links.ts';
 import { rootName } from '../../../work/homes/names.ts';
+import { endsOf } from '../../messages/channels/former-names.ts';
 
 export interface FarGroup {
   readonly peer: string;
@@ -28,7 +29,8 @@ export function farName({ site, hasRoot }: Side, { peer, home }: FarGroup): stri
 }
 
 /** The inverse of `farName`. Returns undefined for a group of this mesh. */
-export function farGroupOf(side: Side, name: string, isSite: (name: string) => boolean): FarGroup | undefined {
+export function farGroupOf(side: Side, channel: string, isSite: (name: string) => boolean): FarGroup | undefined {
+  const name = endsOf(channel).home;
   const [peer = '', home] = name.split(':');
   if (home !== undefined) return { peer, home };
   if (!side.hasRoot) return name === side.site ? undefined : { peer: hubName, home: name };

@@ -13,6 +13,7 @@ export const lazyCode = {
   hub: once(() => import('./hub/hub.ts')),
   site: once(() => import('./site/site.ts')),
   ownName: once(() => import('./site/own-name.ts')),
+  inheritance: once(() => import('./site/inheritance.ts')),
   mail: once(() => import('./mail.ts')),
   calls: once(() => import('./calls/connect.ts')),
   operatorRequests: once(() => import('./operating/requests.ts')),

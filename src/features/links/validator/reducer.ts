@@ -124,10 +124,6 @@ export class LinksReducer implements RowReducer<Command, Query> {
     if (uplink === undefined) return;
     context.rows.put(uplinkRow, [], { ...uplink, ratchet: leapTo(uplink.ratchet, context.nextToken()) }, payer);
   }
-
-  isBlank(rows: RowReader): boolean {
-    return !rows.has(uplinkRow, []);
-  }
 }
 
 /** Called by the command that bans a subject, or lifts its ban. */

@@ -107,6 +107,13 @@ const enrolmentSchema = v.object({
 });
 export type Enrolment = v.InferOutput<typeof enrolmentSchema>;
 
+/** With what a group of a site shows itself to the hub. */
+const identitySchema = v.object({ secret, ratchet: ratchetSchema, voucher: v.optional(voucher) });
+export type SiteIdentity = v.InferOutput<typeof identitySchema>;
+
+/** More would not fit into a command. A spare matters only if its group was left in the middle of its first hello. */
+export const maxSpares = 16;
+
 export const uplinkSchema = v.object({
   revision: count,
   /** The site's origin, and its key for each invitation, are derived from this. */
@@ -116,6 +123,8 @@ export const uplinkSchema = v.object({
   redeemed: v.array(word),
   enrolment: v.optional(enrolmentSchema),
   voucher: since(10, v.optional(voucher)),
+  /** The identities of former groups, until the hub has admitted the site (`node/site/identities.ts`). */
+  spares: since(11, v.optional(v.pipe(v.array(identitySchema), v.maxLength(maxSpares)))),
 });
 export type Uplink = v.InferOutput<typeof uplinkSchema>;
 

@@ -6,7 +6,7 @@ import { namedQuery } from '../../../protocols/coordination/primitives/named.ts'
 import { name, since, whole } from '../../../protocols/store/declare.ts';
 import { defineRefusals } from '../../../protocols/store/store.ts';
 import { rootName } from '../../../work/homes/names.ts';
-import { bounceReasons } from '../../../work/workflows/journal/rows/message.ts';
+import { bounceReasons, message } from '../../../work/workflows/journal/rows/message.ts';
 import { stampPattern } from './stamps.ts';
 
 /**
@@ -100,6 +100,57 @@ export const batch = v.strictObject({
 });
 export type Batch = v.InferOutput<typeof batch>;
 
+const groupId = v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/));
+const place = v.pick(mark, ['number', 'date', 'digest']);
+const leftoverCall = v.strictObject({
+  ...v.pick(envelope, ['receiver', 'subject']).entries,
+  message: message.options[0],
+  action: v.optional(v.string()),
+});
+export type LeftoverCall = v.InferOutput<typeof leftoverCall>;
+const farHome = v.pipe(v.string(), v.regex(/^[\w.-]{0,64}$/));
+const ofChannel = { origin: groupId, to: farHome };
+
+/** A part of what a former group with this `origin` has not delivered (`adoption.ts`). */
+const leftover = v.variant('kind', [
+  v.strictObject({
+    kind: v.literal('head'),
+    ...ofChannel,
+    /** `base` is the last acknowledged row. */
+    head: v.strictObject({
+      origin: v.optional(name),
+      cursor: mark,
+      base: place,
+      epochs: v.pipe(
+        v.array(v.strictObject({ id: whole(), after: whole(), date: whole(), queued: v.optional(stamp) })),
+        v.nonEmpty(),
+      ),
+      seenRefusals: v.optional(whole()),
+      start: v.optional(whole()),
+    }),
+  }),
+  /** A row that follows the one with the digest `after`. */
+  v.strictObject({
+    kind: v.literal('row'),
+    ...ofChannel,
+    after: mark.entries.digest,
+    place,
+    stamp: v.optional(stamp),
+    call: v.optional(leftoverCall),
+  }),
+  /** A message without a number. It is set aside if it has a `refusal`, and delayed or held back if it has no `to`. */
+  v.strictObject({
+    kind: v.literal('waiting'),
+    origin: groupId,
+    to: v.optional(farHome),
+    call: leftoverCall,
+    refusal: v.optional(refusal),
+    dueAt: v.optional(v.pipe(v.number(), v.finite())),
+  }),
+  v.strictObject({ kind: v.literal('end'), ...ofChannel }),
+]);
+export type Leftover = v.InferOutput<typeof leftover>;
+
 /** The version of the channel that a forwarder has read. If another has acted since, the request has no effect. */
 const asRead = { channel: channelKey, version: whole() };
 
@@ -164,6 +215,14 @@ export const commands = v.variant('kind', [
   v.strictObject({ kind: v.literal('channels.replace'), ...asRead, from: home, origin: name }),
   /** Appends a batch of the refused messages again, and has the cursor checked. Answers whether it has found any. */
   v.strictObject({ kind: v.literal('channels.retry'), channel: channelKey }),
+  /** Adopts a batch of what a former group has left at the sequence `seq`. Answers whether more of that is needed. */
+  v.strictObject({
+    kind: since(11, v.literal('channels.adopt')),
+    group: groupId,
+    seq: whole(),
+    leftovers: v.pipe(v.array(leftover), v.maxLength(batchSize)),
+    isLast: v.boolean(),
+  }),
   /** Deletes the losses of the channels to a home. Answers whether there were any. */
   v.strictObject({ kind: v.literal('channels.dismiss'), to: home }),
 ]);

@@ -5,7 +5,10 @@ import { referencesIn } from '../../../protocols/store/declare.ts';
 import type { Store } from '../../../protocols/store/store.ts';
 
 /** Returns a function that replaces each reference by its value. It loads each value once. */
-export function loader(store: Store, signal: AbortSignal): <Whole>(whole: Whole) => Promise<Whole> {
+export function loader(
+  store: { readonly client: Pick<Store['client'], 'load'> },
+  signal: AbortSignal,
+): <Whole>(whole: Whole) => Promise<Whole> {
   const loads = new Map<string, Promise<Uint8Array>>();
 
   async function load(reference: Uint8Array): Promise<Uint8Array> {

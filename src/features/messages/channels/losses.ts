@@ -1,6 +1,7 @@
 /** Messages that cannot arrive. A waiting caller gets an error. Any other loss is stored for health to report. */
 import type { RowContext } from '../../../protocols/store/declare.ts';
 import { accepted, type Bounce, batchSize, type Loss } from './commands.ts';
+import { endsOf } from './former-names.ts';
 import { type AwaitedKey, awaitedRows, losses, ofGroup, type Parcel, takeParcel } from './rows.ts';
 
 /** Deletes a parcel, and gives its message back to the journal. Returns the parcel if the journal has nobody to tell. */
@@ -12,7 +13,8 @@ export function bounce({ rows, forward }: RowContext, id: number, why: Bounce): 
 }
 
 /** Losses of one kind add up in one row, until an operator dismisses them. */
-export function noteLoss({ rows }: RowContext, loss: Loss): void {
+export function noteLoss({ rows }: RowContext, given: Loss): void {
+  const loss = { ...given, to: endsOf(given.to).home };
   const key = [loss.to, loss.kind] as const;
   const before = rows.get(losses, key) ?? { ...loss, count: 0 };
   const since = Math.min(before.since, loss.since);

@@ -12,6 +12,7 @@ import { kindAbove } from '../../../work/host-lists.ts';
 import { dated } from '../../../work/workflows/journal/rows/reading.ts';
 import { isDropped, listByAgent } from './by-agent.ts';
 import { type CommandOf, channelsTopic, type Envelope, refused } from './commands.ts';
+import { formerChannel } from './former-names.ts';
 import { countHeld, takeHeld } from './held.ts';
 import { bounce } from './losses.ts';
 import { noteOnReading, readingIn, unwatchExpiry, withReading } from './reading-rows.ts';
@@ -36,7 +37,8 @@ import {
 } from './rows.ts';
 import { append } from './turns.ts';
 
-export function post(context: RowCommandContext, command: Omit<CommandOf<'post'>, 'kind'>): void {
+/** `origin` is that of the former group which has left the message, if one has. */
+export function post(context: RowCommandContext, command: Omit<CommandOf<'post'>, 'kind'>, origin?: string): void {
   const { rows, date, client } = context;
   const { lane, receiver, subject, message, to, delayMs = 0, awaited: key, sender } = command;
   const reading = context.features.readings ? readingIn(message) : undefined;
@@ -48,6 +50,7 @@ export function post(context: RowCommandContext, command: Omit<CommandOf<'post'>
     ...(command.action !== undefined && { action: command.action }),
     ...(subject !== undefined && { subject }),
     ...(key !== undefined && { awaited: key }),
+    ...(origin !== undefined && { origin }),
     ...(sender !== undefined && (delayMs > 0 || to === undefined) && { sender }),
     ...(delayMs > 0 && { delay: [date, Math.min(date + delayMs, Number.MAX_SAFE_INTEGER)] }),
   };
@@ -111,10 +114,11 @@ export function route(context: RowCommandContext, { unit, from, to }: CommandOf<
     if (to === from) {
       takeParcel(rows, id);
       unwatchExpiry(context, id, parcel.message);
-      local.push(parcel);
+      // The agents of a former group were given up with it, and so is what they sent each other.
+      if (parcel.origin === undefined) local.push(parcel);
     } else {
       unlistToSelf(rows, id, parcel);
-      append(context, to, id, parcel);
+      append(context, parcel.origin === undefined ? to : formerChannel(to, parcel.origin), id, parcel);
     }
   }
   const answer = handOver(context, from, local);

@@ -42,7 +42,7 @@ const maxScanned = 1_000;
 export function answerTo(query: ChannelQuery, rows: RowReader, fill: Fill): Value {
   switch (query.kind) {
     case 'channels.get':
-      return stateOf(rows, query.channel);
+      return rows.get(heads, query.channel)?.isArriving ? undefined : stateOf(rows, query.channel);
     case 'channels.list':
       return Array.from(rows.range(heads, [], query).take(pageSize), ([channel]) => summaryOf(rows, channel));
     case 'channels.read':

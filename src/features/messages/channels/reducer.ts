@@ -24,6 +24,7 @@ import {
   type Rows,
   since,
 } from '../../../protocols/store/declare.ts';
+import { adopt } from './adoption.ts';
 import { type Dropping, dropOwn, dropSome } from './by-agent.ts';
 import {
   type ChannelCommand,
@@ -55,7 +56,8 @@ export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery>
   readonly queries = since(9, queries);
 
   quotaClassOf(command: ChannelCommand): QuotaClass {
-    if (command.kind !== 'channels.deliver') return command.kind === 'channels.route' ? 'open' : 'end';
+    if (command.kind === 'channels.route' || command.kind === 'channels.adopt') return 'open';
+    if (command.kind !== 'channels.deliver') return 'end';
     const [, lane] = command.source;
     return lane === 'calls' && command.envelopes.length > 0 ? 'new' : 'open';
   }
@@ -73,6 +75,8 @@ export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery>
         return done();
       case 'channels.deliver':
         return deliver(command, context);
+      case 'channels.adopt':
+        return done(adopt(context, command));
       case 'channels.discard':
         return done(discard(context, command));
       case 'channels.discardSent':

@@ -28,6 +28,8 @@ export interface Parcel extends Envelope {
   readonly turn?: number | undefined;
   /** The dates between which the message is delayed. */
   readonly delay?: readonly [since: number, until: number] | undefined;
+  /** The origin of the former group that has left it, if it had no channel yet (`adoption.ts`). */
+  readonly origin?: string;
 }
 
 /** A stretch of a channel, which begins after the row with this number and date. A restored sender begins a new one. */
@@ -36,7 +38,7 @@ export interface Epoch {
   readonly after: number;
   readonly date: number;
   /** The newest stamp of the queue that was restored. */
-  readonly queued?: string;
+  readonly queued?: string | undefined;
 }
 
 /** The queued messages up to this stamp and date have left before, in a history that the sender has forgotten. */
@@ -68,6 +70,10 @@ export interface Head {
   readonly left?: Left;
   /** The receiver is a home of this mesh, so senders need not take turns. */
   readonly isInMesh?: boolean;
+  /** For the channel of a former group: the last row that was acknowledged there (`adoption.ts`). */
+  readonly adoptedAfter?: number;
+  /** Set while such a channel still lacks rows. */
+  readonly isArriving?: true;
 }
 
 export type RowKey = readonly [...ChannelKey, number: number];
@@ -83,7 +89,7 @@ type SentRow = readonly [
   date: number,
   digest: string,
   gapUntil?: number | undefined,
-  stamp?: string,
+  stamp?: string | undefined,
   since?: number,
 ];
 export const noParcel = 0;

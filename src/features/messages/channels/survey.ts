@@ -16,6 +16,7 @@ import {
   loss,
   pageSize,
 } from './commands.ts';
+import { endsOf } from './former-names.ts';
 
 export interface Survey {
   readonly states: readonly ChannelState[];
@@ -49,7 +50,7 @@ export function statusesOf({ home: from, clock }: Store, found: Survey, reasons:
   const now = clock.wallNow();
   // A date in the future is from before a correction. It must not make an old backlog look new.
   const ageOf = (since = now): number => Math.round(Math.abs(now - since));
-  const states = Map.groupBy(found.states, ({ channel: [to] }) => to);
+  const states = Map.groupBy(found.states, ({ channel: [to] }) => endsOf(to).home);
   const losses = Map.groupBy(found.losses, ({ to }) => to);
   const statuses = [...new Set([...states.keys(), ...losses.keys()])].sort().map((to): ChannelStatus => {
     const waiting = states.get(to)?.filter(({ backlog }) => backlog > 0) ?? [];

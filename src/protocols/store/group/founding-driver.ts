@@ -27,6 +27,8 @@ export interface FoundingRole {
   /** The validator of this machine. Undefined if this node only confirms other candidates. */
   readonly founder: NodeId | undefined;
   readonly list: () => readonly ListedAddress[];
+  /** Set if the list is of whoever the node has found. It stands only after this search, and reports no hosts as missing. */
+  readonly search?: (() => Promise<void>) | undefined;
 }
 
 export interface FoundingParts extends FoundingRole {
@@ -43,6 +45,8 @@ export class FoundingDriver {
   readonly #core: Founding;
   readonly #channels: PeerChannels;
   #stopSteps: (() => void) | undefined;
+  #hasStarted = false;
+  #hasStopped = false;
 
   /** Must be called before the network starts. */
   constructor(parts: FoundingParts) {
@@ -66,20 +70,29 @@ export class FoundingDriver {
 
   /** Undefined unless this node is a candidate that knows no group. */
   get status(): FoundingStatus | undefined {
-    const { founder, finder, list, clock } = this.#parts;
-    if (founder === undefined || finder.definition !== undefined) return undefined;
+    const { founder, finder, list, clock, search } = this.#parts;
+    if (founder === undefined || finder.definition !== undefined || search !== undefined) return undefined;
     return this.#core.status(list(), clock.now());
   }
 
   /** Call it once the saved group has been read. Until then, this node cannot confirm that it knows none. */
-  start(): Promise<void> {
-    this.#stopSteps = every(this.#parts.clock, stepMs, () => this.#step());
-    return this.#step();
+  async start(): Promise<void> {
+    const { search } = this.#parts;
+    this.#hasStarted = true;
+    if (search === undefined) await this.#stand();
+    else void search().then(() => this.#stand());
   }
 
   stop(): void {
+    this.#hasStopped = true;
     this.#stopSteps?.();
     this.#channels.stop();
+  }
+
+  async #stand(): Promise<void> {
+    if (this.#hasStopped) return;
+    this.#stopSteps = every(this.#parts.clock, stepMs, () => this.#step());
+    await this.#step();
   }
 
   async #step(): Promise<void> {
@@ -99,7 +112,7 @@ export class FoundingDriver {
     const frame = frameAs(frames, bytes, maxFrameBytes);
     const now = clock.now();
     if (frame === undefined) onMalformed(from);
-    else if (this.#stopSteps === undefined) return;
+    else if (!this.#hasStarted) return;
     else if (finder.definition !== undefined) finder.onWhich(from);
     else if (frame.type === 'ask') {
       if (this.#core.onAsked(from, list(), now)) this.#send(from, { type: 'confirm', at: frame.at });

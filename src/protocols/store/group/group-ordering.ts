@@ -308,6 +308,11 @@ export class GroupOrdering implements Ordering {
     return this.#lifecycle.stores.damagedAt;
   }
 
+  /** Resolves when this node's validators of former groups have closed their files. */
+  get logsClosed(): Promise<unknown> {
+    return this.#logsClosed;
+  }
+
   get failure(): QuorateError | undefined {
     return this.#lifecycle.failure;
   }

@@ -182,6 +182,8 @@ export const featureFormats = {
   exactLimits: 11,
   /** Each change of a durable document has a numbered notice, and the latest deletions are listed. */
   documentChanges: 11,
+  /** A site can take over the link and the unsent messages of a group that its devices have left. */
+  formerGroups: 11,
 } as const;
 
 export type Feature = keyof typeof featureFormats;

@@ -187,10 +187,12 @@ export class CoordinationMachine implements Application {
     return this.#sequencer.worked * workBytes;
   }
 
-  /** Returns true if nothing would be lost with this state: it has granted no token, and holds no data of users. */
+  /** Returns true if nothing would be lost with this state: it has no data of users, and no token but those of copies. */
   isBlank(): boolean {
-    if (this.#sequencer.token > 0 || !this.#memory.isBlank()) return false;
-    return this.#rows.reducers.every((reducer) => reducer.isBlank?.(this.#rows.store.reader) ?? true);
+    const { reducers, store } = this.#rows;
+    const ofCopies = reducers.reduce((sum, reducer) => sum + (reducer.tokensOfCopies?.(store.reader) ?? 0), 0);
+    if (this.#sequencer.token > ofCopies || !this.#memory.isBlank()) return false;
+    return reducers.every((reducer) => reducer.isBlank?.(store.reader) ?? true);
   }
 
   /**

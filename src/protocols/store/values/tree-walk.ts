@@ -7,7 +7,7 @@
 import { getOrInsert } from '../../../base/collections/maps.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import { inSlices, type Sliced, type WorkClock } from '../../../base/runtime/slices.ts';
-import type { Hash } from '../../../storage/chunk-store.ts';
+import type { ChunkStore, Hash } from '../../../storage/chunk-store.ts';
 import { dataBytes, listEntries, type Part, type Shape, shapeOf } from './chunk-tree.ts';
 
 /** Gets what it can of these chunks, each checked against its hash, and calls `onChunk` once for each. */
@@ -76,6 +76,16 @@ export async function dataPartsOf(reference: ValueReference, fetch: FetchChunks)
 
 const mostParts = (bytes: number, level: number): number =>
   Math.ceil(bytes / (dataBytes.least * listEntries.least ** level));
+
+/** Fetches chunks from a store that is at hand. */
+export const fetchFrom =
+  (store: Pick<ChunkStore, 'get'>): FetchChunks =>
+  async (hashes, onChunk) => {
+    for (const hash of hashes) {
+      const chunk = store.get(hash);
+      if (chunk !== undefined) onChunk(hash, chunk);
+    }
+  };
 
 /** Puts a value together. */
 export async function assemble(reference: ValueReference, fetch: FetchChunks): Promise<Uint8Array | Flaw> {

@@ -41,7 +41,7 @@ import { type MirrorCommand, type MirrorQuery, mirrorCommand, mirrorQuery } from
 type Command = MapCommand | MirrorCommand;
 type Query = MapQuery | MirrorQuery;
 
-const mirrored = table<[name: 'bytes'], number>('map.mirrored');
+const mirrored = table<[name: 'bytes' | 'tokens'], number>('map.mirrored');
 /** An upper bound on the overhead of a row, besides its map's name, its key and its value. */
 const rowBytes = 128;
 
@@ -104,6 +104,10 @@ export class MirroredMaps implements RowReducer<Command, Query> {
     onRestored(context);
   }
 
+  tokensOfCopies(rows: RowReader): number {
+    return rows.get(mirrored, ['tokens']) ?? 0;
+  }
+
   #change(command: MapCommand, context: RowCommandContext): Answer {
     const { rows } = context;
     if (noticesIn(rows) === undefined) return this.#maps.apply(command, context);
@@ -128,6 +132,7 @@ export class MirroredMaps implements RowReducer<Command, Query> {
     const others = along?.changes.map(([key, value]) => ({ name: along.name, key, value })) ?? [];
     let answer = done();
     let added = 0;
+    let tokens = 0;
     for (const write of [...others, command]) {
       const { name, key, value } = write;
       const present = rows.get(entries, [name, key])?.[0];
@@ -136,7 +141,11 @@ export class MirroredMaps implements RowReducer<Command, Query> {
       added += sizeOf(name, key, value) - sizeOf(name, key, present);
       answer = this.#change(value ? { kind: 'map.set', name, key, value } : { kind: 'map.delete', name, key }, context);
       if (!answer.ok) return answer;
+      // Each change takes one token, as the entry's version.
+      if (answer.value !== false) tokens += 1;
     }
+    if (context.features.formerGroups)
+      rows.put(mirrored, ['tokens'], this.tokensOfCopies(rows) + tokens, { node: client, name: command.name });
     if (maxMirrored === undefined) return answer;
     const total = (rows.get(mirrored, ['bytes']) ?? 0) + added;
     if (added > 0 && total > maxMirrored) return refused('LIMIT_EXCEEDED', { limit: maxMirrored });

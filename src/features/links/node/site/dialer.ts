@@ -3,6 +3,7 @@
  * needs no lease, and moves to whichever device can reach the hub. If two connect at once, the hub keeps the later one.
  */
 
+import { originOf } from '../../../../agents/shared/homes/enrolment.ts';
 import { reportUnless } from '../../../../base/catching.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
@@ -12,6 +13,7 @@ import { delay, pause, type Rng } from '../../../../base/runtime/clock.ts';
 import { Condition } from '../../../../base/runtime/condition.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { LinkTransport } from '../../../../p2p/link/transport.ts';
+import type { Home } from '../../../../work/homes/homes.ts';
 import type { Replies } from '../../session/responder.ts';
 import type { LinkSession } from '../../session/session.ts';
 import type { Invitation } from '../../wire/invitation.ts';
@@ -19,7 +21,7 @@ import { randomWord } from '../keys.ts';
 import { serve } from '../serving.ts';
 import { type SideParts, uplinkEntry } from '../side.ts';
 import { openTransport } from '../transport.ts';
-import { connect, credentialsOf, type HandshakeParts } from './handshake.ts';
+import { connect, credentialsOf, type HandshakeParts, sparesOf } from './handshake.ts';
 import { bannedHub, connecting, failedHere, LinkProblem, lost } from './problems.ts';
 import type { StoredUplink } from './stored-uplink.ts';
 
@@ -55,11 +57,14 @@ export class Dialer {
   #step = new AbortController();
   readonly #changed = new Condition();
   #running: Promise<void> | undefined;
+  /** The origin of the group for which this device has dialled last. */
+  #origin: string | undefined;
   #hasStopped = false;
 
   constructor(parts: DialerParts) {
     this.#parts = parts;
     this.#unsubscribe = parts.entries.onKey(uplinkEntry, () => this.review());
+    parts.homes.own?.onRoleChange?.(() => this.#onRoleChange());
   }
 
   async start(): Promise<void> {
@@ -94,6 +99,11 @@ export class Dialer {
     if (this.#parts.stored.isBanned) this.session?.close();
     this.#changed.notify();
     this.#parts.onChange(hubName);
+  }
+
+  /** A connection speaks for one group. The hub learns of another only from a new hello. */
+  #onRoleChange(): void {
+    if (originOf(this.#parts.homes.own as Home) !== this.#origin) this.session?.close();
   }
 
   async #run(transport: LinkTransport): Promise<void> {
@@ -132,14 +142,16 @@ export class Dialer {
     await pause(clock, turnMs * entries.nodes().filter((node) => node < entries.self).length, signal);
     if (this.holder !== undefined) return;
     if (stored.isBanned) throw bannedHub();
+    this.#origin = originOf(this.#parts.homes.own as Home);
     let first: LinkProblem | undefined;
-    for (const credential of credentialsOf(invitation, stored.row)) {
+    for (const credential of [...credentialsOf(invitation, stored.row), ...sparesOf(invitation, stored.row)]) {
+      if (credential.spare !== undefined && first?.isLasting !== true) break;
       const ready = Promise.withResolvers<void>();
       const handle: HandshakeParts['handle'] = (...request) =>
         this.session === undefined ? this.#serveLater(ready.promise, ...request) : this.#serve(...request);
       try {
         this.session = await connect({ ...this.#parts, transport, handle, pace: options.link }, credential, signal);
-        this.problem = first;
+        this.problem = credential.spare === undefined ? first : undefined;
         this.#parts.onConnected(this.session);
         ready.resolve();
         return;

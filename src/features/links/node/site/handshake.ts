@@ -5,7 +5,7 @@ import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
 import type { LinkGrant } from '../../api/mesh-links.ts';
 import type { LinkSession } from '../../session/session.ts';
 import { confirmed, lastMark, withMark } from '../../validator/ratchet.ts';
-import type { Enrolment, Uplink } from '../../validator/rows.ts';
+import type { Enrolment, SiteIdentity, Uplink } from '../../validator/rows.ts';
 import type { Invitation } from '../../wire/invitation.ts';
 import { maxAddresses, secretBytes } from '../../wire/shapes.ts';
 import { encodeGrant } from '../grants.ts';
@@ -15,7 +15,8 @@ import { limitsOf } from '../peer.ts';
 import { checkReply, type Hello, type HelloReply, hello, type Report, type Terms } from '../requests.ts';
 import { sessionLimits } from '../serving.ts';
 import { type FailedRoute, findHub, type Proven, type SearchParts } from './find-hub.ts';
-import { BrokenHandshake, failedAt, refusedBy, wrongHub } from './problems.ts';
+import { identitiesIn, isSameSecret, withIdentity } from './identities.ts';
+import { BrokenHandshake, connecting, failedAt, refusedBy, wrongHub } from './problems.ts';
 import type { StoredUplink } from './stored-uplink.ts';
 
 const helloMs = 30_000;
@@ -29,7 +30,10 @@ export interface HandshakeParts extends SearchParts, Partial<WithChunks> {
 }
 
 /** What a site can present: an invitation that it has not redeemed, or what it has from an earlier one. */
-export type Credential = Invitation | Enrolment;
+export type Credential = (Invitation | Enrolment) & {
+  /** The secret of a spare identity, to use in place of the row's own. */
+  readonly spare?: Uint8Array;
+};
 
 /** A new invitation comes first. If that fails, the site keeps the link that it had. */
 export function credentialsOf(invitation: Invitation, row: Uplink | undefined): Credential[] {
@@ -37,6 +41,10 @@ export function credentialsOf(invitation: Invitation, row: Uplink | undefined): 
   if (!row.redeemed.includes(keys.digestOf('invitation', invitation.secret))) return [invitation, row.enrolment];
   return [{ ...row.enrolment, addresses: [...new Set([...row.enrolment.addresses, ...invitation.addresses])] }];
 }
+
+/** The hub may have admitted a former group of this site, which then knew nothing of it. */
+export const sparesOf = (invitation: Invitation, row: Uplink | undefined): Credential[] =>
+  row?.spares?.map(({ secret }) => ({ ...invitation, spare: secret })) ?? [];
 
 /** Returns undefined if the terms name a key that the trusted one has not signed. */
 export function withTerms(
@@ -71,20 +79,31 @@ export async function connect(
 }
 
 /** An enrolled device keeps its key when it gets another enrolment key, so that the hub knows it as the same device. */
-function seedFor(credential: Credential, { secret, enrolment }: Uplink): Uint8Array {
+function seedFor(credential: Credential, row: Uplink): Uint8Array {
+  const { secret, enrolment } = credential.spare ? { secret: credential.spare, enrolment: undefined } : row;
   if (!('secret' in credential)) return credential.seed;
   return credential.name === undefined && enrolment ? enrolment.seed : keys.seedOfSite(secret, credential.secret);
+}
+
+/** Throws if the row has lost this identity, as when the device has changed its group during a hello. */
+function identityWith(secret: Uint8Array, row: Uplink | undefined): SiteIdentity {
+  const found = row && identitiesIn(row).find((one) => isSameSecret(one.secret, secret));
+  if (found === undefined) throw connecting();
+  return found;
 }
 
 async function greet(parts: HandshakeParts, credential: Credential, hub: Proven, signal: AbortSignal): Promise<void> {
   const { name, offer, version, stored, rng } = parts;
   const mark = keys.randomWord(rng);
   const blank = { revision: 0, secret: rng.bytes(secretBytes), redeemed: [] };
-  const marked = await stored.update((row) => ({ ...(row ?? blank), ratchet: withMark(row?.ratchet, mark) }), {
-    signal,
-  });
+  const withNewMark = (row: Uplink = { ...blank, ratchet: withMark(undefined, mark) }): Uplink => {
+    const identity = identityWith(credential.spare ?? row.secret, row);
+    return withIdentity(row, { ...identity, ratchet: withMark(identity.ratchet, mark) });
+  };
+  const row = await stored.update(withNewMark, { signal });
+  const marked = identityWith(credential.spare ?? row.secret, row);
   const isInvitation = 'secret' in credential;
-  const { id, seed, sign } = createIdentity(seedFor(credential, marked));
+  const { id, seed, sign } = createIdentity(seedFor(credential, row));
   const said: Hello = {
     name,
     key: id,
@@ -103,13 +122,18 @@ async function greet(parts: HandshakeParts, credential: Credential, hub: Proven,
   const enrolment = withTerms({ origin: terms.origin, ...credential, ...hub.trust, seed }, terms);
   if (enrolment === undefined) throw wrongHub(hub.address, name);
   const digests = isInvitation ? [keys.digestOf('invitation', credential.secret)] : [];
-  const enrolled = (row: Uplink = marked): Uplink => ({
-    ...row,
-    ratchet: confirmed(row.ratchet, lastMark(marked.ratchet)),
-    redeemed: [...new Set([...row.redeemed, ...digests])].slice(-maxRedeemed),
-    enrolment,
-    ...(voucher !== undefined && { voucher }),
-  });
+  const enrolled = (now: Uplink | undefined): Uplink => {
+    const admitted = identityWith(marked.secret, now);
+    const { revision, redeemed } = now as Uplink;
+    return {
+      revision,
+      ...admitted,
+      ratchet: confirmed(admitted.ratchet, lastMark(marked.ratchet)),
+      redeemed: [...new Set([...redeemed, ...digests])].slice(-maxRedeemed),
+      enrolment,
+      ...(voucher !== undefined && { voucher }),
+    };
+  };
   await stored.update(enrolled, { signal });
 }
 
