@@ -35,6 +35,7 @@ export const mayLast: Reasons = {
   'A small note for each of a fixed number of the latest peers': memory(
     ...['GroupFinder.#said', 'InboundBudget.#peers', 'Listeners.#lostAt'],
   ),
+  'The allowances of recent authors. Each new author drops those that are idle': memory('EntryPace.#authors'),
   'The votes of a fixed number of former validators, for a peer that returns late': memory('VoteMemory.#histories'),
   'Weak references, which Node.js removes after a garbage collection': memory('AbortSignal.<symbol kDependantSignals>'),
   'The peers from which this node first heard of its validators': memory('GroupFinder.#heard'),
