@@ -211,7 +211,7 @@ describe('by default', () => {
     await returned.coordination.validators.follow(group);
     await shop.until(() => recovered.health().ready && returned.health().ready);
     await sell(returned, 'together');
-    await shop.expectBooked('shared', 'sent alone', 'revived', 'kept alone', 'together');
+    await shop.expectBooked('shared', 'sent alone', 'revived', 'together');
     expect(shop.errors.splice(0).filter((text) => !text.includes('two groups'))).toEqual([]);
   });
 

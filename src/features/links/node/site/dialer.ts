@@ -3,6 +3,7 @@
  * needs no lease, and moves to whichever device can reach the hub. If two connect at once, the hub keeps the later one.
  */
 
+import * as v from 'valibot';
 import { originOf } from '../../../../agents/shared/homes/enrolment.ts';
 import { reportUnless } from '../../../../base/catching.ts';
 import { QuorateError } from '../../../../base/errors.ts';
@@ -36,6 +37,10 @@ const stableMs = 10_000;
 /** Each device waits this much longer than the one before it, so that two rarely dial at once. */
 const turnMs = 2_000;
 
+/** The group that a device follows, and the first group of all that this one continues. */
+const lineageSchema = v.object({ group: v.string(), origin: v.string() });
+type Lineage = v.InferOutput<typeof lineageSchema>;
+
 export const dialBackoff = (rng: Rng): Backoff => new Backoff(rng, firstPauseMs, maxPauseMs);
 
 interface DialerParts extends SideParts, Pick<HandshakeParts, 'name' | 'offer' | 'describe' | 'chunksOf'> {
@@ -59,6 +64,7 @@ export class Dialer {
   #running: Promise<void> | undefined;
   /** The origin of the group for which this device has dialled last. */
   #origin: string | undefined;
+  #lineage: Lineage | undefined;
   #hasStopped = false;
 
   constructor(parts: DialerParts) {
@@ -71,6 +77,7 @@ export class Dialer {
     const { onError } = this.#parts;
     const transport = await openTransport(this.#parts);
     this.transport = transport;
+    this.#noteGroup();
     this.#running = this.#run(transport)
       .finally(() => transport.stop())
       .catch((error: unknown) => onError(error, 'keeping the link'));
@@ -88,10 +95,8 @@ export class Dialer {
   /** Another device of the site that is connected. */
   get holder(): NodeId | undefined {
     const { entries } = this.#parts;
-    return entries
-      .of(uplinkEntry)
-      .keys()
-      .find((node) => node !== entries.self);
+    for (const [node, said] of entries.of(uplinkEntry)) if (node !== entries.self && !this.#isFork(said)) return node;
+    return undefined;
   }
 
   /** Call it when the stored link has changed. */
@@ -104,6 +109,29 @@ export class Dialer {
   /** A connection speaks for one group. The hub learns of another only from a new hello. */
   #onRoleChange(): void {
     if (originOf(this.#parts.homes.own as Home) !== this.#origin) this.session?.close();
+    this.#noteGroup();
+  }
+
+  /** A recovered group and the one that it replaces share their cursors at the hub. Over one link, both would move them. */
+  #isFork(said: unknown): boolean {
+    const own = this.#lineage;
+    return v.is(lineageSchema, said) && said.origin === own?.origin && said.group !== own.group;
+  }
+
+  #noteGroup(): void {
+    const { homes, entries } = this.#parts;
+    const { group, origin = group } = homes.own?.coordination.status() ?? {};
+    if (group === undefined || origin === undefined || group === this.#lineage?.group) return;
+    const isSwitch = this.#lineage !== undefined;
+    this.#lineage = { group, origin };
+    if (this.session?.isOpen === true && entries.of(uplinkEntry).has(entries.self)) this.#announce();
+    if (isSwitch) this.review();
+  }
+
+  /** The random word makes each connection a change for the other devices. */
+  #announce(): void {
+    const { entries, rng } = this.#parts;
+    entries.set(uplinkEntry, { connection: randomWord(rng), ...this.#lineage });
   }
 
   async #run(transport: LinkTransport): Promise<void> {
@@ -165,11 +193,11 @@ export class Dialer {
 
   /** Resolves with how long the connection has lasted. */
   async #hold(session: LinkSession): Promise<number> {
-    const { entries, clock, rng, options } = this.#parts;
+    const { entries, clock, options } = this.#parts;
     const since = clock.now();
     if (this.#hasStopped) session.close();
     options.logger.info('The link to the hub is up.');
-    entries.set(uplinkEntry, randomWord(rng));
+    this.#announce();
     this.problem = lost(await session.closed);
     this.session = undefined;
     entries.delete(uplinkEntry);
