@@ -203,6 +203,9 @@ export class MeshMembership implements Membership {
     if (this.#state !== 'new') return;
     this.#state = 'started';
     this.#driver.start();
+    // The previous process may have ended before it had saved them.
+    for (const [id, { info, left }] of this.#joiner.former)
+      this.#seeker.note({ ...info, id, state: left ? 'left' : 'alive' }, undefined);
     this.#unsubscribe.push(
       this.#network.on('peer:connected', ({ peer }) => this.#onConnected(peer)),
       this.#network.on('peer:disconnected', ({ peer, graceful }) => this.#onDisconnected(peer, graceful)),
@@ -338,6 +341,7 @@ export class MeshMembership implements Membership {
     const { id, state } = member;
     if (previous === undefined || this.get(id) === undefined) this.#driver.noteMember(id);
     if (previous === undefined) this.#joiner.onNewMember(id);
+    if (id !== this.self) this.#seeker.note(member, previous);
     this.#dialer.moved(id);
     const isBack = (state === 'alive' || state === 'suspect') && (previous === 'unreachable' || previous === 'removed');
     // Callers wait for the full dial timeout again.

@@ -36,6 +36,9 @@ export const mayLast: Reasons = {
     ...['GroupFinder.#said', 'InboundBudget.#peers', 'Listeners.#lostAt'],
   ),
   'The allowances of recent authors. Each new author drops those that are idle': memory('EntryPace.#authors'),
+  'The addresses of a fixed number of absent members, and their file, so that they meet again': memory(
+    ...['KnownPeers.#peers', 'KnownPeers.#turns', 'MemoryPeersFile.stored'],
+  ),
   'The votes of a fixed number of former validators, for a peer that returns late': memory('VoteMemory.#histories'),
   'Weak references, which Node.js removes after a garbage collection': memory('AbortSignal.<symbol kDependantSignals>'),
   'The peers from which this node first heard of its validators': memory('GroupFinder.#heard'),
