@@ -33,7 +33,7 @@ export const mayLast: Reasons = {
     'RunReports.#awaited',
   ),
   'A small note for each of a fixed number of the latest peers': memory(
-    ...['GroupFinder.#said', 'InboundBudget.#peers', 'Listeners.#lostAt'],
+    ...['Attendance.#records', 'GroupFinder.#said', 'InboundBudget.#peers', 'Listeners.#lostAt'],
   ),
   'The allowances of recent authors. Each new author drops those that are idle': memory('EntryPace.#authors'),
   'The addresses of a fixed number of absent members, and their file, so that they meet again': memory(
