@@ -262,9 +262,12 @@ export type {
 export type {
   DocumentInfo,
   DocumentNews,
+  DocumentSaveOptions,
   DocumentSyncOptions,
   Documents,
   DocumentVisit,
+  KeepDocumentsOptions,
+  KeptDocuments,
   OpenDocumentOptions,
   SharedDocument,
   VisitOptions,

@@ -1,4 +1,5 @@
 /** The services of the features, by their place among the core's (`node/services.ts`). A new one usually goes `last`. */
+import { hubDocumentsService, siteDocumentsService } from './links/documents/service.ts';
 import {
   hubMirrorsService,
   inheritanceService,
@@ -14,9 +15,9 @@ import { importsService } from './transfer/import/service.ts';
 
 export const featureServices = {
   // The links stop after the agents, which may still need the other side.
-  beforeHomes: [linksService],
+  beforeHomes: [linksService, siteDocumentsService],
   beforeVariables: [linkRoutesService, siteMirrorService, inheritanceService],
   afterVariables: [hubMirrorsService],
   afterWorkers: [messagesService],
-  last: [roundsService, exportsService, importsService, linkTrafficService],
+  last: [roundsService, exportsService, importsService, hubDocumentsService, linkTrafficService],
 } as const;

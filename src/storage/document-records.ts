@@ -2,14 +2,15 @@
  * Keeps shared documents in a `ChunkStore`, which makes each step atomic. A document is a snapshot and a log of changes.
  *
  *     n/ID          its name, as JSON. ID is the start of that text's hash. An empty second part marks a copy
- *                   that was made when agents could own documents
+ *                   that was made when agents could own documents. A third part has a digest of the copy, and
+ *                   the number of the records that it covers
  *     u/ID/NUMBER   a list of updates. Number 0 is the snapshot, with the updates that it could not take in
  *
  * Each record begins with the number of its format.
  */
 import { Reader, Writer } from '../base/encoding/byte-fields.ts';
 import { QuorateError } from '../base/errors.ts';
-import { type ChunkStore, hashOf } from './chunk-store.ts';
+import { type ChunkStore, type ChunkView, hashOf } from './chunk-store.ts';
 
 export const documentsName = 'documents.db';
 
@@ -48,11 +49,27 @@ const keyOf = (id: string, number: number): string => `u/${id}/${number.toString
 export const isUnmarked = (store: ChunkStore, name: string): boolean =>
   decode(store.get(`n/${idOf(name)}`))?.length === 1;
 
-export function listDocuments(store: ChunkStore): string[] {
+export function listDocuments(store: ChunkView): string[] {
   return keysIn(store, 'n/').flatMap((key) => {
     const [text] = decode(store.get(key)) ?? [];
     return text === undefined ? [] : [JSON.parse(new TextDecoder().decode(text)) as string];
   });
+}
+
+/** A digest ends with any later write, so a writer that does not know of digests leaves no wrong one behind. */
+export function readDigest(store: ChunkView, name: string): number | undefined {
+  const id = idOf(name);
+  const part = decode(store.get(`n/${id}`))?.[2];
+  if (part === undefined) return undefined;
+  const [digest, records] = JSON.parse(new TextDecoder().decode(part)) as [number, number];
+  return store.has(keyOf(id, records)) ? undefined : digest;
+}
+
+/** An unmarked copy has no place for one. */
+export function writeDigest(store: ChunkStore, name: string, of: readonly [digest: number, Extent] | undefined): void {
+  if (isUnmarked(store, name)) return;
+  const part = of && new TextEncoder().encode(JSON.stringify([of[0], of[1].records]));
+  store.put(`n/${idOf(name)}`, encode([textOf(name), new Uint8Array(), ...(part ? [part] : [])]));
 }
 
 /** Throws `DATA_DIR_UNUSABLE` for a format that this version does not know. */
@@ -106,7 +123,7 @@ export function removeDocument(store: ChunkStore, name: string): boolean {
   return keys.length > 0;
 }
 
-function keysIn(store: ChunkStore, prefix: string): string[] {
+function keysIn(store: ChunkView, prefix: string): string[] {
   let keys: string[] = [];
   for (let limit = 16; ; limit *= 4) {
     const next = store.names(keys.at(-1) ?? prefix, limit).filter((key) => key.startsWith(prefix));

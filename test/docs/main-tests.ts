@@ -34,6 +34,10 @@ export const mainTests: Readonly<Record<string, MainTest>> = {
   'and takes effect once': ['simulation/messages/debts', 'however often it is rerun'],
   'waits at its sender': ['simulation/links/messages', 'arrives once the grant is corrected'],
 
+  'come to have the same content': ['simulation/documents/closed', 'between two that never meet'],
+  'only if the hub grants it': ['simulation/documents/links', 'stays where it is, and health names it'],
+  'An edit that the hub refuses': ['simulation/documents/links', 'refused edits stay'],
+
   'a replay neither repeats it': ['simulation/agents/teamwork', 'at any point changes no outcome'],
   'its locks are freed': contract,
   'wait for each other in a cycle': ['simulation/waits/every-wait', 'a cycle is'],

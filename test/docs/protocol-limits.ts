@@ -37,6 +37,15 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['life of a state that is not renewed', 'stateLifeMs', 'documentsProtocol'],
     ['closed documents that a node loads at once for one peer', 'maxLoaded', 'Link'],
   ],
+  'docs/protocol/meetings.md': [
+    ['ranges in one request', 'maxRanges', 'summarize'],
+    ['items in one answer', 'maxListed', 'summarize'],
+    ['documents that the validators read for one answer', 'maxRead', 'compareHeads'],
+    ['deletions that they list', 'maxListedDeletions'],
+    ['open requests on a stream between members', 'maxOpenRequests', 'MeetingChannel'],
+    ['open `documents.follow` of one site', 'maxFollowers', 'HubDocuments'],
+    ['names in one `changed`', 'maxNoticed'],
+  ],
   'docs/protocol/saved-states.md': [
     ['conflicting saves of one agent in the archive', 'maxConflicts'],
     ['time for which a deletion is kept', 'deletionMs'],

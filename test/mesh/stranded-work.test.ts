@@ -103,3 +103,14 @@ it('health warns until the work is given up, and says if it cannot read it', asy
   await rm(former, { recursive: true });
   await vi.waitFor(() => expect(findingOf(mesh)).toBeUndefined(), 60_000);
 }, 120_000);
+
+it('a device names the documents that it has kept, and not handed in', async () => {
+  await newMachine();
+  await sell(0, shop);
+  {
+    await using mesh = await createMesh({ logger: quiet, ...shop });
+    mesh.documents.keep({ prefix: 'stock' });
+    for (const name of ['stock', 'diary']) (await mesh.documents.open(name, { waitMs: 0 })).getText().insert(0, 'tea');
+  }
+  expect(await toldAtStart({ link: invited('shop-7') })).toEqual([expect.stringContaining('has 1 unsent document,')]);
+});

@@ -1,9 +1,9 @@
 /** Shared documents, for programs that have Yjs. Its updates may be repeated, so no request needs a record. */
 import { createHash, randomUUID } from 'node:crypto';
 import * as v from 'valibot';
+import { DocumentRoom } from '../../base/access/document-room.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { DocumentRoom } from '../access/document-room.ts';
 import { argument, type Kind, option, parseJson, text, wholeFrom } from '../field.ts';
 import { needs, type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';

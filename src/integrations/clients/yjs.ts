@@ -1,8 +1,8 @@
 /** The protocol of a stock `WebsocketProvider`: one document on each line. */
 
+import { DocumentRoom } from '../../base/access/document-room.ts';
 import { isLimitReached } from '../../base/access/limit-reached.ts';
 import { attempt, ignoring } from '../../base/catching.ts';
-import { DocumentRoom } from '../../control/access/document-room.ts';
 import { fairnessOf, type Place } from '../../control/access/fairness.ts';
 import { demand } from '../../control/access/guard.ts';
 import { refuseInternal } from '../../control/internal-names.ts';

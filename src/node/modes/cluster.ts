@@ -19,7 +19,6 @@ import { reach } from '../../p2p/channels/outbound-channel.ts';
 import { misbehaviourBanMs, Reputation } from '../../p2p/limits/reputation.ts';
 import type { Network } from '../../p2p/network.ts';
 import { DocumentStore } from '../../protocols/documents/copies/document-store.ts';
-import { documentsProtocol } from '../../protocols/documents/limits.ts';
 import { MeshDocuments } from '../../protocols/documents/mesh-documents.ts';
 import type { DocumentsParts } from '../../protocols/documents/parts.ts';
 import { answerCheckups } from '../../protocols/membership/checkup.ts';
@@ -259,7 +258,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
         log: (level, message, data) => parts.logger[level](message, data),
         onError: (error) => parts.onError(error, 'documents'),
       }),
-      open: (peer, signal) => reach({ peer, protocol: documentsProtocol, network, ensureConnected }, signal),
+      open: (peer, protocol, signal) => reach({ peer, protocol, network, ensureConnected }, signal),
       joined: () => this.#joined,
       onMisbehaviour: (peer, reason) => this.#misbehaved(peer, `documents: ${reason}`),
     };

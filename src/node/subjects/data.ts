@@ -4,6 +4,7 @@ import { isNamedAfter } from '../../base/access/owned-ids.ts';
 import type { SubjectItem } from '../../base/access/subjects.ts';
 import { ignoring, isOneOf } from '../../base/catching.ts';
 import { isQuorateError } from '../../base/errors.ts';
+import { userIn } from '../../base/links/users.ts';
 import { callersSchema, listSchema } from '../../work/workflows/journal/replies.ts';
 import type { Found, Inventory, SubjectData } from './inventory.ts';
 
@@ -65,9 +66,11 @@ const agentAbove = (name: string): SubjectItem[] =>
   name.includes('/') ? [{ type: 'agent', name: name.slice(0, name.lastIndexOf('/')) }] : [];
 
 /** A topic or document is the subject's own if it is named after the subject, and nobody else uses it. */
-async function foundByName(inventory: Inventory, item: SubjectItem): Promise<Found> {
+export async function foundByName(inventory: Inventory, item: SubjectItem): Promise<Found> {
+  // A site chooses the names of its users. It may erase a document by one, because it could also have emptied that.
+  const user = (item.type === 'document' && userIn(inventory.user)) || inventory.user;
   // The mesh keeps a topic of its own for each A2A task of a subject.
-  const isNamed = isNamedAfter(item.name, inventory.user) || item.name.startsWith('quorate/a2a/');
+  const isNamed = isNamedAfter(item.name, user) || item.name.startsWith('quorate/a2a/');
   return { item, isOwn: isNamed && !(await inventory.isShared(item, ...agentAbove(item.name))) };
 }
 
@@ -106,13 +109,13 @@ export const documentData: SubjectData = {
   stage: 'data',
   async *find(inventory) {
     for await (const [name] of inventory.things('document')) yield foundByName(inventory, { type: 'document', name });
+    for await (const { name, isOwn } of inventory.parts.documents.editedBy(inventory.subject))
+      yield { item: { type: 'document', name }, isOwn };
   },
   async *read({ parts, options }, { name }) {
-    using visit = await parts.documents.visit(name, { subject: '', ...options });
-    visit.follow();
-    yield (await visit.next()).update;
+    yield await parts.documents.contentOf(name, options);
   },
-  remove: ({ parts, options }, { name }) => parts.documents.delete(name, options).then(() => true),
+  remove: ({ parts, user, options }, { name }) => parts.documents.erase(name, user, options).then(() => true),
 };
 
 export const entryData: SubjectData = {

@@ -73,9 +73,14 @@ export class SubjectGate implements Gate {
   async roomOf(client: Principal, need: Need): Promise<number> {
     const { subject, limits } = client;
     const [home] = await this.#homesOf(client, need);
-    const answer = await home.store.client.query({ kind: 'subjects.use', of: subject });
+    const most = limits.storedBytes ?? Number.POSITIVE_INFINITY;
+    // What a client stores across a link counts against the limits of that link.
+    if (home.link !== undefined) return most;
+    // The limit of a link holds for all its users together.
+    const pooled = client.peer !== undefined && { isPooled: true };
+    const answer = await home.store.client.query({ kind: 'subjects.use', of: subject, ...pooled });
     const [used] = parseReply(useSchema, unwrap(answer));
-    return (limits.storedBytes ?? Number.POSITIVE_INFINITY) - used;
+    return most - used;
   }
 
   /** A name below a zone may be with that zone's validators or with the root, depending on the request. */

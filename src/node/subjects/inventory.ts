@@ -11,7 +11,7 @@ import type { KnownLinks } from '../../base/links/links.ts';
 import { linkIn, subjectFrom } from '../../base/links/users.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
-import type { Documents } from '../../protocols/documents/documents.ts';
+import type { MeshDocuments } from '../../protocols/documents/mesh-documents.ts';
 import { maxNameLength, type Sort } from '../../protocols/store/declare.ts';
 import { subjectsSchema } from '../../protocols/store/machine/subjects-reducer.ts';
 import { parseReply, type Sent, thingsSchema, unwrap } from '../../protocols/store/store.ts';
@@ -30,7 +30,7 @@ export interface SubjectParts {
   readonly agents: Pick<Agents, 'inspect' | 'delete'>;
   readonly workflows: HomeWorkflows;
   readonly streams: Pick<Streams, 'get' | 'list'>;
-  readonly documents: Pick<Documents, 'visit' | 'delete'>;
+  readonly documents: Pick<MeshDocuments, 'editedBy' | 'contentOf' | 'erase'>;
   readonly subjectData: readonly SubjectData[];
   readonly warn: (text: string) => void;
 }

@@ -38,11 +38,12 @@ export const documentsService = defineService({
   subjectData: [documentData],
 });
 
-function* ofDocuments({ content: [first, ...more], awareness: [state] }: DocumentProblems): Generator<Finding> {
-  if (first === undefined) {
-    if (state !== undefined) yield warn('documents', 'an awareness state is not shared', printable(state));
-    return;
-  }
-  const found = `documents cannot be saved or shared${more.length > 0 ? `, for ${more.length + 1} reasons` : ''}`;
-  yield fail('documents', found, printable(first));
+function* ofDocuments({ content, closed, awareness }: DocumentProblems): Generator<Finding> {
+  const reasons = ({ length }: readonly string[]): string => (length > 1 ? `, for ${length} reasons` : '');
+  if (content[0] !== undefined)
+    yield fail('documents', `documents cannot be saved or shared${reasons(content)}`, printable(content[0]));
+  else if (closed[0] !== undefined)
+    yield warn('documents', `edits of documents stay on this node${reasons(closed)}`, printable(closed[0]));
+  else if (awareness[0] !== undefined)
+    yield warn('documents', 'an awareness state is not shared', printable(awareness[0]));
 }

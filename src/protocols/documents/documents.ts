@@ -24,12 +24,14 @@ export interface SharedDocument extends Doc, AsyncDisposable {
    * Resolves when all changes so far are on this node's disk, if it has one. Rejects with `DATA_DIR_UNUSABLE`, with
    * `PAYLOAD_TOO_LARGE` if an edit made the document too large, or with `STOPPED` once it is closed or deleted.
    * For a durable document it also waits for the validators; without `durable: true`, only while they can be reached.
-   * If you do not call it, changes are written within about 100 ms.
+   * At a site, it waits for the hub only with `durable: true`. If you do not call it, changes are written within about
+   * 100 ms.
    */
-  saved(): Promise<void>;
+  saved(options?: DocumentSaveOptions): Promise<void>;
   /**
-   * Resolves when this node and the holders to which it is linked have each other's changes so far. Offline, it
-   * resolves at once. Rejects with `TIMED_OUT`, or with `PAYLOAD_TOO_LARGE` or `CONFLICT` if changes were refused.
+   * Resolves when this node and the holders to which it is linked have each other's changes so far. At a site, that
+   * includes the hub. Offline, it resolves at once. Rejects with `TIMED_OUT`, or with `PAYLOAD_TOO_LARGE`, `CONFLICT` or
+   * the hub's error if changes were refused.
    */
   synced(options?: DocumentSyncOptions): Promise<void>;
   /**
@@ -52,6 +54,8 @@ export interface OpenDocumentOptions {
    * With this option, the errors are `NO_QUORUM` or `UNKNOWN_OUTCOME` without a quorum, and `LIMIT_EXCEEDED` if the
    * storage is full. Without it, nodes continue with their own copies, which may be behind, and hand in their edits
    * later, even after a restart. An agent's empty document then has `isSynced` false.
+   *
+   * For a document that a site keeps, the validators are the hub's. The calls then wait for the link for 30 s.
    */
   readonly durable?: boolean | undefined;
   /**
@@ -68,17 +72,46 @@ export interface DocumentSyncOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+export interface DocumentSaveOptions extends DocumentSyncOptions {
+  /**
+   * Also waits until the validators have the changes, and has them keep the document. For a document that a site keeps,
+   * those are the hub's, and it waits for the link. It then rejects with `TIMED_OUT`, with `NOT_PERMITTED` if the grant
+   * lacks `write`, and with `LIMIT_EXCEEDED` or `PAYLOAD_TOO_LARGE` beyond the grant's limits. The changes stay on this
+   * disk in any case, and are sent again. Default: as in `open`.
+   */
+  readonly durable?: boolean | undefined;
+}
+
+export interface KeepDocumentsOptions {
+  /** The start of the names. `''` is all. */
+  readonly prefix: string;
+}
+
+export interface KeptDocuments extends Disposable {
+  readonly prefix: string;
+  /**
+   * Resolves when this node has exchanged all changes with the holders, the validators and the hub that it can reach.
+   * Offline, it resolves as soon as it has found that out. Health names the documents that were refused. Rejects with
+   * `TIMED_OUT`.
+   */
+  synced(options?: DocumentSyncOptions): Promise<void>;
+  /** Fetches no further documents, and lets none cross the link. The copies stay until `forget`. Idempotent. */
+  stop(): void;
+}
+
 export interface DocumentInfo {
   readonly name: string;
   /** Undefined if this node has no copy. */
   readonly here: 'open' | 'stored' | undefined;
-  /** The live nodes that have a copy, including this one. */
+  /** The live nodes that have a copy or keep the name, including this one. */
   readonly holders: readonly NodeId[];
 }
 
 /** Why documents cannot be saved or shared now, and why awareness states cannot be shared. For `mesh.health()`. */
 export interface DocumentProblems {
   readonly content: readonly string[];
+  /** Why copies are not merged with another holder's, the validators' or the hub's. They stay as they are. */
+  readonly closed: readonly string[];
   readonly awareness: readonly string[];
 }
 
@@ -112,7 +145,7 @@ export interface DocumentVisit extends Disposable {
   edit(update: Uint8Array): void;
   /** Shows the client's own state until the visit ends, and ignores others. `admit` may throw to refuse it. */
   present(awareness: Uint8Array, admit?: () => void): void;
-  /** Resolves when the validators have all changes so far. */
+  /** Resolves when the validators have all changes so far. For a document that a site keeps: when its disk has them. */
   saved(): Promise<void>;
 }
 
@@ -122,8 +155,8 @@ export interface DocumentVisit extends Disposable {
  * @remarks
  * A node that has opened a document is a *holder* until it calls `forget`. All members see the names, but only holders
  * get the content, and the validators that of a durable document. Copies lie in the data directory, or in memory if
- * there is none. A holder that has closed a document exchanges changes with a node that opens it, but does not follow
- * later edits. So make a document durable if its editors may never return.
+ * there is none. Holders that can reach each other merge their copies, also closed ones. One that does not `keep` a
+ * document gets the later edits of a node when that closes it.
  *
  * Closed durable documents are a cache. A node whose list is full, at about 20,000 names, forgets those that it
  * has used least recently, once the validators have all their edits.
@@ -148,11 +181,31 @@ export interface Documents {
    */
   open(name: string, options?: OpenDocumentOptions): Promise<SharedDocument>;
   /**
+   * Makes this node a holder of all documents with a prefix, without opening them. It fetches them from other holders
+   * and the validators, follows their changes, and passes them on to each holder that it meets. At a site, it also
+   * exchanges them with the hub, as far as the grant's `documents` allow. Call it at each start.
+   *
+   * Throws `INVALID_ARGUMENT`, `LIMIT_EXCEEDED` or `STOPPED`.
+   *
+   * @remarks
+   * Kept documents are never evicted, and one that you `forget` comes back. Two nodes that keep the same prefix pay only
+   * for the documents that differ when they meet.
+   *
+   * The documents of a site's own agents stay at the site. Those of a linked cluster do too.
+   *
+   * @example
+   * mesh.documents.keep({ prefix: 'surveys/' });
+   */
+  keep(options: KeepDocumentsOptions): KeptDocuments;
+  /**
    * For a transport of your own, such as `serveClients` is. All visits of a name share one open, durable document.
    * It checks no grant.
    */
   visit(name: string, options: VisitOptions): Promise<DocumentVisit>;
-  /** Returns the documents that this node or another live node holds, sorted by name. */
+  /**
+   * Returns the documents that this node or another live node holds, sorted by name. It leaves out the closed ones that
+   * only other nodes have, if those `keep` them.
+   */
   list(): Promise<readonly DocumentInfo[]>;
   /**
    * Deletes this node's copy, with the changes that no other node has yet. Other nodes keep theirs. Resolves with
@@ -167,6 +220,8 @@ export interface Documents {
    * The name can be used again, and begins empty. A node that has not heard of the deletion can still read its copy,
    * but its edits are lost. With `durable: true`, such an edit is never confirmed. Earlier backups keep the text, and
    * so does a file `documents.damaged`.
+   *
+   * A site deletes a document that it keeps at the hub. That needs `manage` in its grant, and its link.
    */
   delete(name: string, options?: OrderingOptions): Promise<boolean>;
 }

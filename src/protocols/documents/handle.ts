@@ -12,7 +12,7 @@ import { messageOf, QuorateError } from '../../base/errors.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
-import type { DocumentCopy } from './copies/document-copy.ts';
+import { type DocumentCopy, MadeHere } from './copies/document-copy.ts';
 import { awarenessUpdate, type ClientState, isState, type OwnState } from './frames.ts';
 import { maxStateBytes, maxStateDepth } from './limits.ts';
 
@@ -31,7 +31,7 @@ export interface HandleParts {
   readonly onError: (error: unknown) => void;
 }
 
-export class Handle {
+export class Handle extends MadeHere {
   readonly #yjs = applicationYjs({
     Doc: Y.Doc,
     applyUpdate: Y.applyUpdate,
@@ -53,6 +53,7 @@ export class Handle {
   #isFlushDue = false;
 
   constructor(parts: HandleParts) {
+    super();
     const { doc } = this;
     this.#parts = parts;
     this.#resubmit = new Alarm(parts.clock, () => this.flush(true));

@@ -10,8 +10,7 @@ import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { within } from '../../base/runtime/waiting.ts';
-import type { DocumentCopy } from './copies/document-copy.ts';
-import { Handle } from './handle.ts';
+import { type DocumentCopy, MadeHere } from './copies/document-copy.ts';
 import { generationIn, nameIn } from './keys.ts';
 import { type UpdateLog, unavailable } from './update-log.ts';
 
@@ -24,11 +23,12 @@ const leastSavedBytes = 32 << 10;
 const reachMs = 250;
 
 /** The origin of the changes of this node's clients. */
-export class OfVisitor {
+export class OfVisitor extends MadeHere {
   /** Empty for the holders of the node's own token. */
   readonly subject: string;
 
   constructor(subject: string) {
+    super();
     this.subject = subject;
   }
 }
@@ -96,6 +96,11 @@ export class Keeper {
     return this.#changes?.length === 0 && this.#unsent.length === 0 ? this.#position : undefined;
   }
 
+  /** The position up to which the copy has the validators' updates. */
+  get readThrough(): number {
+    return this.#position;
+  }
+
   /** Exchanges changes. Unless `isRequired`, it waits only while validators are there, and fails only by a deletion. */
   async sync(isRequired: boolean): Promise<void> {
     const { updateLog, clock } = this.#parts;
@@ -126,7 +131,7 @@ export class Keeper {
   readonly #onUpdate = (update: Uint8Array, origin: unknown): void => {
     if (origin === this) return;
     if (this.#changes?.push(update) === maxChanges) this.#changes = undefined;
-    const isOwn = origin instanceof Handle || origin instanceof OfVisitor;
+    const isOwn = origin instanceof MadeHere;
     const author = origin instanceof OfVisitor ? origin.subject : '';
     if (isOwn) this.#authors.set(author, (this.#authors.get(author) ?? 0) + update.length);
     this.#sendIn(isOwn ? sendAfterMs.own : sendAfterMs.ofPeer);

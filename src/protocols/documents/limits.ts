@@ -3,6 +3,7 @@ import type { Cap } from '../../base/reporting/caps.ts';
 import { defaultMaxBytes } from '../../crdt/documents/limits.ts';
 
 export const documentsProtocol = '/quorate/documents/1';
+export const meetingsProtocol = '/quorate/meetings/1';
 
 /**
  * The name of a document.
@@ -10,8 +11,8 @@ export const documentsProtocol = '/quorate/documents/1';
  */
 export const maxNameBytes = 256;
 /**
- * The list of documents that one node holds: about 20,000 names of 20 bytes. When it is full, closed durable ones are
- * evicted. If the others fill it, `open` rejects with `LIMIT_EXCEEDED`.
+ * The list of documents that one node holds: about 20,000 names of 20 bytes. Closed documents under a kept prefix do not
+ * count. When it is full, closed durable ones are evicted. If the others fill it, `open` rejects with `LIMIT_EXCEEDED`.
  * @limit Documents
  */
 export const maxAnnouncedBytes = 1024 * 1024;
@@ -22,6 +23,21 @@ export const documentListCap: Cap = {
   advice:
     'Open documents with durable: true and close them, so that the node can evict them while it reaches the validators. Drop those that you no longer need with documents.forget.',
 };
+/**
+ * Documents that one node keeps by prefix. Further ones are not fetched, and `open` rejects with `LIMIT_EXCEEDED`.
+ * @limit Documents
+ */
+export const maxKeptDocuments = 200_000;
+export const keptDocumentsCap: Cap = {
+  what: 'the documents that this node keeps',
+  most: maxKeptDocuments,
+  advice: 'Delete documents, or keep a longer prefix.',
+};
+/**
+ * Prefixes that one node keeps. Another `keep` throws `LIMIT_EXCEEDED`.
+ * @limit Documents
+ */
+export const maxKeptPrefixes = 100;
 /** Only a state vector is larger than a piece. This one has 100,000 clients. */
 export const maxFrameBytes = 1024 * 1024;
 /** A larger answer goes in pieces of this size, and a larger update is fetched as an answer. */

@@ -7,22 +7,25 @@ import type { Fill } from '../../base/reporting/caps.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { Channel } from '../../p2p/network.ts';
 import type { OrderingOptions } from '../store/options.ts';
+import { Convergence } from './closed/convergence.ts';
+import type { DocumentCopy } from './copies/document-copy.ts';
 import { DocumentStore } from './copies/document-store.ts';
 import type { DocumentChannel } from './document-channel.ts';
-import type { DocumentSyncOptions, SharedDocument } from './documents.ts';
+import type { SharedDocument } from './documents.ts';
 import { Evictor } from './evictor.ts';
 import { encodeFrame, type Frame } from './frames.ts';
 import type { Handle } from './handle.ts';
 import type { Holders } from './holders.ts';
-import { deleted } from './keeper.ts';
-import { generationIn, keyOf } from './keys.ts';
-import { maxNameBytes, maxNamedHolders } from './limits.ts';
+import type { ConnectHub, Hub } from './hub.ts';
+import type { Keeping } from './keeping.ts';
+import { documentsProtocol, maxNameBytes, maxNamedHolders } from './limits.ts';
 import { Link } from './link.ts';
 import { around } from './neighbours.ts';
 import { checkOpen, checkSync, type DocumentsParts, type Member, type Opening } from './parts.ts';
 import { Review } from './review.ts';
 import { Room, type RoomParts } from './room.ts';
 import { openChannel } from './route.ts';
+import { inTime, sharedDocumentOf } from './shared-document.ts';
 import { Standings } from './standings.ts';
 import { type Standing, unavailable } from './update-log.ts';
 import type { Hosted } from './visitor-room.ts';
@@ -35,10 +38,19 @@ const askMs = 1_000;
 const longestLookMs = 10_000;
 const lastSendMs = 3_000;
 
+export interface ProviderParts extends DocumentsParts {
+  readonly holders: Holders;
+  readonly keeping: Keeping;
+  readonly connectHub: ConnectHub | undefined;
+  /** Whether a linked site may read a document. */
+  readonly isGranted: (name: string) => boolean;
+}
+
 export class Provider {
   readonly store: DocumentStore;
   readonly review: Review;
   readonly visitors: Visitors;
+  readonly convergence: Convergence;
   readonly #parts: DocumentsParts;
   readonly #holders: Holders;
   readonly #standings: Standings;
@@ -54,8 +66,8 @@ export class Provider {
   readonly #unsubscribe: (() => void) | undefined;
   #isStopping = false;
 
-  constructor(parts: DocumentsParts, holders: Holders) {
-    const { clock, rng, logger, onError, entries, member, updateLog } = parts;
+  constructor(parts: ProviderParts) {
+    const { clock, onError, member, updateLog, holders } = parts;
     this.#parts = parts;
     this.#holders = holders;
     this.store =
@@ -63,16 +75,16 @@ export class Provider {
       new DocumentStore({
         open: undefined,
         clock,
-        log: (level, message, data) => logger[level](message, data),
+        log: (level, message, data) => parts.logger[level](message, data),
         onError: (error) => onError(error, 'documents'),
       });
-    this.#standings = new Standings(updateLog, this.store.unmarked);
+    this.#standings = new Standings(updateLog, this.store.unmarked, parts.isGranted);
     this.review = new Review({
       updateLog,
       standings: this.#standings,
       clock,
       held: holders.held,
-      drop: (key) => this.#drop(key),
+      learn: (name, generation) => this.convergence.held.learn(name, generation),
       handIn: async (key, last) => (holders.held.has(key) ? this.#roomOf(key).handIn(last) : undefined),
     });
     this.#evictor = new Evictor({
@@ -86,10 +98,28 @@ export class Provider {
       remove: (key) => this.#remove(key),
     });
     this.visitors = new Visitors((name, signal) => this.#host(name, signal), clock);
-    const report = reportUnless(onError, 'removing a document', 'STOPPED');
-    this.#roomParts = {
+    this.#roomParts = this.#partsOfRooms();
+    this.convergence = new Convergence({
+      ...parts,
       store: this.store,
-      holders,
+      standings: this.#standings,
+      borrow: (key, act) => this.#borrow(key, act),
+      drop: (key) => this.#drop(key),
+      remove: (key) => this.#remove(key),
+      level: async (key, last) => {
+        while (this.#forgetting.has(key)) await this.#forgetting.get(key);
+        await (holders.open.has(key) ? this.#roomOf(key).handIn(last) : this.#roomOf(key).exchange());
+      },
+    });
+    this.#unsubscribe = member?.network.on('peer:connected', ({ peer }) => this.#links.get(peer)?.onConnected());
+  }
+
+  #partsOfRooms(): RoomParts {
+    const { clock, rng, logger, onError, entries, member, updateLog } = this.#parts;
+    const report = reportUnless(onError, 'removing a document', 'STOPPED');
+    return {
+      store: this.store,
+      holders: this.#holders,
       updateLog,
       clock,
       rng,
@@ -99,6 +129,7 @@ export class Provider {
       onEmpty: (key) => void this.#remove(key).catch(report),
       onAhead: (key, problem) =>
         problem === undefined ? this.review.add(key) : void this.review.problems.set(key, problem),
+      onIdle: (key) => this.#onIdle(key),
       nameOf: (node) => entries.nameOf(node),
       search: (name) => this.#search(name),
       linkTo: (peer) => this.#linkTo(peer),
@@ -106,15 +137,23 @@ export class Provider {
       isConnected: (peer) => member?.network.isConnected(peer) === true,
       onMisbehaviour: (peer, reason) => member?.onMisbehaviour(peer, reason),
     };
-    this.#unsubscribe = member?.network.on('peer:connected', ({ peer }) => this.#links.get(peer)?.onConnected());
   }
 
   async open(opening: Opening): Promise<SharedDocument> {
+    const { name } = opening;
+    const hub = this.convergence.hubOf(name);
+    if (hub === undefined) this.convergence.hub?.onUnkept(name, opening.durable);
+    else await this.#fetch(hub, opening);
+    const here = hub === undefined ? opening : { ...opening, durable: false };
     this.review.start();
     this.#evictor.trim();
     for (;;) {
-      const { key, isDurable } = await this.#find(opening);
-      while (this.#forgetting.has(key)) await this.#forgetting.get(key);
+      const { generation, isDurable } = await this.#find(here);
+      const key = this.convergence.held.keyOf(name, generation);
+      if (this.#forgetting.has(key)) {
+        await this.#forgetting.get(key);
+        continue;
+      }
       if (!this.#holders.hasRoomFor(key)) {
         const hasEvicted = await untilAborted(this.#evictor.makeRoom(), opening.signal);
         if (hasEvicted || this.#holders.hasRoomFor(key)) continue;
@@ -122,7 +161,7 @@ export class Provider {
       if (this.#isStopping) throw stopped();
       const room = this.#roomOf(key);
       try {
-        const document = this.#asSharedDocument(opening, room, await room.open(opening, isDurable));
+        const document = this.#asSharedDocument(opening, room, await room.open(here, isDurable && hub === undefined));
         if (!this.#isStopping && !this.#deleted.has(room)) return document;
         await document.close();
       } catch (error) {
@@ -132,6 +171,18 @@ export class Provider {
         if (this.#holders.stampOf(key) === undefined) this.#rooms.delete(key);
       }
     }
+  }
+
+  /** A copy that is here need not be the newest, so a link that may be dead holds it up only for a moment. */
+  async #fetch(hub: Hub, { name, durable, waitMs, signal }: Opening): Promise<void> {
+    const { clock } = this.#parts;
+    if (durable)
+      return inTime(clock, checkSync({ signal }), `The hub has not sent document '${name}'`, (over) =>
+        hub.handIn(name, over),
+      );
+    const patienceMs = this.convergence.held.notesOf(name) === undefined ? waitMs : Math.min(waitMs, askMs);
+    // Health reports a refusal.
+    await untilAborted(within(clock, patienceMs, whenSettled(hub.exchange(name))), signal);
   }
 
   async forget(name: string): Promise<boolean> {
@@ -144,25 +195,26 @@ export class Provider {
 
   async delete(name: string, options: OrderingOptions): Promise<boolean> {
     const keys = this.#holders.keysOf(name);
-    const wasDurable = await this.#parts.updateLog.delete(name, options);
+    const wasDurable = await (this.convergence.hubOf(name) ?? this.#parts.updateLog).delete(name, options);
     await Promise.all(keys.map((key) => this.#drop(key)));
     return wasDurable || keys.length > 0;
   }
 
   async drain(): Promise<void> {
     this.review.stop();
+    this.convergence.durables.stop();
     await within(this.#parts.clock, lastSendMs, Promise.allSettled(this.#rooms.values().map((room) => room.drain())));
   }
 
   async #host(name: string, signal: AbortSignal): Promise<Hosted> {
-    const document = await this.open(checkOpen(name, { durable: true, signal }));
+    const document = await this.open(checkOpen(name, { durable: !this.convergence.hubOf(name), signal }));
     const room = this.#open.get(document);
     if (room === undefined) return this.#host(name, signal); // It was deleted in this tick.
     return { ...room.forVisitors(), document, isDeleted: () => this.#deleted.has(room) };
   }
 
   /** Finds the present generation of a document. Without validators, it is the latest that a live node holds. */
-  async #find({ name, durable, waitMs, signal }: Opening): Promise<{ key: string; isDurable: boolean }> {
+  async #find({ name, durable, waitMs, signal }: Opening): Promise<{ generation: number; isDurable: boolean }> {
     const { updateLog } = this.#parts;
     await untilAborted(updateLog.whenStarted(name), signal);
     const isOfAgent = updateLog.isOfAgent(name);
@@ -172,8 +224,8 @@ export class Provider {
       const timeoutMs = isOfAgent ? Math.min(Math.max(waitMs, askMs), longestLookMs) : askMs;
       found = await this.#standings.look([name], { signal, timeoutMs }).catch(ignoring(...unavailable));
     }
-    const generation = Math.max(found?.[0]?.generation ?? 0, ...this.#holders.keysOf(name).map(generationIn));
-    return { key: keyOf(name, generation), isDurable: durable || this.#standings.isDurable(name, found?.[0]) };
+    const generation = Math.max(found?.[0]?.generation ?? 0, this.convergence.held.generationOf(name));
+    return { generation, isDurable: durable || this.#standings.isDurable(name, found?.[0]) };
   }
 
   /** Closes and removes the copy of a document that was deleted. */
@@ -190,12 +242,18 @@ export class Provider {
     const wasHeld = this.#holders.stampOf(key) !== undefined;
     this.#holders.withdraw(key);
     this.#rooms.delete(key);
+    this.convergence.hub?.onRemoved(key);
     const removing = Promise.all([this.#forgetting.get(key), room?.end('not held')]).then(() => this.store.remove(key));
     const ended = whenSettled(removing).then(() => {
       if (this.#forgetting.get(key) === ended) this.#forgetting.delete(key);
     });
     this.#forgetting.set(key, ended);
     return (await removing) || wasHeld;
+  }
+
+  catchUp(prefix: string, waiting: ReturnType<typeof checkSync>): Promise<void> {
+    const text = `The documents below '${prefix}' have not caught up`;
+    return inTime(this.#parts.clock, waiting, text, (signal) => this.convergence.catchUp(signal));
   }
 
   /** The holders of a document that this node holds have changed. */
@@ -222,12 +280,14 @@ export class Provider {
 
   /** The peers with which a document is being shared. */
   peers(): NodeId[] {
-    return [...this.#links.values()].filter(({ sessions }) => sessions.size > 0).map(({ peer }) => peer);
+    const inSession = [...this.#links.values()].filter(({ sessions }) => sessions.size > 0).map(({ peer }) => peer);
+    return [...inSession, ...(this.convergence.meetings?.peers() ?? [])];
   }
 
   async stop(): Promise<void> {
     this.#isStopping = true;
     this.review.stop();
+    this.convergence.stop();
     for (const document of [...this.#open.keys()]) document.destroy();
     await Promise.all([...this.#closing, ...this.#forgetting.values()]);
     this.#unsubscribe?.();
@@ -236,46 +296,40 @@ export class Provider {
     await within(this.#parts.clock, askMs, Promise.all([...this.#links.values()].map((link) => link.stop())));
   }
 
-  /** Adds the members of `SharedDocument` to the handle's `Y.Doc`. */
   #asSharedDocument({ name, durable }: Opening, room: Room, handle: Handle): SharedDocument {
-    const { doc, awareness } = handle;
-    let closing: Promise<void> | undefined;
-    let isAwaited = false;
-    const close = (): Promise<void> => {
-      isAwaited = true;
-      if (closing === undefined) doc.destroy();
-      return closing as Promise<void>;
-    };
-    const checkNotClosed = (): void => {
-      if (closing === undefined) return;
-      if (this.#deleted.has(room)) throw deleted(name);
-      throw new QuorateError('STOPPED', `Document '${name}' is closed, and later edits are not kept. Open it again.`);
-    };
-    const document: SharedDocument = Object.assign(doc, {
+    const { clock, logger } = this.#parts;
+    const document = sharedDocumentOf({
       name,
-      awareness,
-      async saved() {
-        checkNotClosed();
-        await room.saved(handle, durable);
+      durable,
+      room,
+      handle,
+      clock,
+      hub: () => this.convergence.hubOf(name),
+      // The question fails if there are no validators to keep it.
+      makeDurable: (signal) => this.#standings.look([name], { signal }).then(() => room.makeDurable()),
+      isDeleted: () => this.#deleted.has(room),
+      onClose: (closing, isAwaited) => {
+        this.#open.delete(document);
+        const closed = closing
+          .catch((error) => isAwaited() || logger.error(messageOf(error), { name }))
+          .finally(() => this.#closing.delete(closed));
+        this.#closing.add(closed);
       },
-      async synced(options?: DocumentSyncOptions) {
-        const { timeoutMs, signal } = checkSync(options);
-        checkNotClosed();
-        await room.synced(handle, durable, timeoutMs, signal);
-      },
-      close,
-      [Symbol.asyncDispose]: close,
     });
     this.#open.set(document, room);
-    doc.on('destroy', () => {
-      if (!this.#open.delete(document)) return;
-      closing = room.close(handle, durable).catch(ignoring(() => this.#deleted.has(room)));
-      const closed = closing
-        .catch((error) => isAwaited || this.#parts.logger.error(messageOf(error), { name }))
-        .finally(() => this.#closing.delete(closed));
-      this.#closing.add(closed);
-    });
     return document;
+  }
+
+  async #borrow<T>(key: string, act: (copy: DocumentCopy) => T): Promise<{ result: T } | undefined> {
+    while (this.#forgetting.has(key)) await this.#forgetting.get(key);
+    if (this.#isStopping) throw stopped();
+    return this.#roomOf(key).borrow(act);
+  }
+
+  /** Gives up the room of a copy that has no entry. There may be very many of those. */
+  #onIdle(key: string): boolean {
+    const holders = this.#holders;
+    return !holders.held.has(key) && holders.others(key).open.length === 0 && this.#rooms.delete(key);
   }
 
   #roomOf(name: string): Room {
@@ -295,7 +349,7 @@ export class Provider {
         rng,
         onMisbehaviour,
         onError,
-        open: (to, signal) => openChannel(this.#parts, to, signal),
+        open: (to, signal) => openChannel(this.#parts, to, documentsProtocol, signal),
         mayHold: (node, name) => this.#parts.updateLog.mayHold(node, name),
         onFrame: (from, wire, frame) => this.#take(from, wire, frame),
         onIdle: () => this.#links.delete(peer),

@@ -1,6 +1,7 @@
 /**
  * Compares this node's copies with what the validators know: at the start, after a deletion, and from time to time.
- * So a node that was away drops what was deleted, and hands in what it wrote meanwhile.
+ * So a node that was away drops what was deleted, and hands in what it wrote meanwhile. Closed copies under a
+ * kept prefix may be very many, and are left to `closed/kept-durables.ts`.
  */
 import { isOneOf } from '../../base/catching.ts';
 import { messageOf } from '../../base/errors.ts';
@@ -18,7 +19,8 @@ export interface ReviewParts {
   readonly standings: Standings;
   readonly clock: Clock;
   readonly held: ReadonlySet<string>;
-  readonly drop: (key: string) => Promise<void>;
+  /** Drops the copies that a generation makes void. */
+  readonly learn: (name: string, generation: number) => Promise<void>;
   /** Makes sure that the validators, whose last position is given, have all of a durable copy. */
   readonly handIn: (key: string, last: number) => Promise<void>;
 }
@@ -37,14 +39,14 @@ export class Review {
   constructor(parts: ReviewParts) {
     this.#parts = parts;
     this.#soon = new Alarm(parts.clock, () => void this.#run());
-    this.#regular = new Alarm(parts.clock, () => this.#addAll(''));
+    this.#regular = new Alarm(parts.clock, () => this.addAll(''));
   }
 
   /** Idempotent. */
   start(): void {
     if (this.#unsubscribe !== undefined || this.#hasStopped) return;
-    this.#unsubscribe = this.#parts.updateLog.onDeleted((prefix) => this.#addAll(prefix));
-    this.#addAll('');
+    this.#unsubscribe = this.#parts.updateLog.onDeleted((prefix) => this.addAll(prefix));
+    this.addAll('');
   }
 
   add(key: string, inMs: number = reviewMs.again): void {
@@ -59,8 +61,9 @@ export class Review {
     this.#regular.cancel();
   }
 
-  #addAll(prefix: string): void {
+  addAll(prefix: string): void {
     const { held, clock } = this.#parts;
+    if (this.#hasStopped) return;
     for (const key of [...held, ...this.problems.keys()]) if (key.startsWith(prefix)) this.add(key, 0);
     this.#regular.setBy(clock.now() + Math.max(reviewMs.least, held.size * reviewMs.perCopy));
   }
@@ -70,7 +73,7 @@ export class Review {
   }
 
   async #run(): Promise<void> {
-    const { updateLog, standings, drop, handIn } = this.#parts;
+    const { updateLog, standings, learn, handIn } = this.#parts;
     const isReachable = (key: string): boolean => updateLog.isReachable(nameIn(key));
     // The copies of a home that is away must not hold up those of the others.
     const keys = this.#isRunning ? [] : [...this.#due].filter(isReachable);
@@ -83,7 +86,7 @@ export class Review {
       const durable = new Map<string, number>();
       for (const [index, key] of keys.entries()) {
         const { generation, last } = found[index] as Standing;
-        if (generation > generationIn(key)) await this.settle(key, () => drop(key));
+        if (generation > generationIn(key)) await this.settle(key, () => learn(nameIn(key), generation));
         else if (standings.isDurable(nameIn(key), found[index])) durable.set(key, last);
         else this.problems.delete(key);
       }

@@ -4,11 +4,12 @@
  */
 
 import { ignoring, whenSettled } from '../../base/catching.ts';
-import { isQuorateError, messageOf, QuorateError, stopped } from '../../base/errors.ts';
+import { isQuorateError, messageOf, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Fill } from '../../base/reporting/caps.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../base/runtime/waiting.ts';
 import { documentCap } from '../../crdt/documents/limits.ts';
+import type { DocumentCopy } from './copies/document-copy.ts';
 import type { DocumentChannel } from './document-channel.ts';
 import type { Frame } from './frames.ts';
 import type { Handle } from './handle.ts';
@@ -32,6 +33,8 @@ export interface RoomParts extends LoadedDocumentParts, PeersParts, KeeperParts 
   /** A durable document was closed with nothing in it, or with changes that the validators may lack. */
   readonly onEmpty: (key: string) => void;
   readonly onAhead: (key: string, problem: string | undefined) => void;
+  /** Nothing uses the room now. Returns true if it was given up. */
+  readonly onIdle: (key: string) => boolean;
   readonly nameOf: (node: NodeId) => string;
   /** Resolves with the holders that other nodes know of, and this node does not yet. Never rejects. */
   readonly search: (name: string) => Promise<readonly NodeId[]>;
@@ -55,6 +58,8 @@ export class Room {
   #permit: Permit | undefined;
   /** The handles, and the calls of `open` that have none yet. */
   #users = 0;
+  /** The exchanges that use the copy. Unlike a user, they show to no other node. */
+  #borrowers = 0;
   #stamp = storedStamp;
   #search: Promise<void> | undefined;
   #isSynced = false;
@@ -106,9 +111,34 @@ export class Room {
   };
 
   /** Holds for as long as a handle is open. */
-  forVisitors(): Pick<Hosted, 'loaded' | 'generation' | 'host'> {
+  forVisitors(): Pick<Hosted, 'loaded' | 'generation' | 'host' | 'keeper'> {
     const host = { owner: this.#parts.holders.self, stamp: this.#stamp };
-    return { loaded: this.#loaded as LoadedDocument, generation: generationIn(this.#key), host };
+    return { loaded: this.#loaded as LoadedDocument, generation: generationIn(this.#key), host, keeper: this.#keeper };
+  }
+
+  /** Loads the copy while `act` runs. Resolves with undefined if the room has ended meanwhile. */
+  async borrow<T>(act: (copy: DocumentCopy) => T): Promise<{ result: T } | undefined> {
+    this.#borrowers += 1;
+    try {
+      const { copy } = await this.#load();
+      if (this.#hasEnded) return undefined;
+      const onUpdate = copy.doc.on('update', () => {
+        this.#handedIn = undefined;
+      });
+      try {
+        return { result: act(copy) };
+      } finally {
+        copy.doc.off('update', onUpdate);
+      }
+    } finally {
+      this.#borrowers -= 1;
+      this.reconcile();
+    }
+  }
+
+  /** Has the validators keep a document that is open. */
+  makeDurable(): void {
+    if (this.isOpen) this.#keep(this.#loaded as LoadedDocument);
   }
 
   /** A peer has joined. */
@@ -144,12 +174,9 @@ export class Room {
     if (refusal !== undefined) throw refusal;
   }
 
-  async synced(handle: Handle, isRequired: boolean, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
-    const { clock, nameOf } = this.#parts;
-    const text = `Document '${nameIn(this.#key)}' has not caught up with its holders in ${timeoutMs} ms. It keeps trying.`;
-    using deadline = new Deadline(clock, timeoutMs, () => new QuorateError('TIMED_OUT', text, { afterMs: timeoutMs }));
+  async synced(handle: Handle, isRequired: boolean, over: AbortSignal): Promise<void> {
+    const { nameOf } = this.#parts;
     handle.flush(true);
-    const over = firstOf(deadline.signal, signal);
     if (this.#keeper !== undefined) await untilAborted(this.#keeper.sync(isRequired), over);
     const isConfirmed = this.#confirm();
     await this.#until(() => isConfirmed() && (this.#isSynced || !this.isOpen), over);
@@ -182,7 +209,7 @@ export class Room {
       if (keeper?.position !== last) await keeper?.sync(false);
       return;
     }
-    this.#handedIn ??= await this.#parts.store.positionOf(this.#key);
+    this.#handedIn ??= this.#parts.store.notesOf(this.#key)?.position;
     // A lower position is that of a restored backup.
     if (this.#hasEnded || (this.#handedIn !== undefined && this.#handedIn <= last)) return;
     await this.exchange();
@@ -310,12 +337,22 @@ export class Room {
     }
     const delivery = this.#peers.deliveryLink();
     const link = delivery ?? this.#peers.anyLink;
-    if (link === undefined) this.#unload();
-    else if (loaded !== undefined) this.#peers.finish(loaded, delivery);
+    if (link === undefined) {
+      if (this.#borrowers > 0) return;
+      this.#unload();
+      void this.#reportIdle();
+    } else if (loaded !== undefined) this.#peers.finish(loaded, delivery);
     else {
       this.#permit ??= (link === delivery ? link.visiting : link.serving).request(this.reconcile);
       if (this.#permit.isGranted && this.#loading === undefined) void this.#loadFor(link, link === delivery);
     }
+  }
+
+  async #reportIdle(): Promise<void> {
+    await this.#unloading;
+    const isUsed = this.#users + this.#borrowers + this.#watchers.size > 0 || this.#peers.anyLink !== undefined;
+    if (this.#hasEnded || isUsed || this.#loading !== undefined || this.problem !== undefined) return;
+    if (this.#parts.onIdle(this.#key)) await this.end('done');
   }
 
   async #loadFor(link: Link, isOutbound: boolean): Promise<void> {

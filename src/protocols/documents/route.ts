@@ -13,11 +13,12 @@ const maxRelaysTried = 3;
 export async function openChannel(
   { member, entries }: DocumentsParts,
   peer: NodeId,
+  protocol: string,
   signal: AbortSignal,
 ): Promise<Channel> {
   const { open, network } = member as Member;
   try {
-    return await open(peer, signal);
+    return await open(peer, protocol, signal);
   } catch (error) {
     // Live includes suspect, which a peer stays for as long as it cannot be dialled.
     if (network.isConnected(peer) || entries.livenessOf(peer) !== 'live') throw error;
@@ -26,7 +27,7 @@ export async function openChannel(
       await network
         .connect(relayedAddress(relay, peer), { signal, timeoutMs: connectTimeoutMs })
         .catch(ignoring(isQuorateError, () => signal.aborted));
-      if (network.isConnected(peer)) return open(peer, signal);
+      if (network.isConnected(peer)) return open(peer, protocol, signal);
     }
     throw error;
   }

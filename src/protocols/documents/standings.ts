@@ -9,8 +9,11 @@ export class Standings {
   readonly #updateLog: UpdateLog;
   /** Names leave this set when the validators have refused to exempt them. */
   readonly #unmarked: Set<string>;
+  readonly #isGranted: (name: string) => boolean;
 
-  constructor(updateLog: UpdateLog, unmarked: Set<string>) {
+  /** `isGranted` says whether a linked site may read a document. */
+  constructor(updateLog: UpdateLog, unmarked: Set<string>, isGranted: (name: string) => boolean) {
+    this.#isGranted = isGranted;
     this.#updateLog = updateLog;
     this.#unmarked = unmarked;
   }
@@ -30,6 +33,6 @@ export class Standings {
   /** Whether the validators should keep a document. `standing` is undefined if they have not answered. */
   isDurable(name: string, standing: Standing | undefined): boolean {
     const isExempt = standing === undefined ? this.#unmarked.has(name) : standing.isExempt;
-    return standing?.isDurable === true || (!isExempt && this.#updateLog.isOfAgent(name));
+    return standing?.isDurable === true || this.#isGranted(name) || (!isExempt && this.#updateLog.isOfAgent(name));
   }
 }

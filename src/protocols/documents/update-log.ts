@@ -1,5 +1,7 @@
 /** What documents need from the validators: each document's updates, in their order. */
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Range, Summary } from '../../crdt/documents/comparison.ts';
+import type { Names } from '../../crdt/documents/names.ts';
 import type { OrderingOptions } from '../store/options.ts';
 
 export interface Standing {
@@ -35,7 +37,16 @@ export interface Appended {
   readonly bytes: number;
 }
 
+export interface ChangeListener {
+  /** `last` is the document's new position, or 0 after a deletion. */
+  onChange(name: string, last: number): void;
+  /** Anything may have changed. */
+  onGap(): void;
+}
+
 export interface UpdateLog {
+  /** Whether the validators that would keep this document belong to this mesh, and are not across a link. */
+  isOfThisMesh(name: string): boolean;
   /** Whether the validators that keep this document are likely to answer. */
   isReachable(name: string): boolean;
   /** Resolves when `isReachable` can be believed, which takes a moment after the start. */
@@ -56,7 +67,16 @@ export interface UpdateLog {
   delete(name: string, options: OrderingOptions): Promise<boolean>;
   /** Tells the start of names that may have been deleted. */
   onDeleted(listener: (prefix: string) => void): () => void;
+  /** Answers a comparison for the durable documents. The version in each tag is the last position. */
+  compare(names: Names, ranges: readonly Range[], options?: OrderingOptions): Promise<readonly Summary[]>;
+  /** Returns those of `names` that may have been deleted since an earlier answer's `through`, or since 0. */
+  deletedAmong(names: readonly string[], after: number): Promise<{ names: readonly string[]; through: number }>;
+  /** Begins with a gap. Returns a function that ends the watch. */
+  watch(names: Names, listener: ChangeListener): () => void;
 }
+
+/** The validators add up no more documents in one range. */
+export const mostSummedByValidators = 2_048;
 
 /** The validators are away. */
 export const unavailable = ['NO_QUORUM', 'NO_VALIDATORS', 'UNKNOWN_OUTCOME', 'REJECTED', 'STOPPED'] as const;

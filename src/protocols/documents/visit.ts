@@ -2,13 +2,15 @@
 import * as Y from 'yjs';
 import { attempt } from '../../base/catching.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { isStateVector } from '../../crdt/documents/guarded-document.ts';
+import { isStateVector, type Outcome } from '../../crdt/documents/guarded-document.ts';
+import { type Changes, changesOf } from './closed/held-documents.ts';
 import type { DocumentNews, DocumentVisit } from './documents.ts';
+import { noteEditor } from './editors.ts';
 import { awarenessUpdate, type ClientState, isState, type OwnState, Reader } from './frames.ts';
-import { OfVisitor } from './keeper.ts';
+import { type Keeper, OfVisitor } from './keeper.ts';
 import { maxBacklogBytes, maxStates } from './limits.ts';
 import { subjectIn } from './presence.ts';
-import type { Visitor, VisitorRoom } from './visitor-room.ts';
+import type { Hosted, Visitor, VisitorRoom } from './visitor-room.ts';
 
 /** Merging takes quadratic time. */
 const maxUnread = 128;
@@ -107,8 +109,16 @@ export class Visit implements DocumentVisit, Visitor {
   }
 
   edit(update: Uint8Array): void {
+    const { copy } = this.#room.hosted.loaded;
+    copy.doc.on('update', this.#noteEditor);
     // lib0 would read past the end of a view, where a pooled buffer has the messages of others.
-    const outcome = this.#work(() => this.#room.hosted.loaded.copy.apply(new Uint8Array(update), this.#origin));
+    const apply = (): Outcome => copy.apply(new Uint8Array(update), this.#origin);
+    let outcome: Outcome;
+    try {
+      outcome = this.#work(apply);
+    } finally {
+      copy.doc.off('update', this.#noteEditor);
+    }
     if (outcome.status === 'applied') return;
     if (outcome.status === 'waiting')
       throw new QuorateError('CONFLICT', 'This update builds on changes that the document lacks. Send those too.');
@@ -146,6 +156,15 @@ export class Visit implements DocumentVisit, Visitor {
     }
   }
 
+  /** Resolves with what a copy lacks of the validators' updates up to `position`, and of none that they lack. */
+  async changesFor(vector: Uint8Array): Promise<Changes & { readonly position: number }> {
+    const { keeper, loaded } = this.#room.hosted as Hosted & { readonly keeper: Keeper };
+    await keeper.sync(true);
+    const changes = { ...this.#work(() => changesOf(loaded.copy, vector)), position: keeper.readThrough };
+    await this.saved();
+    return changes;
+  }
+
   readonly [Symbol.dispose] = (): void =>
     this.onEnd(new QuorateError('STOPPED', 'This visit has ended. Begin another.'));
 
@@ -178,6 +197,12 @@ export class Visit implements DocumentVisit, Visitor {
     this.#wake?.();
     this.#parts.leave();
   }
+
+  /** The validators note who has written, but a site has none for the documents of its hub. */
+  readonly #noteEditor = (): void => {
+    const { keeper, document } = this.#room.hosted;
+    if (keeper === undefined) noteEditor(document, document.name, this.#parts.subject);
+  };
 
   #isOwn({ client, json }: OwnState): boolean {
     if (!this.#room.isFreeFor(this.#parts.subject, client)) return false;

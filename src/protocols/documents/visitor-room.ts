@@ -3,15 +3,18 @@ import { LRUCache } from 'lru-cache';
 import { QuorateError, stopped } from '../../base/errors.ts';
 import type { SharedDocument } from './documents.ts';
 import type { ClientState, OwnState } from './frames.ts';
+import type { Keeper } from './keeper.ts';
 import { maxStates } from './limits.ts';
 import type { LoadedDocument } from './loaded-document.ts';
 
-/** A durable document that is open for clients. Their changes go straight to the copy, which checks them. */
+/** A document that is open for clients. Their changes go straight to the copy, which checks them. */
 export interface Hosted {
   readonly document: SharedDocument;
   readonly loaded: LoadedDocument;
   readonly generation: number;
   readonly host: Pick<ClientState, 'owner' | 'stamp'>;
+  /** Undefined at a site, for a document that the hub keeps. */
+  readonly keeper: Keeper | undefined;
   isDeleted(): boolean;
 }
 

@@ -2,10 +2,12 @@
 import { LRUCache } from 'lru-cache';
 import { whenSettled } from '../../base/catching.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { subjectOfLink } from '../../base/links/links.ts';
+import { peerIn } from '../../base/links/users.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { TokenBucket } from '../../base/runtime/token-bucket.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
-import type { DocumentVisit, VisitOptions } from './documents.ts';
+import type { VisitOptions } from './documents.ts';
 import { Visit } from './visit.ts';
 import { type Hosted, VisitorRoom, wasDeleted } from './visitor-room.ts';
 
@@ -30,7 +32,7 @@ export class Visitors {
     this.#clock = clock;
   }
 
-  async visit(name: string, options: VisitOptions): Promise<DocumentVisit> {
+  async visit(name: string, options: VisitOptions): Promise<Visit> {
     const { subject, generation, signal } = options;
     this.#budgetOf(subject);
     const entry = this.#entries.get(name) ?? this.#enter(name);
@@ -77,8 +79,10 @@ export class Visitors {
     return entry;
   }
 
-  /** Throws `RATE_LIMITED` while it is in debt. */
-  #budgetOf(subject: string): TokenBucket {
+  /** Throws `RATE_LIMITED` while it is in debt. A linked peer can name any user, so all of those share one. */
+  #budgetOf(user: string): TokenBucket {
+    const peer = peerIn(user);
+    const subject = peer === undefined ? user : subjectOfLink(peer);
     const now = this.#clock.now();
     const budget = this.#budgets.get(subject) ?? new TokenBucket({ ...share, tokens: share.capacity, now });
     this.#budgets.set(subject, budget);

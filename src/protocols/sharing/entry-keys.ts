@@ -50,6 +50,7 @@ export const entryKeys = {
   deliveryNote: family('sent '),
   receipt: family('applied '),
   document: family('document/'),
+  holder: single('keeps'),
 
   breaker: family('breaker/'),
   limit: family('limit/'),

@@ -1,9 +1,13 @@
 /** The requests to the validators about documents, and their answers. */
 import * as v from 'valibot';
+import { rangesSchema } from '../../../crdt/documents/comparison.ts';
+import { namesSchema } from '../../../crdt/documents/names.ts';
 import { bytes, name, since, storedValue, whole } from '../../../protocols/store/declare.ts';
 
 /** Each event of this topic is a prefix of the names that a deletion may concern. */
 export const deletionsTopic = 'documents/deleted';
+/** Each event of this topic is a `Notice`. */
+export const changesTopic = 'documents/changed';
 /** The most names in one `documents.look` or `documents.exempt`. */
 export const maxLooked = 50;
 
@@ -31,8 +35,19 @@ export const documentQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('documents.read'), name, after: whole() }),
   /** The documents that the deletion of this agent would take along. */
   v.strictObject({ kind: since(8, v.literal('documents.owned')), name, after: v.optional(name) }),
+  v.strictObject({ kind: since(11, v.literal('documents.compare')), names: namesSchema, ranges: rangesSchema }),
+  v.strictObject({ kind: since(11, v.literal('documents.deletions')), after: whole() }),
+  /** The number of the last notice. */
+  v.strictObject({ kind: since(11, v.literal('documents.notices')) }),
 ]);
 export type DocumentQuery = v.InferOutput<typeof documentQueries>;
+export type QueryOf<Verb extends string> = Extract<DocumentQuery, { kind: `documents.${Verb}` }>;
+
+export const noticeSchema = v.object({ previous: whole(), number: whole(), name, last: whole() });
+export type Notice = v.InferOutput<typeof noticeSchema>;
+/** Without `hashes`, any document may have been deleted. */
+export const deletionsSchema = v.object({ through: whole(), hashes: v.optional(v.array(v.string())) });
+export type Deletions = v.InferOutput<typeof deletionsSchema>;
 
 export const standings = v.array(
   v.object({ generation: whole(), last: whole(), isDurable: v.boolean(), isExempt: v.optional(v.boolean()) }),

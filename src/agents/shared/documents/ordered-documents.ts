@@ -5,8 +5,23 @@ import { encodePayload } from '../../../base/encoding/codec.ts';
 import { maxLargeValueBytes } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
+import {
+  joinSummaries,
+  type Range,
+  type Summary,
+  summariesSchema,
+  summarize,
+} from '../../../crdt/documents/comparison.ts';
+import type { Names } from '../../../crdt/documents/names.ts';
 import { kindOfId } from '../../../crdt/registry/record.ts';
-import type { Appended, Standing, UpdateLog, UpdatesPage, Write } from '../../../protocols/documents/update-log.ts';
+import type {
+  Appended,
+  ChangeListener,
+  Standing,
+  UpdateLog,
+  UpdatesPage,
+  Write,
+} from '../../../protocols/documents/update-log.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
 import { maxNameLength } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
@@ -19,8 +34,18 @@ import { kindAbove } from '../../../work/host-lists.ts';
 import { inHomes, type OwnedResources } from '../../../work/owned-resources.ts';
 import { kindKey, specKey } from '../hosts/entries.ts';
 import type { Policies } from '../policy/policies.ts';
-import { appended, type CommandOf, deletionsTopic, disowned, maxLooked, standings, updatesPage } from './commands.ts';
-import { idsAbove } from './store.ts';
+import {
+  appended,
+  type CommandOf,
+  deletionsSchema,
+  deletionsTopic,
+  disowned,
+  maxLooked,
+  standings,
+  updatesPage,
+} from './commands.ts';
+import { homesOf, Notices } from './notices.ts';
+import { idsAbove, tombstoneOf } from './store.ts';
 
 export interface OrderedDocumentsParts {
   /** Documents are made before coordination. */
@@ -35,6 +60,7 @@ const startingMs = 1_000;
 
 export class OrderedDocuments implements UpdateLog {
   readonly #parts: OrderedDocumentsParts;
+  #notices: Notices | undefined;
   #startedBy = 0;
 
   constructor(parts: OrderedDocumentsParts) {
@@ -49,6 +75,10 @@ export class OrderedDocuments implements UpdateLog {
         await inPages(client, { kind: 'documents.disown', name, scope: 'prefix' }, options);
       },
     }));
+  }
+
+  isOfThisMesh(name: string): boolean {
+    return this.#parts.homes().known(name)?.link === undefined;
   }
 
   isReachable(name: string): boolean {
@@ -164,6 +194,37 @@ export class OrderedDocuments implements UpdateLog {
     listenTo(root);
     if (own !== undefined) homes.whenUsed(() => listenTo(own));
     return () => over.abort();
+  }
+
+  /** A further home that is away counts as empty, so that it holds up no other. Its return is a gap. */
+  async compare(names: Names, ranges: readonly Range[], options?: OrderingOptions): Promise<readonly Summary[]> {
+    const homes = this.#parts.homes();
+    const answers = homesOf(homes, names).map(async (home) => {
+      const asking = home.store.client.query({ kind: 'documents.compare', names, ranges }, options);
+      const answer = await (home === homes.root ? asking : asking.catch(ignoring(isExpected)));
+      return answer === undefined ? [] : [parseReply(summariesSchema, unwrap(answer))];
+    });
+    return (await Promise.all(answers)).flat().reduce(
+      joinSummaries,
+      summarize(ranges, () => []),
+    );
+  }
+
+  /** The documents of other homes belong to agents, and so are durable. A comparison shows their deletion. */
+  async deletedAmong(names: readonly string[], after: number): Promise<{ names: readonly string[]; through: number }> {
+    const { root, hasRoot } = this.#parts.homes();
+    if (!hasRoot) return { names: [], through: after };
+    const answer = await root.store.client.query({ kind: 'documents.deletions', after });
+    const { through, hashes } = parseReply(deletionsSchema, unwrap(answer));
+    if (hashes === undefined) return { names, through };
+    if (hashes.length === 0) return { names: [], through: after };
+    const deleted = new Set(hashes);
+    return { names: names.filter((name) => deleted.has(tombstoneOf(name)[0])), through };
+  }
+
+  watch(names: Names, listener: ChangeListener): () => void {
+    this.#notices ??= new Notices(this.#parts.homes());
+    return this.#notices.watch(names, listener);
   }
 
   /** An update that is applied twice changes nothing, so it may be repeated. */

@@ -26,6 +26,7 @@ import {
 import { mayExpire, resetIdleTime } from '../../../work/expiring-kinds.ts';
 import { payerOf } from '../../../work/streams/store.ts';
 import { deletionMs, exists, pageOfSaves, type StoredSave, savesOf } from '../states/saves.ts';
+import { compareHeads, deletionsAfter, lastNoticeOf, noteChange } from './changes.ts';
 import {
   type CommandOf,
   type DocumentCommand,
@@ -45,6 +46,7 @@ import {
   heads,
   isAgent,
   namesIn,
+  nextNumber,
   ownersOf,
   tombstoneOf,
   tombstones,
@@ -86,6 +88,9 @@ export class DocumentsReducer implements RowReducer<DocumentCommand, DocumentQue
   query(query: DocumentQuery, rows: RowReader): Answer {
     if (query.kind === 'documents.read') return read(rows, query.name, query.after);
     if (query.kind === 'documents.owned') return done(pageOfOwned(rows, query.name, query.after));
+    if (query.kind === 'documents.compare') return done(compareHeads(rows, query));
+    if (query.kind === 'documents.deletions') return done(deletionsAfter(rows, query.after));
+    if (query.kind === 'documents.notices') return done(lastNoticeOf(rows));
     return done(query.names.map((name) => standingOf(rows, name)));
   }
 
@@ -148,7 +153,7 @@ function append({ name, generation, after, update, subject }: CommandOf<'append'
     ...(context.features.realOwners && { mayBeExempt: true as const }),
   };
   const more = rowBytes + valueBytes(update);
-  const position = next(head.last, context);
+  const position = nextNumber(head.last, context);
   const total = head.total + more;
   const bytes = head.bytes + more;
   rows.put(updates, [head.key, position], [update, total], payerFor(client, name, subject));
@@ -162,13 +167,12 @@ function append({ name, generation, after, update, subject }: CommandOf<'append'
   const sole = author !== undefined && author === subject && { author };
   rows.put(heads, [name], { ...head, ...sole, generation, last: position, total, bytes }, payer);
   if (mayExpire(name, context)) for (const owner of ownersOf(rows, name)) resetIdleTime(owner, context);
+  noteChange(name, position, context);
   return done({ previous: head.last, position, bytes });
 }
 
 const payerFor = (node: NodeId, name: string, subject: string | undefined): Payer =>
   payerOf(node, name, shareOf(subject, 'document', name));
-
-const next = (last: number, { time, date }: RowContext): number => Math.max(last + 1, Math.max(time, date) * 1_000);
 
 /** Replaces the updates up to a position with one that has the same effect. */
 function compact({ name, generation, after, update }: CommandOf<'compact'>, context: RowCommandContext): Answer {
@@ -202,9 +206,10 @@ const isOfKind = (saves: readonly StoredSave[], prefix: string): boolean =>
 function erase(name: string, context: RowContext): boolean {
   const { rows } = context;
   const head = rows.get(heads, [name]);
-  rows.put(tombstones, tombstoneOf(name), next(generationOf(rows, name, head), context), nobody);
+  rows.put(tombstones, tombstoneOf(name), nextNumber(generationOf(rows, name, head), context), nobody);
   if (head !== undefined) sweep(head.key, head.last + 1, maxDisowned, context);
   rows.delete(exemptions, tombstoneOf(name));
+  noteChange(name, 0, context);
   return rows.delete(heads, [name]);
 }
 
@@ -226,7 +231,7 @@ function disown({ name, scope, after }: CommandOf<'disown'>, context: RowContext
 function markAgent(id: string, context: RowContext): void {
   const { rows } = context;
   const key = tombstoneOf(id);
-  rows.put(deletedOwners, key, next(rows.get(deletedOwners, key) ?? 0, context), nobody);
+  rows.put(deletedOwners, key, nextNumber(rows.get(deletedOwners, key) ?? 0, context), nobody);
 }
 
 function markAgents({ name, after }: CommandOf<'mark'>, context: RowContext): Answer {
@@ -241,7 +246,7 @@ function markPrefix(key: string, context: RowContext): void {
   const { rows } = context;
   const endOf = (at: number): RowDeadline => ({ at: Math.floor(at / 1_000) + deletionMs, key, kind: 'spare' });
   const former = rows.get(deletedPrefixes, [key]);
-  const generation = next(former ?? 0, context);
+  const generation = nextNumber(former ?? 0, context);
   if (former !== undefined) context.unschedule(endOf(former));
   rows.put(deletedPrefixes, [key], generation, nobody);
   context.schedule(endOf(generation), nobody);

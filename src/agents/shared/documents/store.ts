@@ -1,5 +1,5 @@
 /** The rows of documents, and what they say about a name. */
-import { type RowReader, table } from '../../../protocols/store/declare.ts';
+import { type RowContext, type RowReader, table } from '../../../protocols/store/declare.ts';
 import { hashOf } from '../../../storage/chunk-store.ts';
 import { exists, savesOf } from '../states/saves.ts';
 
@@ -34,6 +34,10 @@ export const deletedPrefixes = table<[prefix: string], number>('documents.prefix
 
 /** The documents that are older than the rule that agents own documents. They belong to no agent. */
 export const exemptions = table<[hash: string]>('documents.exempt');
+
+/** Positions and generations come from the time, so that none is used again after a backup was restored. */
+export const nextNumber = (last: number, { time, date }: RowContext): number =>
+  Math.max(last + 1, Math.max(time, date) * 1_000);
 
 export const tombstoneOf = (name: string): [string] => [hashOf(new TextEncoder().encode(name)).slice(0, 32)];
 

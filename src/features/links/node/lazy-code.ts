@@ -20,6 +20,9 @@ export const lazyCode = {
   operatingAtHub: once(() => import('./operating/at-hub.ts')),
   operatedSite: once(() => import('./operating/at-site.ts')),
   hubMirrors: once(() => import('../mirrors/hub/serve.ts')),
+  hubDocuments: once(() => import('../documents/at-hub.ts')),
+  siteDocuments: once(() => import('../documents/at-site.ts')),
+  unsentDocuments: once(() => import('../documents/unsent.ts')),
   siteMirror: once(() => import('../mirrors/site/site-mirror.ts')),
 };
 

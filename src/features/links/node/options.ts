@@ -16,7 +16,16 @@ export const siteVariable = 'QUORATE_SITE';
 
 const noInvitation = "must be the line that 'quorate invite' has printed";
 
-const crossing: readonly Resource[] = ['agents', 'workflows', 'runs', 'rounds', 'tasks', 'maps', 'variables'];
+const crossing: readonly Resource[] = [
+  'agents',
+  'workflows',
+  'runs',
+  'rounds',
+  'tasks',
+  'maps',
+  'variables',
+  'documents',
+];
 
 /** Verbs that a link's grant refuses: a site can only `read` its mirror, and `report` its trials. */
 const unmirroredVerbs: readonly string[] = ['write', 'rate', 'try'];
@@ -34,6 +43,15 @@ function mirrored(resource: 'maps' | 'variables', verbs: string): v.GenericSchem
   );
 }
 
+/** A site merges the hub's copy with its own, so it cannot write a document without reading it. */
+const mergedDocuments = v.pipe(
+  grantEntries.documents as v.GenericSchema<readonly Permission[] | undefined>,
+  v.check(
+    (permissions = []) => permissions.every((one) => typeof one === 'string' || one.can?.join() !== 'write'),
+    "are merged across a link, so grant 'read' with 'write'",
+  ),
+);
+
 /** The fields of a link's grant or offer. A permission that could have no effect is refused. */
 export const linkGrantEntries = {
   ...grantEntries,
@@ -43,6 +61,7 @@ export const linkGrantEntries = {
   ),
   maps: mirrored('maps', "'read'"),
   variables: mirrored('variables', "'read' or 'report'"),
+  documents: mergedDocuments,
   subject: v.optional(v.never("must be left out, because the subject of a link is 'link:NAME'")),
 };
 
@@ -59,7 +78,13 @@ const linkSchema = v.strictObject({
   ...paceEntries,
   proxy: v.optional(v.custom<string | false>((given) => given === false || isProxy(given), noProxy)),
   invitation: v.pipe(v.string(noInvitation), v.trim()),
-  offer: v.optional(v.strictObject({ ...linkGrantEntries, agents: permissionsOf('agents', 'operate') })),
+  offer: v.optional(
+    v.strictObject({
+      ...linkGrantEntries,
+      agents: permissionsOf('agents', 'operate'),
+      documents: v.optional(v.never('need no offer; the site chooses them with documents.keep')),
+    }),
+  ),
   name: v.optional(siteName),
   checkTokensAlone: v.optional(v.boolean('must be true or false')),
 });

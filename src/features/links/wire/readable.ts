@@ -1,13 +1,9 @@
 import type { AccessGrant } from '../../../base/access/access.ts';
 import { allows } from '../../../base/access/grant.ts';
+import type { Names } from '../../../crdt/documents/names.ts';
 
-/** The names that one permission lets a peer read: those with a prefix, or exactly `start`. */
-export interface Readable {
-  readonly start: string;
-  readonly isExact: boolean;
-}
-
-export function readableIn(grant: AccessGrant, resource: 'agents' | 'maps' | 'variables'): Readable[] {
+/** Returns the names that each permission lets a peer read. */
+export function readableIn(grant: AccessGrant, resource: 'agents' | 'maps' | 'variables' | 'documents'): Names[] {
   return (grant[resource] ?? []).flatMap((permission) => {
     const { name, prefix = '' }: { name?: string; prefix?: string } =
       typeof permission === 'string' ? { name: permission } : permission;

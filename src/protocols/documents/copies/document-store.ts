@@ -21,9 +21,10 @@ import {
   removeDocument,
   type StoredDocument,
 } from '../../../storage/document-records.ts';
-import { type CopyStore, DocumentCopy } from './document-copy.ts';
+import { generationIn } from '../keys.ts';
+import { type Change, type CopyStore, DocumentCopy } from './document-copy.ts';
 import { DurableCopies } from './durable-copies.ts';
-import { forgetPositions, readPosition, writePosition } from './positions.ts';
+import { forgetVersions, type Kept, type Notes, readKept, readNotes, writeKept, writeNotes } from './notes.ts';
 
 export interface DocumentStoreParts {
   /** Default: a store in memory. */
@@ -48,7 +49,13 @@ export class DocumentStore {
   readonly unmarked = new Set<string>();
   /** `list` finds those of earlier processes. */
   readonly durable = new DurableCopies();
+  /** Hears of each change of a copy. */
+  onUpdate: (change: Change) => void = () => undefined;
+  /** Returns the `validThrough` of a copy that begins now. */
+  validityOfNew: (name: string) => number | undefined = () => undefined;
   readonly #parts: DocumentStoreParts;
+  /** Those of the stored copies. `list` reads them. */
+  readonly #notes = new Map<string, Notes>();
   readonly #openStore: OpenDocuments;
   readonly #alarm: Alarm;
   /** Undefined while the document loads. */
@@ -104,12 +111,11 @@ export class DocumentStore {
     const load = async (): Promise<DocumentCopy | undefined> => {
       const former = this.#unwritten.get(name);
       const stored = former
-        ? { ...former.content(), extent: undefined, isDamaged: false, position: former.position }
-        : await this.#use((store) => ({ ...readDocument(store, name), position: readPosition(store, name) }));
+        ? { ...former.content(), extent: undefined, isDamaged: false, notes: former }
+        : await this.#use((store) => ({ ...readDocument(store, name), notes: readNotes(store, name) }));
       this.#checkRunning();
       if (!isAwaited) return undefined;
       const copy = this.#load(name, doc, stored);
-      if (!stored.isDamaged && stored.whole.length > 0) copy.position = stored.position;
       this.#open.set(name, copy);
       this.durable.note(name, copy.position);
       if (stored.extent === undefined && (stored.isDamaged || stored.whole.length > 0)) copy.rewrite();
@@ -124,14 +130,42 @@ export class DocumentStore {
     }
   }
 
-  /** Returns the `position` of a copy without loading it. */
-  async positionOf(name: string): Promise<number | undefined> {
-    this.#checkRunning();
-    const read = async (): Promise<number | undefined> => {
-      const copy = this.#unwritten.get(name);
-      return copy ? copy.position : this.#use((store) => readPosition(store, name));
+  /** Returns undefined unless this node has a copy with content. Call `list` once before. */
+  notesOf(name: string): Notes | undefined {
+    const copy = this.#open.get(name) ?? this.#unwritten.get(name);
+    return copy === undefined || copy.isEmpty ? this.#notes.get(name) : copy;
+  }
+
+  /** Returns the notes of a copy that is open, and has no content yet. */
+  notesOfEmpty(name: string): Notes | undefined {
+    return this.#open.get(name);
+  }
+
+  /** Notes that the validators have this generation, and that the copy belongs to it. */
+  async noteGeneration(name: string, generation: number): Promise<void> {
+    const validThrough = generation > generationIn(name) ? generation : undefined;
+    const isNoted = (): boolean => (this.#open.get(name) ?? this.notesOf(name))?.validThrough === validThrough;
+    const note = (store: ChunkStore): void => {
+      const copy = this.#open.get(name) ?? this.#unwritten.get(name);
+      const notes = this.#notes.get(name);
+      if (copy !== undefined) copy.noteValidity(validThrough);
+      else if (notes !== undefined) {
+        this.#notes.set(name, { ...notes, validThrough });
+        writeNotes(store, name, { ...notes, validThrough });
+      }
     };
-    return this.#unlessHung(this.#enqueue(read));
+    this.#checkRunning();
+    if (!isNoted()) await this.#unlessHung(this.#enqueue(() => this.#use(note)));
+  }
+
+  async readKept(): Promise<Kept> {
+    this.#checkRunning();
+    return this.#unlessHung(this.#enqueue(() => this.#use(readKept)));
+  }
+
+  async writeKept(kept: Kept): Promise<void> {
+    this.#checkRunning();
+    await this.#unlessHung(this.#enqueue(() => this.#use((store) => writeKept(store, kept))));
   }
 
   /** Deletes this node's copy of a closed document. Returns whether there was one. */
@@ -140,9 +174,10 @@ export class DocumentStore {
     this.#checkClosed(name);
     const remove = async (): Promise<boolean> => {
       const wasStored = await this.#use((store) => {
-        writePosition(store, name, undefined);
+        writeNotes(store, name, {});
         return removeDocument(store, name);
       });
+      this.#notes.delete(name);
       this.unmarked.delete(name);
       this.durable.delete(name);
       return this.#unwritten.delete(name) || wasStored;
@@ -177,7 +212,8 @@ export class DocumentStore {
   }
 
   #classify(store: ChunkStore, names: readonly string[]): void {
-    const copies = names.map((name) => ({ name, position: readPosition(store, name) }));
+    for (const name of names) this.#notes.set(name, readNotes(store, name));
+    const copies = names.map((name) => ({ name, position: this.#notes.get(name)?.position }));
     // Positions rise with time, so they stand in for the order of use.
     for (const { name, position } of copies.sort((a, b) => (a.position ?? 0) - (b.position ?? 0))) {
       if (position === undefined) {
@@ -186,7 +222,8 @@ export class DocumentStore {
     }
   }
 
-  #load(name: string, doc: Y.Doc, { whole, stranded, extent, isDamaged }: StoredDocument): DocumentCopy {
+  #load(name: string, doc: Y.Doc, stored: StoredDocument & { readonly notes: Notes }): DocumentCopy {
+    const { whole, stranded, extent, isDamaged } = stored;
     const { maxBytes = defaultMaxBytes, onError, log } = this.#parts;
     const guarded = new GuardedDocument(doc, maxBytes, onError);
     try {
@@ -199,10 +236,14 @@ export class DocumentStore {
       const text = `A part of the document '${name}' is lost on this node's disk. That part, and the later changes that build on it, return when a node that has it opens the document.`;
       log('error', text, { document: name });
     }
-    return new DocumentCopy(name, guarded, extent, this.#forCopies);
+    const isWhole = !isDamaged && whole.length > 0;
+    const validThrough = isDamaged ? stored.notes.validThrough : this.validityOfNew(name);
+    const notes = isWhole ? stored.notes : { digest: undefined, position: undefined, validThrough };
+    return new DocumentCopy(name, guarded, extent, notes, this.#forCopies);
   }
 
   readonly #forCopies: CopyStore = {
+    onUpdate: (change) => this.onUpdate(change),
     onChange: (copy) => {
       this.#unwritten.set(copy.name, copy);
       this.durable.note(copy.name, copy.position);
@@ -226,7 +267,7 @@ export class DocumentStore {
         this.#alarm.cancel();
         for (const copy of this.#unwritten.values()) {
           copies.add(copy);
-          copy.write(store);
+          this.#notes.set(copy.name, copy.write(store));
         }
         this.#unwritten.clear();
       };
@@ -265,7 +306,9 @@ export class DocumentStore {
       this.#store ??= await this.#openStore(this.#isDamaged);
       if (this.#isDamaged) {
         this.#isDamaged = false;
-        forgetPositions(this.#store);
+        forgetVersions(this.#store);
+        for (const [name, notes] of this.#notes)
+          this.#notes.set(name, { ...notes, digest: undefined, position: undefined });
         // The repair may have dropped records of any document.
         for (const copy of [...this.#unwritten.values(), ...this.#open.values()]) if (copy?.bytes) copy.rewrite();
       }

@@ -4,6 +4,8 @@ import { Holders } from '../holders.ts';
 export class DurableCopies {
   /** What their names take in the node's list. */
   listedBytes = 0;
+  /** Kept copies are left out, because they stay. */
+  #isKept: (key: string) => boolean = () => false;
   /** The `position` of each, as in `DocumentCopy`. */
   readonly #positions = new Map<string, number | undefined>();
 
@@ -21,9 +23,15 @@ export class DurableCopies {
 
   /** Notes that a copy was used or changed. */
   note(key: string, position: number | undefined): void {
-    if (position === undefined && !this.has(key)) return;
+    if ((position === undefined && !this.has(key)) || this.#isKept(key)) return;
     if (!this.#positions.delete(key)) this.listedBytes += Holders.bytesOf(key);
     this.#positions.set(key, position);
+  }
+
+  /** Call it again when the answers of `isKept` have changed. */
+  leaveOut(isKept: (key: string) => boolean): void {
+    this.#isKept = isKept;
+    for (const key of this.#positions.keys()) if (isKept(key)) this.delete(key);
   }
 
   delete(key: string): void {

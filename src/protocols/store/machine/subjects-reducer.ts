@@ -13,6 +13,7 @@ import { type RowReader, sorts } from './rows.ts';
 import { name, whole } from './shapes.ts';
 import {
   aliasesOf,
+  limitedUseOf,
   limits,
   nextThing,
   sharedSorts,
@@ -43,7 +44,7 @@ const commands = v.strictObject({
 });
 const sharedThing = { sort: v.picklist(sharedSorts), name: v.string() };
 const queries = v.variant('kind', [
-  v.strictObject({ kind: v.literal('subjects.use'), of: name }),
+  v.strictObject({ kind: v.literal('subjects.use'), of: name, isPooled: since(11, v.optional(v.literal(true))) }),
   v.strictObject({ kind: v.literal('subjects.largest'), limit: whole(1, maxLargest) }),
   v.strictObject({ kind: v.literal('subjects.things'), of: name, sort, after: v.optional(thing) }),
   /** Answers whether another subject has a share in this thing. */
@@ -88,7 +89,7 @@ export class SubjectsReducer implements RowReducer<Command, Query> {
   query(query: Query, rows: RowReader): Answer {
     switch (query.kind) {
       case 'subjects.use':
-        return done(useOf(rows, query.of));
+        return done((query.isPooled ? limitedUseOf : useOf)(rows, query.of));
       case 'subjects.largest': {
         const largest = rows.range(subjectsBySize, [], { reverse: true }).take(query.limit);
         return done(largest.map(([[, subject]]) => subject).toArray());

@@ -133,7 +133,7 @@ function serveParcels({ links, root, variables }: HubParts): ReadonlyMap<string,
 type Stream<Input, Reply> = (input: Input, context: LinkContext) => AsyncIterable<Reply>;
 
 /** Limits a site's open streams of one request, because each holds memory at the hub. */
-function atMost<Input, Reply>(count: number, open: Stream<Input, Reply>): Stream<Input, Reply> {
+export function atMost<Input, Reply>(count: number, open: Stream<Input, Reply>): Stream<Input, Reply> {
   const running = new SetMap<string, AbortSignal>();
   return async function* (input, context) {
     const { peer, signal } = context;
@@ -154,7 +154,7 @@ function requireRead({ peer }: LinkContext, resource: Sort, name: string): void 
   if (!isOpen || !peer.principal.may({ verb: 'read', resource, name })) throw notGranted('read', name);
 }
 
-const notGranted = (verb: string, name: string): QuorateError =>
+export const notGranted = (verb: string, name: string): QuorateError =>
   new QuorateError('NOT_PERMITTED', `The grant of this site lacks '${verb}' for '${name}'. Add it at the hub.`, {
     reason: 'not-granted',
   });

@@ -2,8 +2,8 @@
  * Keeps the edits of a client within `storedBytes`. The validators cannot refuse one: by then it is merged with the
  * edits of others. So the client's node asks how much room is left, and refuses before it applies an edit.
  */
-import type { Gate, Principal } from '../../base/access/access.ts';
-import { limitReached } from '../../base/access/limit-reached.ts';
+import type { Gate, Principal } from './access.ts';
+import { limitReached } from './limit-reached.ts';
 
 export class DocumentRoom {
   readonly #ask: (() => Promise<number>) | undefined;

@@ -1,0 +1,40 @@
+/** What documents need from the link of a site. The hub's validators keep the documents that cross it. */
+import type { Names } from '../../crdt/documents/names.ts';
+import type { OrderingOptions } from '../store/options.ts';
+import type { HeldDocuments } from './closed/held-documents.ts';
+import type { Change } from './copies/document-copy.ts';
+import type { DocumentStore } from './copies/document-store.ts';
+
+/** What the site's side of the link gets. */
+export interface SiteCopies {
+  readonly held: HeldDocuments;
+  readonly store: Pick<DocumentStore, 'noteGeneration'>;
+  /** Returns what the application keeps. */
+  kept(): readonly Names[];
+  /** Like `kept`, and also for what the last process kept, until that lapses. */
+  keeps(name: string): boolean;
+  /** Whether the name is no document of the site's own agents. It then crosses the link if it is kept and granted. */
+  mayCross(name: string): boolean;
+}
+
+export interface Hub {
+  /** Exchanges the changes of a document if the link is up. It rejects only for a refusal. */
+  exchange(name: string): Promise<void>;
+  /** Resolves when the hub has all changes so far. It waits for the link, and rejects for a refusal. */
+  handIn(name: string, signal: AbortSignal): Promise<void>;
+  /** Resolves when all documents are level or refused, or the link is down. */
+  catchUp(signal: AbortSignal): Promise<void>;
+  /** Deletes a document everywhere. With `user`, only if it is that user's alone. Resolves with whether the hub had it. */
+  delete(name: string, options: OrderingOptions, user?: string): Promise<boolean>;
+  onUpdate(change: Change): void;
+  onRemoved(key: string): void;
+  /** The application keeps other documents now. */
+  onKept(): void;
+  /** A document that is not kept is being opened. Throws if it needs validators, and those would be the hub's. */
+  onUnkept(name: string, durable: boolean): void;
+  /** Says which edits do not reach the hub although the link is up, and why. */
+  problems(): Iterable<string>;
+  stop(): void;
+}
+
+export type ConnectHub = (copies: SiteCopies) => Hub;
