@@ -56,6 +56,8 @@ export const mainTests: Readonly<Record<string, MainTest>> = {
   'That work stops before any effect': ['simulation/agents/rollbacks', 'until a host has code that fits'],
   'only for the question that was shown': ['work/workflows/changed-code', 'if that is %s'],
   'There is no quorum': ['process/agreement', 'without a quorum nothing is promised'],
+  'Devices are apart for days': ['simulation/membership/long-apart', 'connect within 40 s'],
+  'A link is up only for moments': ['simulation/links/short-contacts', 'arrive once in both directions'],
   'Every machine loses power': ['process/dark', 'has all that was acknowledged'],
   'One disk loses data': ['simulation/operations/disks', 'no confirmed write is lost silently'],
   'Every disk is lost': ['simulation/archive/archive', 'faults of validators and of the store'],
