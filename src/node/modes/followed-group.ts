@@ -24,6 +24,7 @@ import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { verifyCertificate } from '../../protocols/store/certificates/verify.ts';
 import type { GroupEntries } from '../../protocols/store/group/announcements.ts';
 import { Candidacies } from '../../protocols/store/group/candidacies.ts';
+import { type GroupDefinition, originOf } from '../../protocols/store/group/definition.ts';
 import { Departure } from '../../protocols/store/group/departure.ts';
 import { Equivocators } from '../../protocols/store/group/equivocators.ts';
 import type { GroupMemory } from '../../protocols/store/group/finder.ts';
@@ -112,6 +113,7 @@ export class FollowedGroup<Custom> {
   readonly #roleListeners: (() => void)[] = [];
   #stopWitnessing: (() => void) | undefined;
   #splitTimer: Timer | undefined;
+  #origin: string | undefined;
   #declaring: AbortController | undefined;
 
   /** Must be called before the network starts. */
@@ -354,6 +356,7 @@ export class FollowedGroup<Custom> {
 
   #onEvent(event: GroupEvent): void {
     if (event.kind === 'switched' && event.reason === 'blank') this.tenure.onLeftBlank(event.former);
+    if (event.kind === 'learned') this.#onLearned(event.definition);
     if (event.kind === 'learned' || event.kind === 'group') {
       this.#reconfiguration.announceCandidacy();
       this.#parts.onKnown();
@@ -388,6 +391,13 @@ export class FollowedGroup<Custom> {
       );
     }
     reportGroupEvent(this.#assembly, event, this.#nameOf, this.#parts.name);
+  }
+
+  /** What this process holds counts in a recovery of its group, but in no other. */
+  #onLearned(definition: GroupDefinition): void {
+    const before = this.#origin;
+    this.#origin = originOf(definition);
+    if (before !== undefined && before !== this.#origin) this.#store.sessions.loseAll();
   }
 
   /** Tells the group which machines this validator runs, and how much it can store. */

@@ -14,6 +14,7 @@ import {
   encodeDefinition,
   type GroupDefinition,
   idOf,
+  originOf,
 } from '../../protocols/store/group/definition.ts';
 import type { GroupMemory } from '../../protocols/store/group/finder.ts';
 import { replayLog } from '../../protocols/store/group/recovery.ts';
@@ -33,9 +34,6 @@ interface FormerGroupsParts {
 }
 
 const listSchema = v.array(v.instance(Uint8Array));
-
-/** A recovered group has the origin of the first that it continues. */
-const originOf = (definition: GroupDefinition): string => definition.recovers.at(-1)?.group ?? idOf(definition);
 
 /** Returns undefined unless the node keeps its files. */
 export function formerGroupsIn(

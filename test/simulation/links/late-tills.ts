@@ -111,7 +111,7 @@ export async function lateTills(seed: number, foundAtMs: number[], { isHubInReac
         expect(till.health()).toMatchObject({ ready: true });
         expect(await till.homes.at('shop').channels.list()).toMatchObject([{ backlog: 0, losses: [] }]);
       }
-      expect(errors.filter((text) => !text.startsWith('There are two groups'))).toEqual([]);
+      expect(errors.filter((text) => !text.includes('There are two groups'))).toEqual([]);
     },
     [Symbol.asyncDispose]: () => sim.stop(),
   };

@@ -47,46 +47,50 @@ describe.each([true, false])('with the hub in reach: %s', (isHubInReach) => {
     for (const till of shop.tills) expect(await till.coordination.map('prices').get('tea')).toMatchObject({ value: 3 });
   });
 
-  it.each(seeds(8))('each confirmed sale reaches the hub once, whichever group is kept (seed %i)', async (seed) => {
-    const rng = seededRng(seed);
-    const foundAtMs = upTo(3).map(() => rng.below(2) * rng.below(30_000));
-    foundAtMs[rng.below(3)] = 10_000 + rng.below(20_000);
-    await using shop = await lateTills(seed, foundAtMs, { isHubInReach });
-    const { sim, tills, office } = shop;
-    let number = 0;
-    const sellSome = (at: number): Promise<boolean> => {
-      const items = upTo(rng.below(4) === 0 ? 120 : 1).map(() => `sale ${number++}`);
-      if (rng.below(8) === 0) return shop.sell(at, [photoOf(100_000 + number)]);
-      return shop.sell(at, items, rng.below(6) === 0 ? { delayMs: 1 + rng.below(150_000) } : {});
-    };
-    for (const _ of upTo(3)) {
-      await shop.start(rng.below(2) === 0 ? prices : {});
-      await sim.advance(rng.below(300));
-    }
-    for (const _ of upTo(4)) {
-      await Promise.all(upTo(3).map((at) => rng.below(4) > 0 && sellSome(at)));
-      // The hub's answers get lost, so a till cannot know what has arrived.
-      if (rng.below(5) === 0) sim.cut([office]);
-      await sim.advance(rng.below(5_000));
-    }
+  it.each(seeds(8, [33]))(
+    'each confirmed sale reaches the hub once, whichever group is kept (seed %i)',
+    async (seed) => {
+      const rng = seededRng(seed);
+      const foundAtMs = upTo(3).map(() => rng.below(2) * rng.below(30_000));
+      foundAtMs[rng.below(3)] = 10_000 + rng.below(20_000);
+      await using shop = await lateTills(seed, foundAtMs, { isHubInReach });
+      const { sim, tills, office } = shop;
+      let number = 0;
+      const sellSome = (at: number): Promise<boolean> => {
+        const items = upTo(rng.below(4) === 0 ? 120 : 1).map(() => `sale ${number++}`);
+        if (rng.below(8) === 0) return shop.sell(at, [photoOf(100_000 + number)]);
+        return shop.sell(at, items, rng.below(6) === 0 ? { delayMs: 1 + rng.below(150_000) } : {});
+      };
+      for (const _ of upTo(3)) {
+        await shop.start(rng.below(2) === 0 ? prices : {});
+        await sim.advance(rng.below(300));
+      }
+      for (const _ of upTo(4)) {
+        await Promise.all(upTo(3).map((at) => rng.below(4) > 0 && sellSome(at)));
+        // The hub's answers get lost, so a till cannot know what has arrived.
+        if (rng.below(5) === 0) sim.cut([office]);
+        await sim.advance(rng.below(5_000));
+      }
 
-    await sim.advance(60_000);
-    for (let commands = 0; shop.groups().length > 1; commands++) {
-      expect(commands).toBeLessThan(4);
-      expect(tills.some((till) => !till.health().ready)).toBe(true);
-      const kept = shop.groups()[rng.below(shop.groups().length)] as string;
-      const selling = sellSome(rng.below(3));
-      await (tills[rng.below(3)] as Mesh).coordination.validators.follow(kept);
-      await sim.advance(rng.below(600));
-      await selling;
-      if (rng.below(2) === 0) await shop.reboot(rng.below(3));
-      await sim.advance(40_000);
-    }
-    for (const at of upTo(3)) expect(await sellSome(at)).toBe(true);
-    sim.heal();
-    await sim.advance(240_000);
-    await shop.check();
-  });
+      await sim.advance(60_000);
+      for (let commands = 0; shop.groups().length > 1; commands++) {
+        expect(commands).toBeLessThan(4);
+        expect(tills.some((till) => !till.health().ready)).toBe(true);
+        const kept = shop.groups()[rng.below(shop.groups().length)] as string;
+        const selling = sellSome(rng.below(3));
+        await (tills[rng.below(3)] as Mesh).coordination.validators.follow(kept);
+        await sim.advance(rng.below(600));
+        await selling;
+        if (rng.below(2) === 0) await shop.reboot(rng.below(3));
+        // A group that gave way waits a minute for its rival, if the device that took the command has crashed.
+        await sim.advance(70_000);
+      }
+      for (const at of upTo(3)) expect(await sellSome(at)).toBe(true);
+      sim.heal();
+      await sim.advance(240_000);
+      await shop.check();
+    },
+  );
 });
 
 it('sends nothing again that the hub has run, also long after the hub has forgotten those runs', async () => {
@@ -118,6 +122,19 @@ it('sends nothing again that the hub has run, also long after the hub has forgot
   const sale = { items: [], sendOptions: {} };
   expect(await office.agents.get(shop.tillAt(office), 'shop/1').sell(sale)).toBe(groupOf(other));
   expect(await linked.coordination.map('prices').get('tea')).toMatchObject({ value: 3 });
+});
+
+it('tells the holder of a lock at once that it was given up with its group', async () => {
+  await using shop = await lateTills(4, [10_000, 10_000], { isHubInReach: false });
+  const [kept, left] = [await shop.start(), await shop.start()];
+  const [ofKept, ofLeft] = await Promise.all(
+    [kept, left].map((till) => till.coordination.lock('drawer', { scope: 'home' })),
+  );
+  await shop.sim.advance(40_000);
+  await kept.coordination.validators.follow(groupOf(kept) as string);
+  while (shop.groups().length > 1) await shop.sim.advance(10);
+  await shop.sim.advance(100);
+  expect([ofKept?.signal.aborted, ofLeft?.signal.aborted]).toEqual([false, true]);
 });
 
 it('keeps the link of a group that was left before it had heard of its admission', async () => {

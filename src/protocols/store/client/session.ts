@@ -151,6 +151,11 @@ export class Sessions {
     return getOrInsert(this.#open, key, begin).add(holding);
   }
 
+  /** Call it when the process follows another group. That counts its tokens anew, so its numbers may look like the old. */
+  loseAll(): void {
+    for (const session of [...this.#open.values()]) session.loseAll('unknown');
+  }
+
   /** Closes the empty sessions. Call it after a series of holdings, so that no timer is left. */
   closeIdle(): void {
     for (const session of this.#open.values()) session.closeIfEmpty();
@@ -264,6 +269,10 @@ class Session {
     if (!holding.isOneOfSeries || this.#renewing !== undefined) this.closeIfEmpty();
   }
 
+  loseAll(reason: LossReason): void {
+    for (const member of [...this.#members.values()]) member.lose(reason);
+  }
+
   closeIfEmpty(): void {
     if (this.#members.size > 0 || this.#isClosed) return;
     this.#isClosed = true;
@@ -371,7 +380,7 @@ class Session {
 
   #fail(error: unknown, { signal }: Round): undefined {
     if (signal.aborted || isRetryable(error)) return;
-    if (isQuorateError(error, 'STOPPED')) for (const member of [...this.#members.values()]) member.lose('stopped');
+    if (isQuorateError(error, 'STOPPED')) this.loseAll('stopped');
     else this.#runtime.onError(error, 'renewing what this node holds');
   }
 }

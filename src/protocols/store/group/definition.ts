@@ -71,6 +71,9 @@ export function encodeDefinition({ name, founders: { validators, f }, recovers }
 
 export const idOf = ({ id }: GroupDefinition): string => Buffer.from(id).toString('hex');
 
+/** A recovered group has the origin of the first that it continues. */
+export const originOf = (definition: GroupDefinition): string => definition.recovers.at(-1)?.group ?? idOf(definition);
+
 /** Returns true if this is the group with the hexadecimal id, or a recovery of it. */
 export const continues = (definition: GroupDefinition, group: string): boolean =>
   idOf(definition) === group || definition.recovers.some((one) => one.group === group);
