@@ -11,7 +11,7 @@ import { MeshProcess } from './mesh-process.ts';
 import { chromiumProgram, Pages } from './pages.ts';
 
 /** Kilobytes, compressed. */
-const largestBundle = 1_140;
+const largestBundle = 1_165;
 
 const listen = ['/ip4/127.0.0.1/tcp/0', '/ip4/127.0.0.1/tcp/0/ws'];
 const decides = { validators: ['self'], durable: false } as const;

@@ -56,6 +56,7 @@ export const mayLast: Reasons = {
   'A tombstone protects against a device that returns late': tables(
     ...['documents.tombstone', 'documents.owner', 'endings.erasure', 'channels.cursor', 'channels.cursorCount'],
   ),
+  'The hashes of a fixed number of deleted names, for holders that return late': tables('documents.deletion'),
   'A node that knows only earlier validators needs the proof of each later change': tables('succession.proofs'),
   'Two counts of dropped messages for each channel, which are deleted with it': tables('channels.droppedTo'),
   'A filter of fixed size': tables('journal.used', 'states.filter'),

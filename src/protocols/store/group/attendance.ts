@@ -12,7 +12,7 @@ import { isAbsent, type Seating } from './seats.ts';
 /** A look takes place each second. Both numbers are guesses: ten minutes, and a week. */
 const longAbsence = 600;
 const remembered = 7 * 86_400;
-const maxMachines = 64;
+const maxRemembered = 64;
 
 interface Visits {
   readonly seenAt: number;
@@ -30,7 +30,7 @@ export class Attendance {
     for (const { id } of [...spares, ...seats.filter((seat) => !isAbsent(seat))]) {
       const { seenAt = now, returns = [] } = this.#records.get(id) ?? {};
       const latest = now - seenAt > longAbsence ? [now, ...returns.slice(0, 1)] : returns;
-      keepNewest(this.#records, id, { seenAt: now, returns: latest }, maxMachines);
+      keepNewest(this.#records, id, { seenAt: now, returns: latest }, maxRemembered);
     }
     // With that option, the operator has chosen these machines, however often they are off.
     if (keepAtLeast > 1) return [];
