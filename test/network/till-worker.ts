@@ -41,7 +41,7 @@ async function openTill(link: string): Promise<Answer> {
     if (sale !== undefined) await own.sell(sale, { timeoutMs: 60_000 });
     if (keep !== undefined) await mesh.coordination.validators.follow(keep);
     const { group, rival } = mesh.coordination.status().zone ?? {};
-    return { group, hasRival: rival !== undefined, ready: mesh.health().ready };
+    return { group, rival: rival?.group ?? null, ready: mesh.health().ready };
   };
 }
 

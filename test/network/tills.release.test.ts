@@ -17,6 +17,7 @@ interface Answer {
   readonly invitation: string;
   readonly sales: string[];
   readonly group: string;
+  readonly rival: string | null;
 }
 
 async function ask(child: ChildProcess, request: object = {}): Promise<Answer> {
@@ -57,13 +58,13 @@ it.skipIf(reason !== undefined)('one command makes them one site, and the hub ge
   expect(new Set(groups).size).toBe(3);
   await expect.poll(sales).toHaveLength(1);
   for (const host of [1, 2, 3]) execFileSync(...on(host, 'nft', 'flush chain ip faults wall'));
-  await expect.poll(() => askAll()).toMatchObject(tills.map(() => ({ hasRival: true, ready: false })));
+  await expect.poll(() => askAll()).toMatchObject(tills.map(() => ({ rival: expect.any(String), ready: false })));
 
-  // The group that is kept has no link of its own.
+  // The group that is kept has no link of its own. The linked till may not have heard of the third one yet.
   const linked = Number((await sales())[0]?.slice(-1));
-  const keep = groups[(linked + 1) % 3];
+  const keep = (await ask(tills[linked] as ChildProcess)).rival;
   await ask(tills[linked] as ChildProcess, { keep });
-  await expect.poll(() => askAll()).toEqual(tills.map(() => ({ group: keep, hasRival: false, ready: true })));
+  await expect.poll(() => askAll()).toEqual(tills.map(() => ({ group: keep, rival: null, ready: true })));
   await askAll((at) => ({ sale: `second ${at}` }));
   await expect.poll(sales).toEqual(['first 0', 'first 1', 'first 2', 'second 0', 'second 1', 'second 2']);
 });
