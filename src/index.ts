@@ -101,6 +101,7 @@ export type { Where } from './base/selection/conditions.ts';
 export { isNonRetryable, NonRetryableError, type Thrown } from './base/thrown.ts';
 export type { AgentId, Value } from './base/value.ts';
 export { createMesh } from './control/create-mesh.ts';
+export type { DocumentCounter, DocumentCounters } from './crdt/documents/counters/counter.ts';
 export type { Criteria, CriteriaObject, Criterion } from './crdt/registry/criteria.ts';
 export type { QueryOptions, ResolveContext, ResolveOptions, ResolveStrategy } from './crdt/registry/queries.ts';
 export type {

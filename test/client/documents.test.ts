@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Awareness } from 'y-protocols/awareness';
@@ -7,6 +8,8 @@ import { attempt } from '../../src/base/catching.ts';
 import { realClock } from '../../src/base/runtime/clock.ts';
 import { connect } from '../../src/client.ts';
 import { openDocument } from '../../src/client-documents.ts';
+import { foldAfter } from '../../src/crdt/documents/counters/checkpoint.ts';
+import { rootName } from '../../src/crdt/documents/counters/totals.ts';
 import type { AccessGrant, Mesh } from '../../src/index.ts';
 import { readMessage, writeMessage } from '../../src/integrations/clients/yjs-frames.ts';
 import { Refusal } from '../../src/integrations/http/problems.ts';
@@ -252,4 +255,43 @@ it('a stock provider at its limit can delete, and its insertions wait until ther
     return textOf(plan);
   };
   await expect.poll(typeOn).toMatch(/^amore\./);
+});
+
+it('merges the counters of pages and nodes, and keeps them small however often a page is loaded', async () => {
+  const { mesh, url } = await served();
+  await using plan = await mesh.documents.open('plan');
+  plan.getCounter('tea').add(100);
+  const client = connect(url, { token: await grant(mesh, 'ada') });
+  onTestFinished(client.close);
+  for (let load = 1; load <= 2 * foldAfter; load++) {
+    await using page = await openDocument(client, 'plan');
+    page.getCounter('tea').add(-1);
+    expect(page.getCounter('tea').value).toBe(100 - load);
+  }
+  await pollUntil(() => plan.getCounter('tea').value === 100 - 2 * foldAfter);
+  // Each of the two writers has a checkpoint, and one sheet for each start that is not folded yet.
+  expect(plan.getArray(rootName).length).toBe(2 + 1 + foldAfter + 1);
+});
+
+it('keeps what a page adds offline, however often its user opens the document elsewhere', async () => {
+  const { mesh, url } = await served();
+  const away = await serve(mesh);
+  const token = await grant(mesh, 'ada');
+  const { doc } = await own([away.url], token);
+  doc.getCounter('tea').add(100);
+  await doc.saved();
+  const refuse = (socket: Socket) => socket.destroy();
+  away.server.on('connection', refuse);
+  away.cut();
+  await pollUntil(() => !doc.isSynced);
+  doc.getCounter('tea').add(100);
+  const client = connect(url, { token });
+  onTestFinished(client.close);
+  for (let load = 0; load < foldAfter + 2; load++) {
+    await using page = await openDocument(client, 'plan');
+    page.getCounter('tea').add(-1);
+  }
+  away.server.off('connection', refuse);
+  await doc.saved();
+  expect(doc.getCounter('tea').value).toBe(200 - foldAfter - 2);
 });

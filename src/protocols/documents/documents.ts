@@ -2,6 +2,7 @@
 import type { Awareness } from 'y-protocols/awareness';
 import type { Doc } from 'yjs';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { DocumentCounters } from '../../crdt/documents/counters/counter.ts';
 import type { OrderingOptions } from '../store/options.ts';
 
 /**
@@ -13,7 +14,7 @@ import type { OrderingOptions } from '../store/options.ts';
  * Insert whole characters: Yjs turns half an emoji into U+FFFD for everyone but the writer. While a document cannot be
  * saved or shared, `mesh.health()` and `quorate doctor` have the finding `documents`.
  */
-export interface SharedDocument extends Doc, AsyncDisposable {
+export interface SharedDocument extends Doc, DocumentCounters, AsyncDisposable {
   readonly name: string;
   /**
    * Who has the document open, and what they show of themselves, such as a cursor. It is not stored.

@@ -1,10 +1,12 @@
 /** The part of `mesh.documents` that loads on first use: the rooms of documents, and the links to peers. */
 
 import { ignoring, reportUnless, whenSettled } from '../../base/catching.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import { messageOf, QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Fill } from '../../base/reporting/caps.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
+import { CounterWriter } from '../../crdt/documents/counters/writer.ts';
 import type { Channel } from '../../p2p/network.ts';
 import type { OrderingOptions } from '../store/options.ts';
 import { Convergence } from './closed/convergence.ts';
@@ -37,6 +39,8 @@ const askMs = 1_000;
 /** How long the validators are awaited for the generation of an agent's document, and by a node that stops. */
 const longestLookMs = 10_000;
 const lastSendMs = 3_000;
+/** The documents whose counters go on where they were. In any other, the next add counts as a start. */
+const maxCounterWriters = 20_000;
 
 export interface ProviderParts extends DocumentsParts {
   readonly holders: Holders;
@@ -60,6 +64,7 @@ export class Provider {
   readonly #links = new Map<NodeId, Link>();
   readonly #open = new Map<SharedDocument, Room>();
   readonly #deleted = new WeakSet<Room>();
+  readonly #counterWriters = new Map<string, CounterWriter>();
   /** The work that `stop` waits for: documents that are closing, and copies that are being deleted. */
   readonly #closing = new Set<Promise<unknown>>();
   readonly #forgetting = new Map<string, Promise<unknown>>();
@@ -161,7 +166,12 @@ export class Provider {
       if (this.#isStopping) throw stopped();
       const room = this.#roomOf(key);
       try {
-        const document = this.#asSharedDocument(opening, room, await room.open(here, isDurable && hub === undefined));
+        const document = this.#asSharedDocument(
+          opening,
+          key,
+          room,
+          await room.open(here, isDurable && hub === undefined),
+        );
         if (!this.#isStopping && !this.#deleted.has(room)) return document;
         await document.close();
       } catch (error) {
@@ -296,7 +306,7 @@ export class Provider {
     await within(this.#parts.clock, askMs, Promise.all([...this.#links.values()].map((link) => link.stop())));
   }
 
-  #asSharedDocument({ name, durable }: Opening, room: Room, handle: Handle): SharedDocument {
+  #asSharedDocument({ name, durable }: Opening, key: string, room: Room, handle: Handle): SharedDocument {
     const { clock, logger } = this.#parts;
     const document = sharedDocumentOf({
       name,
@@ -308,6 +318,7 @@ export class Provider {
       // The question fails if there are no validators to keep it.
       makeDurable: (signal) => this.#standings.look([name], { signal }).then(() => room.makeDurable()),
       isDeleted: () => this.#deleted.has(room),
+      counterWriter: () => this.#counterWriterOf(key),
       onClose: (closing, isAwaited) => {
         this.#open.delete(document);
         const closed = closing
@@ -330,6 +341,12 @@ export class Provider {
   #onIdle(key: string): boolean {
     const holders = this.#holders;
     return !holders.held.has(key) && holders.others(key).open.length === 0 && this.#rooms.delete(key);
+  }
+
+  #counterWriterOf(key: string): CounterWriter {
+    const writer = this.#counterWriters.get(key) ?? new CounterWriter(this.#holders.self);
+    keepNewest(this.#counterWriters, key, writer, maxCounterWriters);
+    return writer;
   }
 
   #roomOf(name: string): Room {

@@ -3,6 +3,8 @@ import { ignoring } from '../../base/catching.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { Deadline, firstOf, untilAborted } from '../../base/runtime/waiting.ts';
+import { countersOf } from '../../crdt/documents/counters/counters.ts';
+import type { CounterWriter } from '../../crdt/documents/counters/writer.ts';
 import type { DocumentSaveOptions, DocumentSyncOptions, SharedDocument } from './documents.ts';
 import type { Handle } from './handle.ts';
 import type { Hub } from './hub.ts';
@@ -22,6 +24,7 @@ export interface SharedDocumentParts {
   /** Has this mesh's validators keep the document from now on. */
   readonly makeDurable: (signal: AbortSignal) => Promise<void>;
   readonly isDeleted: () => boolean;
+  readonly counterWriter: () => CounterWriter;
   /** Called once. `isAwaited` says whether the application gets the error of `closing`. */
   readonly onClose: (closing: Promise<void>, isAwaited: () => boolean) => void;
 }
@@ -99,5 +102,6 @@ export function sharedDocumentOf(parts: SharedDocumentParts): SharedDocument {
     closing = room.close(handle, needsValidators()).catch(ignoring(isDeleted));
     parts.onClose(closing, () => isAwaited);
   });
-  return Object.assign(doc, { name, awareness, saved, synced, close, [Symbol.asyncDispose]: close });
+  const counters = countersOf(doc, parts.counterWriter);
+  return Object.assign(doc, counters, { name, awareness, saved, synced, close, [Symbol.asyncDispose]: close });
 }

@@ -7,10 +7,10 @@ import type { Transaction } from 'yjs';
  *
  * @remarks
  * Its size follows the number of nodes and users that have added to it, and not that of adds or restarts. No add ever
- * counts twice. One can be lost only if a node's own history forks, and the two sides stay apart for more than 16 starts
- * in which it adds. That takes a restored backup, a forgotten copy or a crash, and then that many restarts before the
- * node meets the edits that it had lost. For a page, a start is each time that the same user opens the document or
- * loses the connection, and only adds that were on their way when the connection failed can be lost.
+ * counts twice. One can be lost only if a node's own history forks, and the two sides stay apart for more than 16
+ * starts in which it adds. That takes a restored backup, a forgotten copy or a crash, and then that many restarts
+ * before the node meets the edits that it had lost. For a page, a start is each time that the same user opens the
+ * document or loses the connection, and the adds at risk are those that were on their way when the connection failed.
  *
  * To take an add back, add the opposite. Keep counters out of the scope of a `Y.UndoManager`.
  */

@@ -12,12 +12,7 @@ const shown = (given: unknown): string => (typeof given === 'number' ? `${given}
 /** The document is untouched until a counter is used. `writer` is asked at each add. */
 export function countersOf(doc: Y.Doc, writer: () => CounterWriter): DocumentCounters {
   let made: Totals | undefined;
-  const totals = (): Totals => {
-    if (made !== undefined) return made;
-    doc.on('destroy', () => writer().release(doc));
-    made = new Totals(doc);
-    return made;
-  };
+  const totals = (): Totals => (made ??= new Totals(doc));
   return {
     getCounter: (name) => new Counter(checkName(name), doc, totals(), writer),
     listCounters: () => {

@@ -53,11 +53,9 @@ export class CounterWriter {
     totals.noteChange(sheet);
   }
 
-  /** Lets another `Y.Doc` go on with the sheet of this one, which must add no more. */
-  release(doc: Y.Doc): void {
-    const held = this.#held.get(doc);
-    if (held === undefined) return;
-    this.#held.delete(doc);
+  /** Lets another `Y.Doc` go on with the sheet of one that is destroyed, and so adds no more. */
+  #release(doc: Y.Doc): void {
+    const held = this.#held.get(doc) as Held;
     const client = doc.clientID;
     this.#free.push({ id: idOf(held.sheet), level: held.level, client, clock: Y.getState(doc.store, client) });
   }
@@ -67,6 +65,7 @@ export class CounterWriter {
     const held = this.#held.get(doc);
     if (held?.level === level && totals.entriesOf(held.sheet) !== undefined) return held.sheet;
     const sheet = this.#takeFree(doc, totals, level) ?? this.#newSheet(totals);
+    if (held === undefined) doc.on('destroy', () => this.#release(doc));
     this.#held.set(doc, { sheet, level });
     return sheet;
   }
