@@ -1,5 +1,5 @@
 // The agents of a chain of shops. None of this code knows whether a shop has a link.
-import { defineAgent, type Mesh } from 'quorate';
+import { defineAgent, type Mesh, type SharedDocument } from 'quorate';
 
 /** The office sets the prices, and each shop reads its own copy. */
 export const pricesIn = (mesh: Mesh) => mesh.coordination.map<number>('prices');
@@ -25,8 +25,8 @@ export const ledger = defineAgent({
   },
 });
 
-/** `till/north` lives in the shop `north`. */
-export const tillIn = (mesh: Mesh) =>
+/** `till/north` lives in the shop `north`. All shops sell from one `stock`, which has a counter for each item. */
+export const tillIn = (mesh: Mesh, stock: SharedDocument) =>
   defineAgent({
     name: 'till',
     home: 'byKey',
@@ -35,6 +35,21 @@ export const tillIn = (mesh: Mesh) =>
       async sell({ state, flow, send, key: shop }, item: string) {
         const price = await flow.step('look up the price', async () => (await pricesIn(mesh).get(item))?.value);
         if (price === undefined) throw new Error(`We do not sell ${item}.`);
+
+        // An edit is not committed with the state, so a crash can run its step twice. The till therefore counts its
+        // sales in the same transaction as the stock, and a second run sees that this one is in it.
+        const sales = stock.getCounter(`sales/${shop}`);
+        const before = await flow.step('count the earlier sales', () => sales.value);
+        await flow.step('take it from the stock', async () => {
+          if (sales.value === before) {
+            stock.transact(() => {
+              sales.add(1);
+              stock.getCounter(item).add(-1);
+            });
+          }
+          await stock.saved(); // This waits for the shop's own disk, and not for the office.
+        });
+
         state.sold += 1;
         // The shop stores the message with its state, so a sale never waits for the office.
         send(ledger, shop).count(price);

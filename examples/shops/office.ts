@@ -1,4 +1,4 @@
-// The office: the hub that the shops dial, and the host of their ledgers.
+// The office: the hub that the shops dial, and the host of their ledgers and their stock.
 import { createMesh } from 'quorate';
 import { serveControl } from 'quorate/admin';
 import { ledger, pricesIn } from './agents.ts';
@@ -8,8 +8,15 @@ const mesh = await createMesh({ mode: 'cluster', mesh: 'example-office', name: '
 mesh.agents.host(ledger);
 await serveControl(mesh); // For `quorate enrolment` and `quorate map set`.
 
+const prices = { Tea: 3, Coffee: 4, Cake: 5 };
+const stock = await mesh.documents.open('stock', { durable: true });
+const items = Object.keys(prices).map((item) => stock.getCounter(item));
+// Only the first start fills the stock.
+if (stock.listCounters().length === 0) for (const item of items) item.add(20);
+await stock.saved();
+
 // Version 0 means that the item has no price yet.
-for (const [item, price] of Object.entries({ Tea: 3, Coffee: 4, Cake: 5 }))
-  await pricesIn(mesh).compareAndSet(item, 0, price);
+for (const [item, price] of Object.entries(prices)) await pricesIn(mesh).compareAndSet(item, 0, price);
 
 console.log('The office is open.');
+for (const item of items) item.observe((left) => console.log(`${left} ${item.name} in stock`));

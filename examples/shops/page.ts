@@ -1,5 +1,6 @@
 // The page of a till. It talks only to its own shop.
 import { connect } from 'quorate/client';
+import { openDocument } from 'quorate/client-documents';
 import type { Till } from './agents.ts';
 
 const get = (id: string): HTMLElement => document.getElementById(id) as HTMLElement;
@@ -23,11 +24,25 @@ async function sell(item: string): Promise<void> {
   }
 }
 
+const button = (textContent: string, onclick: () => void): HTMLButtonElement =>
+  Object.assign(document.createElement('button'), { textContent, onclick });
+
+const stock = await openDocument(client, 'stock');
 get('shop').textContent = shop;
 for (const [item, price] of prices) {
-  const button = Object.assign(document.createElement('button'), { textContent: `${item} €${price}` });
-  button.onclick = () => sell(item);
-  get('items').append(button);
+  get('items').append(button(`${item} €${price}`, () => sell(item)));
+
+  const counter = stock.getCounter(item);
+  const left = document.createElement('span');
+  const show = (value: number) => left.replaceChildren(`${value} ${item} in stock`);
+  show(counter.value);
+  counter.observe(show);
+  const shelf = document.createElement('div');
+  shelf.append(
+    left,
+    button('Receive 10', () => counter.add(10)),
+  );
+  get('stock').append(shelf);
 }
 
 for await (const { sold, counted } of client.agents.watch<{ sold: number; counted: number }>(`till/${shop}`)) {

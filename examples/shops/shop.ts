@@ -10,9 +10,11 @@ import { pricesIn, tillIn } from './agents.ts';
 
 const [name, port = '8001'] = process.argv.slice(2);
 const mesh = await createMesh({ mesh: 'example-shops', link: { name } }); // The key is in QUORATE_LINK.
-mesh.agents.host(tillIn(mesh));
+mesh.documents.keep({ prefix: 'stock' }); // Only what a shop keeps crosses its link.
+mesh.agents.host(tillIn(mesh, await mesh.documents.open('stock')));
 
 const shop = mesh.links.site;
+const cashier = { subject: 'cashier', agents: [`till/${shop}`], documents: ['stock'] };
 const prices = () => Array.fromAsync(pricesIn(mesh).entries(), ({ key, value }) => [key, value]);
 
 const here = (file: string) => join(import.meta.dirname, file);
@@ -21,8 +23,8 @@ const routes: Record<string, () => Promise<[type: string, content: string | unde
   'GET /': async () => ['text/html', await readFile(here('index.html'), 'utf8')],
   'GET /page.js': async () => ['text/javascript', (await bundle()).outputFiles[0]?.text],
   'GET /shop.json': async () => ['application/json', JSON.stringify({ shop, prices: await prices() })],
-  // Put your login in front of this. The till is the shop's own, so it needs no link to grant it.
-  'POST /token': async () => ['text/plain', await mesh.access.grant({ subject: 'cashier', agents: [`till/${shop}`] })],
+  // Put your login in front of this. The shop signs its own tokens, so it needs no link to grant one.
+  'POST /token': async () => ['text/plain', await mesh.access.grant(cashier)],
 };
 
 const server = createServer(async ({ method, url }, response) => {

@@ -20,7 +20,7 @@ const routers = [3, 4] as const;
 const example = join(import.meta.dirname, '../../examples/shops');
 
 it.skipIf(reason !== undefined)(
-  `a shop sells at its last prices through a cut and a kill, and the office counts each sale once (skipped where ${reason ?? 'there are no such hosts'})`,
+  `a shop sells at its last prices through a cut and a kill, and the office and the stock count each sale once (skipped where ${reason ?? 'there are no such hosts'})`,
   async () => {
     const folder = mkdtempSync(join(tmpdir(), 'quorate-shops-'));
     onTestFinished(() => rmSync(folder, { recursive: true, maxRetries: 5 }));
@@ -69,12 +69,16 @@ it.skipIf(reason !== undefined)(
     }
     const shows = (page: Page, sold: number, reported: number) =>
       expect.poll(() => page.locator('dd').allTextContents(), patiently).toEqual([`${sold}`, `${reported}`]);
+    const hasInStock = (page: Page, cake: number, coffee: number, tea: number) =>
+      expect
+        .poll(() => page.locator('#stock span').allTextContents(), patiently)
+        .toEqual([`${cake} Cake in stock`, `${coffee} Coffee in stock`, `${tea} Tea in stock`]);
 
     async function offers(page: Page, ...items: string[]): Promise<void> {
       const look = async (): Promise<string[]> => {
         await page.reload();
         await page.getByRole('button').first().waitFor();
-        return page.getByRole('button').allTextContents();
+        return page.locator('#items button').allTextContents();
       };
       await expect.poll(look, patiently).toEqual(items);
     }
@@ -93,6 +97,7 @@ it.skipIf(reason !== undefined)(
     await Promise.all([page, other].map((one) => one.goto('http://127.0.0.1:8001/')));
     await sell(page, 'Tea');
     await shows(page, 1, 1);
+    await Promise.all([page, other].map((one) => hasInStock(one, 20, 20, 19)));
 
     expect(await hosts.listening(north)).toEqual(['127.0.0.1:8001']);
     await quorate('map', 'set', 'prices', 'Tea', '6');
@@ -104,6 +109,8 @@ it.skipIf(reason !== undefined)(
     await sell(page, 'Cake');
     await sell(other, 'Cake');
     await Promise.all([shows(page, 3, 1), shows(other, 1, 1)]);
+    await other.getByRole('button', { name: 'Receive 10' }).first().click();
+    await Promise.all([hasInStock(page, 19, 19, 19), hasInStock(other, 29, 20, 19)]);
 
     shop.kill('SIGKILL');
     await once(shop, 'exit');
@@ -111,10 +118,12 @@ it.skipIf(reason !== undefined)(
     await offers(page, 'Cake €5', 'Coffee €4', 'Tea €6');
     await sell(page, 'Tea');
     await shows(page, 4, 1);
+    await hasInStock(page, 19, 19, 18);
     expect(counted).toEqual({ north: '1 sold for €3', south: '1 sold for €5' });
 
     await hosts.mend([north], [office, south]);
     await shows(page, 4, 4);
+    await Promise.all([page, other].map((one) => hasInStock(one, 28, 19, 18)));
     await expect.poll(() => counted, patiently).toEqual({ north: '4 sold for €18', south: '1 sold for €5' });
     await offers(page, 'Cake €5', 'Coffee €4', 'Tea €9');
   },
