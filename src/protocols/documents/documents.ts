@@ -170,9 +170,9 @@ export interface Documents {
    * Rejects with `INVALID_ARGUMENT`, `LIMIT_EXCEEDED`, `DATA_DIR_UNUSABLE` or `STOPPED`.
    *
    * @remarks
-   * Offline, it resolves at once. Names are case-sensitive, and must not end with `\0generation ` and a number. Each
-   * `Y.Doc` has its own cursor and undo history, and takes the memory of one more copy. A durable document takes
-   * another while it is open.
+   * Offline, it resolves at once. A site that is still trying its link waits a second, or `waitMs` if it has no copy.
+   * Names are case-sensitive, and must not end with `\0generation ` and a number. Each `Y.Doc` has its own cursor and
+   * undo history, and takes the memory of one more copy. A durable document takes another while it is open.
    *
    * To fill an empty document only once, hold a lock, and call `synced()` before and after.
    *

@@ -30,7 +30,7 @@ export interface Hub {
   onRemoved(key: string): void;
   /** The application keeps other documents now. */
   onKept(): void;
-  /** A document that is not kept is being opened. Throws if it needs validators, and those would be the hub's. */
+  /** A document that is not kept is being opened or saved. Throws if it needs validators, and those would be the hub's. */
   onUnkept(name: string, durable: boolean): void;
   /** Says which edits do not reach the hub although the link is up, and why. */
   problems(): Iterable<string>;

@@ -315,8 +315,12 @@ export class Provider {
       handle,
       clock,
       hub: () => this.convergence.hubOf(name),
-      // The question fails if there are no validators to keep it.
-      makeDurable: (signal) => this.#standings.look([name], { signal }).then(() => room.makeDurable()),
+      makeDurable: async (signal) => {
+        // Both fail if there are no validators to keep it.
+        this.convergence.hub?.onUnkept(name, true);
+        await this.#standings.look([name], { signal });
+        room.makeDurable();
+      },
       isDeleted: () => this.#deleted.has(room),
       counterWriter: () => this.#counterWriterOf(key),
       onClose: (closing, isAwaited) => {

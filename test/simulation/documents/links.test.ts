@@ -90,6 +90,7 @@ describe('a kept and granted document', () => {
     const began = sim.now;
     await Promise.all([stock.saved(), stock.synced()]);
     expect(sim.now - began).toBeLessThan(100);
+    expect([stock.isSynced, await shop.links.list()]).toMatchObject([true, [{ name: 'hub', state: 'offline' }]]);
     await expect(stock.saved({ durable: true, timeoutMs: 5_000 })).rejects.toMatchObject({ code: 'TIMED_OUT' });
     const saving = stock.saved({ durable: true, timeoutMs: 600_000 });
     sim.heal();
@@ -219,6 +220,13 @@ describe('what is not both kept and granted', () => {
     await sim.advance(40_000);
     expect([await read(hub, 'shared/3'), problemOf(shop)]).toEqual(['ungranted', undefined]);
     expect(await readAlone(sim, shop, 'shared/2')).toEqual(['of the hub']);
+  });
+
+  it('cannot be saved at the hub, and the error says how to share it', async () => {
+    await using sim = await chain({ documents: ['stock'] });
+    await using stock = await sim.nodes[1].documents.open('stock');
+    type(stock, 'a');
+    await expect(stock.saved({ durable: true })).rejects.toThrow('call documents.keep here');
   });
 
   it('is refused by the hub, whatever a site asks', async () => {

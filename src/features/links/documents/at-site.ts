@@ -44,7 +44,7 @@ const deleteMs = 30_000;
 const isAway = (error: unknown): boolean => isOneOf(error, ...unavailable, 'NOT_DELIVERED');
 
 function notGranted(verb: 'read' | 'write', name: string): QuorateError {
-  const text = `The grant of this site lacks '${verb}' for it. Add it to the grant's documents at the hub, or drop this device's copy with documents.forget('${name}').`;
+  const text = `The grant of this site lacks '${verb}' for '${name}'. Add it to the grant's documents at the hub, or drop this device's copy with documents.forget('${name}').`;
   return new QuorateError('NOT_PERMITTED', text, { reason: 'not-granted', name });
 }
 
