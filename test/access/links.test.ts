@@ -6,6 +6,7 @@
 import { inspect } from 'node:util';
 import * as v from 'valibot';
 import { afterAll, describe, expect, it, vi } from 'vitest';
+import * as Y from 'yjs';
 import { encodeValue } from '../../src/base/encoding/codec.ts';
 import { operationsByHeading } from '../../src/control/operations.ts';
 import { askOperation, searchAgents } from '../../src/features/links/node/calls/requests.ts';
@@ -25,6 +26,7 @@ const grantOf = (site: string): Grant => ({
   agents: [{ name: `ledger/of-${site}`, can: ['manage'] }, { prefix: 'till/', can: ['manage'] }, 'ledger/all'],
   maps: [{ name: `own/${site}`, can: ['read'] }],
   variables: [`own/${site}`],
+  documents: [{ name: `own/${site}`, can: ['manage'] }],
 });
 
 const served = new Map<string, Pick<LinkRequest<unknown, unknown>, 'name' | 'servedBy'>>();
@@ -61,12 +63,16 @@ async function thingsOf(keeper: Mesh, agent: string, name: string, maker = keepe
   for await (const { waitsFor } of keeper.workflows.get(run).watch()) if (waitsFor.length > 0) break;
   const map = keeper.coordination.map(name, keeper === hub ? {} : { scope: 'home' });
   await map.set('k', 'SECRET');
+  const document = await keeper.documents.open(name);
+  document.getText().insert(0, 'SECRET');
+  await document.saved({ durable: keeper === hub });
   const state = async () => [
     (await keeper.agents.inspect(agent))?.state,
     // An idle agent leaves its host.
     (await keeper.workflows.get(run).history()).filter(({ what }) => what !== 'left'),
     await keeper.workflows.list({ agent }).then((all) => all.map(({ id }) => id)),
     await Array.fromAsync(map.entries()),
+    [document.isDestroyed, document.getText().toString()],
   ];
   return { agent, name, run, state };
 }
@@ -150,6 +156,16 @@ const onName =
   (send: Send, { name }: Victim) =>
     isRefused(send({ name, ...fields }));
 
+const onNames =
+  (fields: (names: object) => object) =>
+  async (send: Send, { name }: Victim) => {
+    await isRefused(send(fields({ start: name, isExact: true })));
+    for (const start of ['', 'own/']) await isRefused(send(fields({ start, isExact: false })));
+  };
+
+const forgery = new Y.Doc();
+forgery.getText().insert(0, 'forged');
+
 /** Ada's offer lacks `operate`. Bob's site finds only its own. */
 const selecting =
   (fields: object, nothing: object) =>
@@ -196,6 +212,11 @@ const attempts: Record<string, (send: Send, victim: Victim, from: string, to: st
   'mirror.value': onName({ key: 'k' }),
   'mirror.variable': onName({}),
   'mirror.parcel': onName({ id: 1, sums: new Uint8Array() }),
+  'documents.follow': onNames((names) => ({ names: [names] })),
+  'documents.compare': onNames((names) => ({ names, ranges: [['', null, true]] })),
+  'documents.fetch': onName({ validThrough: 0, vector: Uint8Array.of(0) }),
+  'documents.sync': onName({ validThrough: 0, after: 0, update: Y.encodeStateAsUpdate(forgery) }),
+  'documents.delete': onName({}),
   // Bob's site shares its users with the hub, and each site has sent work for a Carol of its own. The last test names her.
   'users.export': (send, _, __, to) => isRefused(send({ user: to === 'bob' ? 'link:hub' : 'carol' })),
   async 'users.end'(send) {

@@ -1,4 +1,4 @@
-/** The requests with which a site exchanges documents with its hub (docs/protocol/documents.md). */
+/** The requests with which a site exchanges documents with its hub (docs/protocol/meetings.md). */
 import * as v from 'valibot';
 import { subjectSchema } from '../../../base/access/grant.ts';
 import { rangesSchema, summariesSchema } from '../../../crdt/documents/comparison.ts';
