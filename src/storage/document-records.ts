@@ -123,7 +123,7 @@ export function removeDocument(store: ChunkStore, name: string): boolean {
   return keys.length > 0;
 }
 
-function keysIn(store: ChunkView, prefix: string): string[] {
+export function keysIn(store: ChunkView, prefix: string): string[] {
   let keys: string[] = [];
   for (let limit = 16; ; limit *= 4) {
     const next = store.names(keys.at(-1) ?? prefix, limit).filter((key) => key.startsWith(prefix));

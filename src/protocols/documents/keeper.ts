@@ -20,7 +20,8 @@ const sendAfterMs = { own: 100, ofPeer: 2_000, failed: 2_000 };
 const maxChanges = 10_000;
 /** A smaller saving is not worth a snapshot. */
 const leastSavedBytes = 32 << 10;
-const reachMs = 250;
+/** How often a wait for the validators checks that they are still there. */
+export const reachMs = 250;
 
 /** The origin of the changes of this node's clients. */
 export class OfVisitor extends MadeHere {
@@ -36,7 +37,7 @@ export class OfVisitor extends MadeHere {
 export interface KeeperParts {
   readonly updateLog: UpdateLog;
   readonly clock: Clock;
-  readonly onDeleted: (key: string) => void;
+  readonly onDeleted: (key: string, generation: number) => void;
 }
 
 export const deleted = (name: string): QuorateError =>
@@ -188,7 +189,7 @@ export class Keeper {
     for (let isAtEnd = false; !isAtEnd; ) {
       const page = await this.#parts.updateLog.read(name, this.#position);
       if (page.generation > generationIn(this.#key)) {
-        this.#parts.onDeleted(this.#key);
+        this.#parts.onDeleted(this.#key, page.generation);
         throw deleted(name);
       }
       if (this.#hasStopped) throw new QuorateError('STOPPED', `Document '${name}' is closed.`, { name });

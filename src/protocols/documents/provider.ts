@@ -20,6 +20,7 @@ import type { Handle } from './handle.ts';
 import type { Holders } from './holders.ts';
 import type { ConnectHub, Hub } from './hub.ts';
 import type { Keeping } from './keeping.ts';
+import { nameIn } from './keys.ts';
 import { documentsProtocol, maxNameBytes, maxNamedHolders } from './limits.ts';
 import { Link } from './link.ts';
 import { around } from './neighbours.ts';
@@ -130,7 +131,10 @@ export class Provider {
       rng,
       logger,
       onError,
-      onDeleted: (key) => void this.#drop(key).catch((error) => this.review.problems.set(key, messageOf(error))),
+      onDeleted: (key, generation) =>
+        void Promise.all([this.convergence.held.learn(nameIn(key), generation), this.#drop(key)]).catch((error) =>
+          this.review.problems.set(key, messageOf(error)),
+        ),
       onEmpty: (key) => void this.#remove(key).catch(report),
       onAhead: (key, problem) =>
         problem === undefined ? this.review.add(key) : void this.review.problems.set(key, problem),
@@ -207,6 +211,7 @@ export class Provider {
     const keys = this.#holders.keysOf(name);
     const wasDurable = await (this.convergence.hubOf(name) ?? this.#parts.updateLog).delete(name, options);
     await Promise.all(keys.map((key) => this.#drop(key)));
+    await this.convergence.durables.onDeletedHere(name, options);
     return wasDurable || keys.length > 0;
   }
 
@@ -263,7 +268,7 @@ export class Provider {
 
   catchUp(prefix: string, waiting: ReturnType<typeof checkSync>): Promise<void> {
     const text = `The documents below '${prefix}' have not caught up`;
-    return inTime(this.#parts.clock, waiting, text, (signal) => this.convergence.catchUp(signal));
+    return inTime(this.#parts.clock, waiting, text, (signal) => this.convergence.catchUp(prefix, signal));
   }
 
   /** The holders of a document that this node holds have changed. */

@@ -49,6 +49,8 @@ export interface UpdateLog {
   isOfThisMesh(name: string): boolean;
   /** Whether the validators that keep this document are likely to answer. */
   isReachable(name: string): boolean;
+  /** Whether that is so for any of these names. */
+  isAnyReachable(names: Names): boolean;
   /** Resolves when `isReachable` can be believed, which takes a moment after the start. */
   whenStarted(name: string): Promise<void>;
   /** Whether the name belongs to an agent, as far as this node can tell by itself. */

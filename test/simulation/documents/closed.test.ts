@@ -134,6 +134,37 @@ describe('a keeper', () => {
     for (const node of [laptop, back]) expect(await heldBy(node)).toEqual(['notes/2']);
   });
 
+  it.each(['van', 'server'])('remembers a deletion by the %s through a restart that finds it apart', async (who) => {
+    await using sim = await fleet(2);
+    const [server, van, laptop] = sim.nodes;
+    van.documents.keep({ prefix: 'notes/' });
+    await write(laptop, 'notes/1', 'old');
+    await meet(sim, ...sim.nodes);
+    await meet(sim, server, van);
+    await (who === 'van' ? van : server).documents.delete('notes/1');
+    if (who === 'server') await sim.advance(1_000);
+    sim.partition([van]);
+    sim.crash(van);
+    const back = await sim.restart(van);
+    back.documents.keep({ prefix: 'notes/' });
+    await write(back, 'notes/1', 'new');
+    await meet(sim, laptop, back);
+    expect(await readAlone(sim, back, 'notes/1')).toEqual(['new']);
+    await meet(sim, ...sim.nodes);
+    expect(await read(server, 'notes/1')).toBe('new');
+  });
+
+  it('is synced with another at once, without waiting for validators that are away', async () => {
+    await using sim = await fleet(2);
+    const [, van, laptop] = sim.nodes;
+    await meet(sim, van, laptop);
+    await write(laptop, 'notes/1', 'a');
+    const began = sim.now;
+    await van.documents.keep({ prefix: 'notes/' }).synced();
+    expect(sim.now - began).toBeLessThan(1_000);
+    expect(await readAlone(sim, van, 'notes/1')).toEqual(['a']);
+  });
+
   it('pays nothing for equal documents when it meets another after a restart', async () => {
     async function costOf(count: number): Promise<number> {
       await using sim = await fleet(1);

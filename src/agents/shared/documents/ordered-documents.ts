@@ -83,7 +83,14 @@ export class OrderedDocuments implements UpdateLog {
 
   isReachable(name: string): boolean {
     const home = this.#firstAsked(name);
-    if (home === undefined || home.link !== undefined) return false;
+    return home !== undefined && home.link === undefined && this.#answers(home);
+  }
+
+  isAnyReachable(names: Names): boolean {
+    return homesOf(this.#parts.homes(), names).some((home) => this.#answers(home));
+  }
+
+  #answers(home: Home): boolean {
     return this.#isServed(home) ? hasQuorum(home.coordination.status()) : mayAnswer(home);
   }
 

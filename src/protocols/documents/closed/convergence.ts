@@ -63,9 +63,12 @@ export class Convergence {
     this.hub?.onKept();
   }
 
-  async catchUp(signal: AbortSignal): Promise<void> {
-    const parts = [this.meetings, this.durables.reconciler, this.hub];
-    await Promise.all(parts.map((part) => part?.catchUp(signal)));
+  async catchUp(prefix: string, signal: AbortSignal): Promise<void> {
+    await Promise.all([
+      this.meetings?.catchUp(signal),
+      this.durables.catchUp(prefix, signal),
+      this.hub?.catchUp(signal),
+    ]);
   }
 
   /** Yields the documents of the hub that are named after a user of this site, who has edited them here. */

@@ -4,7 +4,6 @@
  * Invariant: content enters a copy only if no deletion that this node knows of has made it void.
  */
 import { whenSettled } from '../../../base/catching.ts';
-import { keepNewest } from '../../../base/collections/maps.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { byName, type Item } from '../../../crdt/documents/comparison.ts';
 import { type DocumentCopy, Valid } from '../copies/document-copy.ts';
@@ -34,9 +33,6 @@ export interface HeldParts {
   readonly remove: (key: string) => Promise<unknown>;
 }
 
-/** The deletions that a node passes on to holders that have missed them. The validators or the hub know the rest. */
-const maxRemembered = 10_000;
-
 const validityOf = (key: string, notes: Notes | undefined): number =>
   Math.max(generationIn(key), notes?.validThrough ?? 0);
 
@@ -65,8 +61,6 @@ export function changesOf(copy: DocumentCopy, vector: Uint8Array): Changes {
 
 export class HeldDocuments {
   readonly #parts: HeldParts;
-  /** The generations of kept names that were deleted. */
-  readonly #generations = new Map<string, number>();
   readonly #settling = new Map<string, Promise<void>>();
 
   constructor(parts: HeldParts) {
@@ -89,7 +83,8 @@ export class HeldDocuments {
 
   /** Returns the latest generation that this node has heard of. */
   generationOf(name: string): number {
-    return Math.max(this.#generations.get(name) ?? 0, ...this.#parts.holders.keysOf(name).map(generationIn));
+    const { store, holders } = this.#parts;
+    return Math.max(store.generationOf(name), ...holders.keysOf(name).map(generationIn));
   }
 
   /** Returns the key of the copy that belongs to a generation, or would. One that is open goes on under its own. */
@@ -126,10 +121,14 @@ export class HeldDocuments {
     return items.sort(byName);
   }
 
-  /** Takes note of a generation, and drops the copies that it makes void. */
+  /**
+   * Takes note of a generation, and drops the copies that it makes void. That of a kept name goes to the disk, so that
+   * a node which restarts apart neither takes the deleted content back, nor begins a void copy.
+   */
   async learn(name: string, generation: number): Promise<void> {
+    const { store, holders } = this.#parts;
     const latest = Math.max(generation, this.generationOf(name));
-    if (latest > 0 && this.#parts.holders.keeps(name)) keepNewest(this.#generations, name, latest, maxRemembered);
+    if (holders.keeps(name) && latest > store.generationOf(name)) await store.noteDeletion(name, latest);
     if (this.#ownKeys(name).every((key) => generationIn(key) >= latest)) return;
     const settling = whenSettled(this.#settling.get(name)).then(() => this.#settle(name, latest));
     this.#settling.set(name, settling);

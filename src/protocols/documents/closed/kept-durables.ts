@@ -2,14 +2,17 @@
  * Keeps the kept documents level with this mesh's validators: it fetches durable ones that no holder has brought, hands
  * in what it has carried, and drops what was deleted. Unlike the review, it asks only about what has changed.
  */
-import { isOneOf } from '../../../base/catching.ts';
+import { ignoring, isOneOf } from '../../../base/catching.ts';
 import { messageOf } from '../../../base/errors.ts';
 import type { Runtime } from '../../../base/runtime/runtime.ts';
+import { untilAborted, within } from '../../../base/runtime/waiting.ts';
 import { byName, differences, type Item, tagOf } from '../../../crdt/documents/comparison.ts';
 import { below, covers, type Names } from '../../../crdt/documents/names.ts';
+import type { OrderingOptions } from '../../store/options.ts';
 import type { Change } from '../copies/document-copy.ts';
 import type { DocumentStore } from '../copies/document-store.ts';
 import type { Holders } from '../holders.ts';
+import { reachMs } from '../keeper.ts';
 import type { Keeping } from '../keeping.ts';
 import { nameIn } from '../keys.ts';
 import type { Standings } from '../standings.ts';
@@ -32,13 +35,13 @@ export interface KeptDurablesParts extends Pick<Runtime, 'clock' | 'rng'> {
 }
 
 export class KeptDurables {
-  readonly reconciler: Reconciler;
+  readonly #reconciler: Reconciler;
   readonly #parts: KeptDurablesParts;
   readonly #watches = new Map<string, () => void>();
 
   constructor(parts: KeptDurablesParts) {
     this.#parts = parts;
-    this.reconciler = new Reconciler(
+    this.#reconciler = new Reconciler(
       {
         differences: () => this.#differences(),
         exchange: (name) => this.#exchange(name),
@@ -54,11 +57,11 @@ export class KeptDurables {
     const { updateLog, held } = this.#parts;
     const listener = {
       onChange: (name: string, last: number): void => {
-        if (last > 0 || held.notesOf(name) !== undefined) this.reconciler.add(name, last > 0 ? afterChangeMs : 0);
+        if (last > 0 || held.notesOf(name) !== undefined) this.#reconciler.add(name, last > 0 ? afterChangeMs : 0);
       },
       onGap: (): void => {
-        this.reconciler.resume();
-        this.reconciler.compare();
+        this.#reconciler.resume();
+        this.#reconciler.compare();
       },
     };
     for (const [prefix, unwatch] of this.#watches)
@@ -68,17 +71,34 @@ export class KeptDurables {
   }
 
   onUpdate({ key }: Change): void {
-    if (this.#isConcerned(nameIn(key))) this.reconciler.add(nameIn(key), afterChangeMs);
+    if (this.#isConcerned(nameIn(key))) this.#reconciler.add(nameIn(key), afterChangeMs);
+  }
+
+  /** Resolves when this node is level with the validators, or knows that they are away. */
+  async catchUp(prefix: string, signal: AbortSignal): Promise<void> {
+    const { updateLog, clock } = this.#parts;
+    await untilAborted(updateLog.whenStarted(prefix), signal);
+    let caughtUp: Promise<true> | undefined;
+    while (updateLog.isAnyReachable(below(prefix))) {
+      caughtUp ??= this.#reconciler.catchUp(signal).then(() => true);
+      if (await within(clock, reachMs, caughtUp)) return;
+    }
+  }
+
+  /** Learns the generation that this node's own deletion has begun. The deletion stands even if that fails. */
+  async onDeletedHere(name: string, options: OrderingOptions): Promise<void> {
+    if (!this.#isConcerned(name)) return;
+    await this.#look(name, options).catch(ignoring(...unavailable, () => options.signal?.aborted === true));
   }
 
   /** Asks whether the validators should have these documents, of which they have nothing so far. */
   reconsider(names: Names): void {
     for (const name of this.#names(names))
-      if (this.#parts.held.notesOf(name)?.position === undefined) this.reconciler.add(name, 0);
+      if (this.#parts.held.notesOf(name)?.position === undefined) this.#reconciler.add(name, 0);
   }
 
   *problems(): Generator<string> {
-    for (const [name, error] of this.reconciler.refusals()) {
+    for (const [name, error] of this.#reconciler.refusals()) {
       const what =
         name === undefined ? 'The kept documents are not compared with' : `Document '${name}' differs from that of`;
       yield `${what} the validators. ${messageOf(error)}`;
@@ -87,7 +107,7 @@ export class KeptDurables {
 
   stop(): void {
     this.update([]);
-    this.reconciler.stop();
+    this.#reconciler.stop();
   }
 
   #isConcerned(name: string): boolean {
@@ -118,8 +138,8 @@ export class KeptDurables {
     keeping.noteChecked(kept, deleted.through);
   }
 
-  async #look(name: string): Promise<Standing> {
-    const [standing] = (await this.#parts.standings.look([name])) as [Standing];
+  async #look(name: string, options?: OrderingOptions): Promise<Standing> {
+    const [standing] = (await this.#parts.standings.look([name], options)) as [Standing];
     await this.#parts.held.learn(name, standing.generation);
     return standing;
   }

@@ -5,6 +5,7 @@
 
 import type * as Y from 'yjs';
 import { whenSettled } from '../../../base/catching.ts';
+import { keepNewest } from '../../../base/collections/maps.ts';
 import { messageOf, QuorateError } from '../../../base/errors.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { backoffDelay } from '../../../base/runtime/backoff.ts';
@@ -24,7 +25,18 @@ import {
 import { generationIn } from '../keys.ts';
 import { type Change, type CopyStore, DocumentCopy } from './document-copy.ts';
 import { DurableCopies } from './durable-copies.ts';
-import { forgetVersions, type Kept, type Notes, readKept, readNotes, writeKept, writeNotes } from './notes.ts';
+import {
+  forgetVersions,
+  idOf,
+  type Kept,
+  type Notes,
+  readGenerations,
+  readKept,
+  readNotes,
+  writeGeneration,
+  writeKept,
+  writeNotes,
+} from './notes.ts';
 
 export interface DocumentStoreParts {
   /** Default: a store in memory. */
@@ -43,6 +55,8 @@ const retryMs = { first: 1_000, most: 8_000 };
 /** Callers wait no longer for the disk. The work goes on. */
 const hungMs = 10_000;
 const hung = `the disk has not answered for ${hungMs / 1000} s`;
+/** The deletions that a node remembers without a copy. The validators or the hub know the rest. */
+const maxRemembered = 10_000;
 
 export class DocumentStore {
   /** The copies that may be older than the rule that agents own documents. `list` finds them. */
@@ -56,6 +70,8 @@ export class DocumentStore {
   readonly #parts: DocumentStoreParts;
   /** Those of the stored copies. `list` reads them. */
   readonly #notes = new Map<string, Notes>();
+  /** The generations of deleted names. The keys are hashes, because a name may be that of an erased user. */
+  readonly #generations = new Map<string, number>();
   readonly #openStore: OpenDocuments;
   readonly #alarm: Alarm;
   /** Undefined while the document loads. */
@@ -95,6 +111,8 @@ export class DocumentStore {
       const stored = await this.#use((store) => {
         const names = listDocuments(store);
         this.#classify(store, names);
+        for (const [id, generation] of readGenerations(store))
+          this.#generations.set(id, Math.max(generation, this.#generations.get(id) ?? 0));
         return names;
       });
       return [...new Set([...stored, ...this.#unwritten.keys(), ...this.#open.keys()])].sort();
@@ -156,6 +174,24 @@ export class DocumentStore {
     };
     this.#checkRunning();
     if (!isNoted()) await this.#unlessHung(this.#enqueue(() => this.#use(note)));
+  }
+
+  /** Returns the generation of the last `noteDeletion`, or 0. Call `list` once before. */
+  generationOf(name: string): number {
+    return this.#generations.size === 0 ? 0 : (this.#generations.get(idOf(name)) ?? 0);
+  }
+
+  /** Remembers the generation that a deletion has begun. `generationOf` has it at once. */
+  async noteDeletion(name: string, generation: number): Promise<void> {
+    this.#checkRunning();
+    const id = idOf(name);
+    const [oldest = id] = this.#generations.keys();
+    keepNewest(this.#generations, id, generation, maxRemembered);
+    const note = (store: ChunkStore): void => {
+      if (!this.#generations.has(oldest)) writeGeneration(store, oldest, undefined);
+      writeGeneration(store, id, this.#generations.get(id));
+    };
+    await this.#unlessHung(this.#enqueue(() => this.#use(note)));
   }
 
   async readKept(): Promise<Kept> {

@@ -3,10 +3,11 @@
  *
  *     p/ID    the `position` of a copy, in decimal. ID is the start of the hash of its key
  *     v/ID    its `validThrough`
+ *     g/ID    the generation of a kept name that was deleted. ID is the start of the hash of that name
  *     kept    `Kept`, as JSON
  */
 import { type ChunkStore, type ChunkView, hashOf } from '../../../storage/chunk-store.ts';
-import { listDocuments, readDigest, writeDigest } from '../../../storage/document-records.ts';
+import { keysIn, listDocuments, readDigest, writeDigest } from '../../../storage/document-records.ts';
 
 export interface Notes {
   /** As `digestOf`. Undefined if the copy must be loaded to tell. */
@@ -29,7 +30,7 @@ export interface Kept {
 
 export const nothingKept: Kept = { prefixes: [], checkedThrough: 0 };
 
-const idOf = (key: string): string => hashOf(new TextEncoder().encode(key)).slice(0, 32);
+export const idOf = (key: string): string => hashOf(new TextEncoder().encode(key)).slice(0, 32);
 
 function readJson<T>(store: ChunkView, record: string): T | undefined {
   const bytes = store.get(record);
@@ -64,6 +65,15 @@ export function forgetVersions(store: ChunkStore): void {
     writeDigest(store, key, undefined);
   }
 }
+
+/** Returns the generations by ID, the oldest first. */
+export const readGenerations = (store: ChunkView): (readonly [id: string, generation: number])[] =>
+  keysIn(store, 'g/')
+    .map((record) => [record.slice('g/'.length), readJson(store, record) as number] as const)
+    .sort(([, one], [, other]) => one - other);
+
+export const writeGeneration = (store: ChunkStore, id: string, generation: number | undefined): void =>
+  writeJson(store, `g/${id}`, generation);
 
 export const readKept = (store: ChunkView): Kept => readJson(store, 'kept') ?? nothingKept;
 
