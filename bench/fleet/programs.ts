@@ -28,8 +28,8 @@ export class Program<Served extends Functions> {
   readonly #ready: Promise<unknown>;
   #calls = 0;
 
-  constructor(file: string, inside: readonly string[] = []) {
-    const [command = '', ...words] = [...inside, process.execPath, file];
+  constructor(file: string, inside: readonly string[] = [], flags: readonly string[] = []) {
+    const [command = '', ...words] = [...inside, process.execPath, ...flags, file];
     const { NODE_COMPILE_CACHE: _, ...env } = process.env;
     const child = spawn(command, words, { env, stdio: ['ignore', 2, 2, 'ipc'] });
     this.#child = child;
