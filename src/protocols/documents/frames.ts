@@ -30,13 +30,25 @@ export type Message =
   | { readonly type: 'piece'; readonly total: number; readonly offset: number; readonly bytes: Uint8Array }
   | { readonly type: 'join' | 'changed' | 'who' }
   | { readonly type: 'leave'; readonly reason: LeaveReason }
-  | { readonly type: 'ping' | 'pong'; readonly number: number }
+  | { readonly type: 'ping' | 'pong' | 'valid'; readonly number: number }
   | { readonly type: 'holders'; readonly nodes: readonly NodeId[] };
 
 export type Frame = Message & { readonly name: string };
 
 /** In the order of their numbers. The first two are numbered as in y-websocket. */
-const types = ['sync', 'awareness', 'piece', 'join', 'leave', 'changed', 'ping', 'pong', 'who', 'holders'] as const;
+const types = [
+  'sync',
+  'awareness',
+  'piece',
+  'join',
+  'leave',
+  'changed',
+  'ping',
+  'pong',
+  'who',
+  'holders',
+  'valid',
+] as const;
 const steps = { step1: messageYjsSyncStep1, step2: messageYjsSyncStep2, update: messageYjsUpdate } as const;
 const stepNames = Object.keys(steps) as readonly (keyof typeof steps)[];
 
@@ -68,6 +80,7 @@ export function encodeFrame(name: string, message: Message): Uint8Array {
       break;
     case 'ping':
     case 'pong':
+    case 'valid':
       numbers(message.number);
       break;
     case 'holders':
@@ -126,6 +139,7 @@ function readMessage(type: (typeof types)[number], reader: Reader): Message {
       return { type, reason: reasons[reader.number(reasons.length - 1)] as LeaveReason };
     case 'ping':
     case 'pong':
+    case 'valid':
       return { type, number: reader.number() };
     case 'holders':
       return { type, nodes: Array.from({ length: reader.number(maxNamedHolders) }, () => reader.node()) };

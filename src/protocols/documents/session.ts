@@ -10,6 +10,7 @@
  */
 import * as Y from 'yjs';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { Valid } from './copies/document-copy.ts';
 import type { Answer, DocumentChannel } from './document-channel.ts';
 import { encodeFrame, type Frame, type LeaveReason, type Message } from './frames.ts';
 import { maxBacklogBytes, maxFrameBytes, pieceBytes } from './limits.ts';
@@ -22,6 +23,8 @@ export interface SyncSessionParts {
   readonly name: string;
   readonly peer: NodeId;
   readonly wire: DocumentChannel;
+  /** Whether the peer reads the frame `valid`, which 0.5.0 does not. Undefined until its entries have arrived. */
+  readonly readsValid: () => boolean | undefined;
   /** Called when the session wants to ask, has an answer or is confirmed. */
   readonly onChange: () => void;
   /** Called for each piece of an answer, and with `isWhole` for the answer. */
@@ -30,7 +33,8 @@ export interface SyncSessionParts {
   readonly onEnd: (ending: Ending) => void;
 }
 
-export class SyncSession {
+/** It is the origin of the peer's changes, which are as valid as the peer has last said. */
+export class SyncSession extends Valid {
   readonly peer: NodeId;
   /** Whether this node has ever had all that the peer has. */
   hasAnswer = false;
@@ -52,8 +56,10 @@ export class SyncSession {
   #pongs = 0;
   #pongOwed: number | undefined;
   #hasSentSincePing = false;
+  #toldValidity = 0;
 
   constructor(parts: SyncSessionParts) {
+    super(0);
     this.peer = parts.peer;
     this.#parts = parts;
   }
@@ -83,6 +89,8 @@ export class SyncSession {
 
   begin(loaded: LoadedDocument): void {
     if (this.#loaded !== undefined) return;
+    // Changes that arrive without their validity would make the peer's copy void.
+    if (loaded.copy.validThrough && this.#parts.readsValid() === undefined) return;
     this.#loaded = loaded;
     this.#answerIfDue();
   }
@@ -110,6 +118,7 @@ export class SyncSession {
   sendUpdate(frame: Uint8Array | undefined): void {
     const { wire } = this.#parts;
     this.#hasSentSincePing = true;
+    if (this.#outbound !== 'silent') this.#tellValidity();
     if (this.#outbound === 'live') {
       if (frame === undefined || wire.isCongested) this.#fallSilent();
       else wire.send(frame);
@@ -170,6 +179,9 @@ export class SyncSession {
       case 'update':
         if (this.#inbound === 'live') this.#apply(frame.bytes);
         break;
+      case 'valid':
+        this.through = frame.number;
+        break;
       case 'changed':
         if (this.#inbound === 'live') this.#inbound = 'behind';
         this.#parts.onChange();
@@ -221,7 +233,15 @@ export class SyncSession {
     }
   }
 
+  #tellValidity(): void {
+    const number = this.#loaded?.copy.validThrough ?? 0;
+    if (number === this.#toldValidity || (this.#toldValidity === 0 && !this.#parts.readsValid())) return;
+    this.#toldValidity = number;
+    this.#send({ type: 'valid', number });
+  }
+
   #beginAnswer(): void {
+    this.#tellValidity();
     this.#vector = undefined;
     this.#outbound = 'answering';
     this.#backlog = { frames: [], bytes: 0 };

@@ -17,7 +17,7 @@ const bytes = fc.uint8Array({ minLength: 1 });
 const message = fc.oneof(
   fc.record({ type: fc.constantFrom('step1', 'step2', 'update'), bytes }),
   fc.record({ type: fc.constantFrom('join', 'changed', 'who') }),
-  fc.record({ type: fc.constantFrom('ping', 'pong'), number: fc.maxSafeNat() }),
+  fc.record({ type: fc.constantFrom('ping', 'pong', 'valid'), number: fc.maxSafeNat() }),
   fc.record({ type: fc.constant('leave'), reason: fc.constantFrom('done', 'too large', 'unreadable') }),
   bytes.map((piece) => ({ type: 'piece', total: 65_536 + piece.length, offset: 65_536, bytes: piece })),
   fc.constantFrom({ type: 'holders', nodes: [id] }, { type: 'awareness', state }),

@@ -354,6 +354,30 @@ describe('a deletion', () => {
     expect([await read(hub, 'shared/after'), await readAlone(sim, back, 'shared/after')]).toEqual(['bcd', ['bcd']]);
   });
 
+  it('does not void what two tills begin offline afterwards, and edit together', async () => {
+    const till = { zone: 'shop', link: { grant: shared }, logger };
+    await using sim = await simulateMesh({ nodes: [{ logger }, till, till] });
+    const [hub, ...tills] = sim.nodes;
+    await hub.documents.delete('shared/stock');
+    await sim.advance(10_000);
+    sim.partition(tills);
+    await sim.advance(120_000);
+    const open = await Promise.all(tills.map((node) => keep(node).documents.open('shared/stock')));
+    async function typeAtBoth(letters: string): Promise<void> {
+      for (const [at, doc] of open.entries()) {
+        type(doc, letters.charAt(at));
+        await doc.saved();
+        await sim.advance(1_000);
+      }
+    }
+    await typeAtBoth('ab');
+    await heal(sim);
+    sim.partition(tills);
+    await typeAtBoth('cd');
+    await heal(sim);
+    expect([await read(hub, 'shared/stock'), ...open.map(textOf)]).toEqual(['abcd', 'abcd', 'abcd']);
+  });
+
   it('by a site needs manage and the link', async () => {
     await using sim = await chain(shared, { documents: [{ prefix: 'shared/', can: ['manage'] }] });
     const [hub, writer, manager] = sim.nodes;

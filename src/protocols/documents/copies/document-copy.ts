@@ -15,7 +15,7 @@ import { type Notes, writeNotes } from './notes.ts';
 
 /** The origin of changes that come from elsewhere, and are not void by the deletions up to a generation. */
 export class Valid {
-  readonly through: number;
+  through: number;
 
   constructor(through: number) {
     this.through = through;
