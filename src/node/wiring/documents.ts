@@ -38,12 +38,19 @@ export const documentsService = defineService({
   subjectData: [documentData],
 });
 
+/** The refused documents that a finding names. It counts the rest. */
+const maxNamed = 5;
+
 function* ofDocuments({ content, closed, awareness }: DocumentProblems): Generator<Finding> {
   const reasons = ({ length }: readonly string[]): string => (length > 1 ? `, for ${length} reasons` : '');
   if (content[0] !== undefined)
     yield fail('documents', `documents cannot be saved or shared${reasons(content)}`, printable(content[0]));
   else if (closed[0] !== undefined)
-    yield warn('documents', `edits of documents stay on this node${reasons(closed)}`, printable(closed[0]));
+    yield warn(
+      'documents',
+      `edits of documents stay on this node${reasons(closed)}`,
+      printable(closed.slice(0, maxNamed).join(' ')),
+    );
   else if (awareness[0] !== undefined)
     yield warn('documents', 'an awareness state is not shared', printable(awareness[0]));
 }

@@ -215,7 +215,9 @@ describe('what is not both kept and granted', () => {
     type(third, 'ungranted');
     await expect(third.saved({ durable: true })).rejects.toMatchObject({ code: 'NOT_PERMITTED' });
     await sim.advance(2_000);
-    expect(problemOf(shop)).toContain("'shared/3' is kept here");
+    await write(shop, 'shared/4', 'ungranted');
+    await sim.advance(2_000);
+    expect(problemOf(shop)).toMatch(/'shared\/3' is kept here.*'shared\/4' is kept here/);
     await hub.links.setGrant('shop-0', { documents: ['stock', { prefix: 'shared/' }] });
     await sim.advance(40_000);
     expect([await read(hub, 'shared/3'), problemOf(shop)]).toEqual(['ungranted', undefined]);
