@@ -325,7 +325,7 @@ const mutations: readonly Mutation[] = [
   {
     name: 'a checkpoint signed before what it covers is written down',
     file: 'checkpoints.ts',
-    find: '    persistExecuted(turn, snapshot.head.seq);\n',
+    find: '    persistExecuted(turn, snapshot.head.seq - parametersOf(state).checkpointInterval);\n',
     replace: '',
   },
   {

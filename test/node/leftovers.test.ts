@@ -28,7 +28,8 @@ async function grownAfter(hours: number): Promise<string[]> {
   return [...more].filter(([table, rows]) => rows.length > (few.get(table)?.length ?? 0)).map(([table]) => table);
 }
 
-const lasting = ['documents.owner', 'documents.tombstone', 'journal.used', 'states.filter'];
+/** `documents.deletion` has the hashes of a fixed number of the latest tombstones. */
+const lasting = ['documents.deletion', 'documents.owner', 'documents.tombstone', 'journal.used', 'states.filter'];
 
 const afterAWeek = [...lasting, 'states.tombstone', 'due.spare'].sort();
 

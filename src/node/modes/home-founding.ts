@@ -2,8 +2,8 @@
  * Founds the group of this node's home, if it has none.
  *
  * A hybrid node must do so offline. It needs the promises of the nodes that it has found (`founding.ts`), so those that
- * know each other found only one group. A cluster node asks the root instead. It founds under a lock, and never for a home that has had a group: an
- * empty one would answer in its place.
+ * know each other found only one group. A cluster node asks the root instead. It founds under a lock, and never for a
+ * home that has had a group: an empty one would answer in its place.
  */
 
 import { homesPage, type Listing } from '../../agents/shared/policy/home-commands.ts';
