@@ -13,7 +13,7 @@ export interface SiteCopies {
   kept(): readonly Names[];
   /** Like `kept`, and also for what the last process kept, until that lapses. */
   keeps(name: string): boolean;
-  /** Whether the name is no document of the site's own agents. It then crosses the link if it is kept and granted. */
+  /** False for a document of the site's own agents. Any other crosses the link if it is kept and granted. */
   mayCross(name: string): boolean;
 }
 

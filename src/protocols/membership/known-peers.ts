@@ -66,7 +66,7 @@ export class KnownPeers {
     if (before === undefined && previous === state) return false;
     // A node that was away may pass on an older entry.
     if (before !== undefined && incarnation < before.incarnation) return false;
-    // Whoever can be reached through a relay is found through that relay.
+    // A peer that can be reached through a relay is found through that relay.
     const addresses = directOnes(member.addresses);
     if (addresses.length === 0) return this.forget(id);
     const hasRestarted = before !== undefined && before.startedAt !== startedAt;

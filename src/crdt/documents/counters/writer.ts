@@ -9,7 +9,7 @@ interface Held {
   readonly level: number;
 }
 
-/** A sheet whose `Y.Doc` was destroyed. Whoever has all changes of `client` before `clock` has its last tallies. */
+/** A sheet whose `Y.Doc` was destroyed. A copy with all changes of `client` before `clock` has its tallies. */
 interface Free {
   readonly id: string;
   readonly level: number;

@@ -27,7 +27,7 @@ export interface FoundingRole {
   /** The validator of this machine. Undefined if this node only confirms other candidates. */
   readonly founder: NodeId | undefined;
   readonly list: () => readonly ListedAddress[];
-  /** Set if the list is of whoever the node has found. It stands only after this search, and reports no hosts as missing. */
+  /** Set if the list holds the peers found so far. It then stands only after this search, and names no missing hosts. */
   readonly search?: (() => Promise<void>) | undefined;
 }
 
