@@ -16,7 +16,10 @@ import type { NetworkCounters } from '../network.ts';
 import { refused, stopped, unanswered, undialable, unreachable } from '../network-errors.ts';
 import { endpointOf } from '../sockets/endpoint.ts';
 import { Obstacle } from '../sockets/obstacle.ts';
+import type { ListeningPlace } from './beacon-packets.ts';
+import type { Beacon, BeaconParts, LanTransport } from './lan.ts';
 import { Libp2pLinkConnection } from './libp2p-connection.ts';
+import { MulticastBeacon } from './multicast-beacon.ts';
 import type { LinkPorts } from './port.ts';
 import { NotALinkListener, secure } from './securing.ts';
 import type { LinkConnection, LinkTransport } from './transport.ts';
@@ -32,12 +35,15 @@ interface DialSettings {
   readonly pingTimeoutMs?: number | undefined;
 }
 
-export class Libp2pLinkTransport implements LinkTransport {
+export class Libp2pLinkTransport implements LinkTransport, LanTransport {
   readonly #runtime: Pick<Runtime, 'clock' | 'onError'>;
   readonly #proxy: URL | undefined;
   readonly #stepMs: number;
   readonly #tracker = new ConnectionTracker();
   readonly #dials = new Set<AbortController>();
+  readonly #beacons: Beacon[] = [];
+  /** The bytes that pass no `GuardedConnection`. */
+  readonly #besides: NetworkCounters = { bytesSent: 0, bytesReceived: 0 };
   #ports: LinkPorts | undefined;
   #isStopped = false;
 
@@ -48,7 +54,10 @@ export class Libp2pLinkTransport implements LinkTransport {
   }
 
   get counters(): NetworkCounters {
-    return { bytesSent: this.#tracker.total('bytesWritten'), bytesReceived: this.#tracker.total('bytesRead') };
+    return {
+      bytesSent: this.#tracker.total('bytesWritten') + this.#besides.bytesSent,
+      bytesReceived: this.#tracker.total('bytesRead') + this.#besides.bytesReceived,
+    };
   }
 
   readonly listen: LinkTransport['listen'] = async (addresses, onConnection, canAdmit = async () => true) => {
@@ -79,6 +88,15 @@ export class Libp2pLinkTransport implements LinkTransport {
 
   addresses(): readonly string[] {
     return this.#ports?.addresses() ?? [];
+  }
+
+  beacon(parts: BeaconParts): Beacon {
+    const { clock, onError } = this.#runtime;
+    const places = (): ListeningPlace[] => this.#ports?.places() ?? [];
+    const beacon = new MulticastBeacon({ clock, onError, counters: this.#besides, places }, parts);
+    if (this.#isStopped) beacon.stop();
+    this.#beacons.push(beacon);
+    return beacon;
   }
 
   resolve(address: string, signal: AbortSignal): Promise<readonly string[]> {
@@ -151,6 +169,7 @@ export class Libp2pLinkTransport implements LinkTransport {
   async stop(): Promise<void> {
     this.#isStopped = true;
     for (const dial of this.#dials) dial.abort(stopped());
+    for (const beacon of this.#beacons) beacon.stop();
     const closing = this.#ports?.close();
     this.#tracker.destroyAll();
     await closing;

@@ -15,7 +15,8 @@ import { tcpTransport } from '../libp2p/stock-transports.ts';
 import type { TransportFactory } from '../libp2p/transport.ts';
 import type { WebSocketAcceptor } from '../libp2p/web-socket-listener.ts';
 import { Allowances } from '../limits/allowance.ts';
-import type { Endpoint } from '../sockets/endpoint.ts';
+import { type Endpoint, endpointOf } from '../sockets/endpoint.ts';
+import type { ListeningPlace } from './beacon-packets.ts';
 
 /**
  * The time that a hub gives a new connection of a link to become encrypted. After that, it is closed.
@@ -38,12 +39,17 @@ interface PortParts {
   onSite(raw: MultiaddrConnection, admit: () => void, signal: AbortSignal): Promise<void>;
 }
 
+interface Port extends Omit<ListeningPlace, 'port'> {
+  readonly listener: Listener;
+  /** The addresses that the listener last reported. */
+  known: readonly Multiaddr[];
+}
+
 export class LinkPorts {
   readonly #parts: PortParts;
   readonly #pending: PendingConnections;
   readonly #arrivals: Allowances<string>;
-  /** Each listener, with what follows the port in its addresses, and those that it last reported. */
-  readonly #ports: { readonly listener: Listener; readonly suffix: string; known: readonly Multiaddr[] }[] = [];
+  readonly #ports: Port[] = [];
   #acceptor: Promise<WebSocketAcceptor> | undefined;
 
   constructor(parts: PortParts) {
@@ -57,14 +63,19 @@ export class LinkPorts {
     const listener = tcpTransport(components as Components).createListener({ upgrader });
     const tcp = address.decapsulateCode(CODE_WS);
     await listener.listen(tcp);
-    this.#ports.push({ listener, suffix: String(address).slice(String(tcp).length), known: [] });
+    this.#ports.push({ listener, host: endpoint.host, suffix: String(address).slice(String(tcp).length), known: [] });
   }
 
   addresses(): string[] {
+    return this.#ports.flatMap((port) => addressesOf(port).map((address) => `${address}${port.suffix}`));
+  }
+
+  /** Returns the listeners with port 0 resolved, but not their wildcards. */
+  places(): ListeningPlace[] {
     return this.#ports.flatMap((port) => {
-      // Listing the interfaces needs a free file descriptor and, on Linux, netlink.
-      port.known = attempt(() => port.listener.getAddrs(), isSystemError) ?? port.known;
-      return port.known.map((address) => `${address}${port.suffix}`);
+      const [address] = port.known.length > 0 ? port.known : addressesOf(port);
+      const bound = address && endpointOf(address);
+      return bound === undefined ? [] : [{ host: port.host, port: bound.port, suffix: port.suffix }];
     });
   }
 
@@ -134,6 +145,12 @@ export class LinkPorts {
     arrivals.take(1);
     if (waitMs > 0) await pause(this.#parts.clock, waitMs, signal);
   }
+}
+
+function addressesOf(port: Port): readonly Multiaddr[] {
+  // Listing the interfaces needs a free file descriptor and, on Linux, netlink.
+  port.known = attempt(() => port.listener.getAddrs(), isSystemError) ?? port.known;
+  return port.known;
 }
 
 const tooMany = (): Error => new Error('too many connections are waiting for the handshake');

@@ -5,12 +5,14 @@ import { refused, stopped, unanswered, undialable } from '../network-errors.ts';
 import { connectEndpoints, type Endpoint } from '../simulated/connection.ts';
 import type { NodeEnvironment } from '../simulated/medium.ts';
 import type { SimulatedNetwork } from '../simulated/network.ts';
+import type { Beacon, BeaconParts, LanTransport } from './lan.ts';
+import { SimulatedBeacon } from './simulated-beacon.ts';
 import { type LineLimits, SimulatedLine } from './simulated-line.ts';
 import type { LinkConnection, LinkTransport } from './transport.ts';
 
 const listeners = new WeakMap<SimulatedNetwork, SimulatedLinkTransport>();
 
-export class SimulatedLinkTransport implements LinkTransport {
+export class SimulatedLinkTransport implements LinkTransport, LanTransport {
   readonly counters: NetworkCounters = { bytesSent: 0, bytesReceived: 0 };
   readonly #world: NodeEnvironment<SimulatedNetwork>;
   readonly #node: SimulatedNetwork;
@@ -34,6 +36,11 @@ export class SimulatedLinkTransport implements LinkTransport {
 
   addresses(): readonly string[] {
     return this.#onConnection === undefined ? [] : [addressOf(this.#node)];
+  }
+
+  beacon(parts: BeaconParts): Beacon {
+    const host = { world: this.#world, node: this.#node, counters: this.counters, addresses: () => this.addresses() };
+    return new SimulatedBeacon(host, parts);
   }
 
   async dial(address: string, signal?: AbortSignal): Promise<LinkConnection> {
