@@ -11,12 +11,9 @@ import type { MultiaddrConnection } from '@libp2p/interface';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { asError } from '../../base/errors.ts';
 import { connectTimeoutMs } from '../network.ts';
+import { readHead } from '../sockets/http-head.ts';
 import { duplexOf } from './node-duplex.ts';
 import { WebSocketConnection, webSocketLimits } from './web-socket-connection.ts';
-
-/** The longest head of a request, in bytes. This is also the default limit of Node.js. */
-const maxHeadBytes = 16_384;
-const endOfHead = '\r\n\r\n';
 
 const noPage =
   'HTTP/1.1 426 Upgrade Required\r\nConnection: close\r\n\r\nA node of Quorate listens here for WebSockets.\n';
@@ -89,25 +86,4 @@ export class WebSocketAcceptor {
     feed.push(null);
     return promise.finally(() => feed.destroy());
   }
-}
-
-/**
- * Reads up to the first empty line, or `maxHeadBytes` if there is none, and pauses the socket. `rest` is what was read
- * beyond that. Never settles if the socket closes first.
- */
-function readHead(tcp: Duplex): Promise<{ readonly head: Buffer; readonly rest: Buffer }> {
-  return new Promise((resolve) => {
-    const head = Buffer.alloc(maxHeadBytes);
-    let length = 0;
-    const onData = (chunk: Buffer): void => {
-      const before = length;
-      length += chunk.copy(head, before);
-      const at = head.subarray(0, length).indexOf(endOfHead, Math.max(0, before - endOfHead.length));
-      if (at < 0 && length < maxHeadBytes) return;
-      const end = at < 0 ? length : at + endOfHead.length;
-      tcp.off('data', onData).pause();
-      resolve({ head: head.subarray(0, end), rest: chunk.subarray(end - before) });
-    };
-    tcp.on('data', onData);
-  });
 }

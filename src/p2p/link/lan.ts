@@ -1,4 +1,5 @@
 /** What the sites of a crew need from a transport, beyond connections. */
+import type { LinkConnection } from './transport.ts';
 
 export interface BeaconParts {
   /** A digest of 22 characters of base64url. Only beacons of one group hear each other. */
@@ -20,10 +21,30 @@ export interface Beacon {
   stop(): void;
 }
 
+/** A way to one address through this transport's ports, which carries bytes that it cannot read. */
+export interface Tunnel {
+  /** Opens the tunnel once, and only soon. */
+  readonly ticket: string;
+  /** Aborts when the tunnel has ended, or its ticket has expired. */
+  readonly ended: AbortSignal;
+  close(): void;
+}
+
+/** The entrance of another transport's tunnel. */
+export interface Entrance {
+  /** An address on which that transport listens. */
+  readonly address: string;
+  readonly ticket: string;
+}
+
 export interface LanTransport {
   /**
    * Announces the addresses of `listen` on the local network, and reports those of others with the same `group`. Call
    * it after `listen`. It ends with the transport.
    */
   beacon(parts: BeaconParts): Beacon;
+  /** `address` and `via` are those of `dial`. Returns undefined while too many tunnels are open. */
+  offerTunnel(address: string, via?: string): Tunnel | undefined;
+  /** Like `dial`. `address` is where the tunnel leads, and decides on TLS and WebSockets, which are end to end. */
+  dialThrough(entrance: Entrance, address: string, signal?: AbortSignal): Promise<LinkConnection>;
 }

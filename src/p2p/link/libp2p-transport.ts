@@ -2,6 +2,7 @@
  * Links over TCP and WebSockets, with libp2p's Noise. There is no muxer, peer store or registrar: no other protocol
  * exists on these connections, and each costs little memory.
  */
+import { randomBytes } from 'node:crypto';
 import type { MultiaddrConnection } from '@libp2p/interface';
 import { multiaddr } from '@multiformats/multiaddr';
 import { asLinkAddress } from '../../base/addresses.ts';
@@ -14,15 +15,16 @@ import { ConnectionTracker, GuardedConnection } from '../libp2p/connection.ts';
 import { firstHopsOf, openConnection, type Target } from '../libp2p/outbound.ts';
 import type { NetworkCounters } from '../network.ts';
 import { refused, stopped, unanswered, undialable, unreachable } from '../network-errors.ts';
-import { endpointOf } from '../sockets/endpoint.ts';
+import { authorityOf, endpointOf } from '../sockets/endpoint.ts';
 import { Obstacle } from '../sockets/obstacle.ts';
 import type { ListeningPlace } from './beacon-packets.ts';
-import type { Beacon, BeaconParts, LanTransport } from './lan.ts';
+import type { Beacon, BeaconParts, Entrance, LanTransport, Tunnel } from './lan.ts';
 import { Libp2pLinkConnection } from './libp2p-connection.ts';
 import { MulticastBeacon } from './multicast-beacon.ts';
 import type { LinkPorts } from './port.ts';
 import { NotALinkListener, secure } from './securing.ts';
 import type { LinkConnection, LinkTransport } from './transport.ts';
+import { type OfferedTunnel, Tunnels } from './tunnels.ts';
 
 /**
  * The time for each step of a site's dial, such as TCP, TLS or Noise. A longer `pingTimeoutMs` takes its place.
@@ -41,6 +43,7 @@ export class Libp2pLinkTransport implements LinkTransport, LanTransport {
   readonly #stepMs: number;
   readonly #tracker = new ConnectionTracker();
   readonly #dials = new Set<AbortController>();
+  readonly #tunnels: Tunnels;
   readonly #beacons: Beacon[] = [];
   /** The bytes that pass no `GuardedConnection`. */
   readonly #besides: NetworkCounters = { bytesSent: 0, bytesReceived: 0 };
@@ -50,6 +53,7 @@ export class Libp2pLinkTransport implements LinkTransport, LanTransport {
   constructor(runtime: Pick<Runtime, 'clock' | 'onError'>, { proxy, pingTimeoutMs = 0 }: DialSettings = {}) {
     this.#runtime = runtime;
     this.#proxy = proxy === undefined ? undefined : new URL(proxy);
+    this.#tunnels = new Tunnels(runtime.clock, randomBytes);
     this.#stepMs = Math.max(dialStepMs, pingTimeoutMs);
   }
 
@@ -71,7 +75,8 @@ export class Libp2pLinkTransport implements LinkTransport, LanTransport {
         onError(error, 'accepting a link');
       }
     };
-    this.#ports = new (await import('./port.ts')).LinkPorts({ clock, canAdmit, onSite });
+    const forTunnels = { tunnels: this.#tunnels, counters: this.#besides, reach: this.#reach };
+    this.#ports = new (await import('./port.ts')).LinkPorts({ clock, canAdmit, onSite, ...forTunnels });
     for (const address of addresses) {
       try {
         const target = this.#targetOf(address);
@@ -100,14 +105,35 @@ export class Libp2pLinkTransport implements LinkTransport, LanTransport {
   }
 
   resolve(address: string, signal: AbortSignal): Promise<readonly string[]> {
-    return this.#inSteps(address, signal, (target, over, onStep) => {
+    return this.#inSteps(address, this.#proxy, signal, (target, over, onStep) => {
       onStep('the lookup of the name');
       return untilAborted(firstHopsOf(target), over);
     });
   }
 
+  offerTunnel(address: string, via?: string): Tunnel | undefined {
+    return this.#tunnels.offer(address, via);
+  }
+
+  /** The other end of the tunnel adds TLS and the WebSocket. */
+  readonly #reach = ({ address, via, ended }: OfferedTunnel): Promise<MultiaddrConnection> =>
+    this.#inSteps(address, this.#proxy, ended, (target, signal, onStep) =>
+      openConnection({ ...target, endpoint: { ...target.endpoint, scheme: 'tcp' }, via, signal, onStep }),
+    );
+
   dial(address: string, signal?: AbortSignal, via?: string): Promise<LinkConnection> {
-    return this.#inSteps(address, signal, async (target, over, onStep) => {
+    return this.#dial(address, this.#proxy, signal, via);
+  }
+
+  async dialThrough(entrance: Entrance, address: string, signal?: AbortSignal): Promise<LinkConnection> {
+    const endpoint = this.#targetOf(entrance.address)?.endpoint;
+    const proxy = endpoint && URL.parse(`http://${encodeURIComponent(entrance.ticket)}@${authorityOf(endpoint)}`);
+    if (!proxy) throw undialable(entrance.address);
+    return this.#dial(address, proxy, signal);
+  }
+
+  #dial(address: string, proxy: URL | undefined, signal?: AbortSignal, via?: string): Promise<LinkConnection> {
+    return this.#inSteps(address, proxy, signal, async (target, over, onStep) => {
       const below = this.#guard(await openConnection({ ...target, via, signal: over, onStep }));
       onStep('the handshake of the link');
       try {
@@ -124,6 +150,7 @@ export class Libp2pLinkTransport implements LinkTransport, LanTransport {
   /** Each step has its own time, so a slow line gets through any number of them, and a frozen peer is soon given up. */
   async #inSteps<T>(
     address: string,
+    proxy: URL | undefined,
     signal: AbortSignal | undefined,
     run: (target: Target, over: AbortSignal, onStep: (step: string) => void) => Promise<T>,
   ): Promise<T> {
@@ -140,13 +167,13 @@ export class Libp2pLinkTransport implements LinkTransport, LanTransport {
     signal?.addEventListener('abort', giveUp);
     this.#dials.add(dial);
     try {
-      return await run(target, dial.signal, (step) => {
+      return await run({ ...target, proxy }, dial.signal, (step) => {
         timer.cancel();
         if (!dial.signal.aborted) timer = allow(`no answer to ${step}`);
       });
     } catch (error) {
       signal?.throwIfAborted();
-      throw dialError(address, dial.signal.aborted ? dial.signal.reason : error, this.#proxy);
+      throw dialError(address, dial.signal.aborted ? dial.signal.reason : error, proxy);
     } finally {
       timer.cancel();
       signal?.removeEventListener('abort', giveUp);
@@ -163,13 +190,14 @@ export class Libp2pLinkTransport implements LinkTransport, LanTransport {
   #targetOf(typed: string): Target | undefined {
     const address = readable(() => multiaddr(asLinkAddress(typed)));
     const endpoint = address && endpointOf(address);
-    return address && endpoint && { address, endpoint, proxy: this.#proxy };
+    return address && endpoint && { address, endpoint };
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true;
     for (const dial of this.#dials) dial.abort(stopped());
     for (const beacon of this.#beacons) beacon.stop();
+    this.#tunnels.closeAll();
     const closing = this.#ports?.close();
     this.#tracker.destroyAll();
     await closing;

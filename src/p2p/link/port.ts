@@ -1,4 +1,4 @@
-/** The ports on which a hub accepts links. The first bytes tell a site from a load balancer's check. */
+/** The ports on which links are accepted. The first bytes tell a site from a load balancer's check, or a tunnel. */
 import type { IncomingMessage } from 'node:http';
 import type { Listener, MultiaddrConnection, StreamMessageEvent, Upgrader } from '@libp2p/interface';
 import { CODE_WS, type Multiaddr } from '@multiformats/multiaddr';
@@ -16,7 +16,9 @@ import type { TransportFactory } from '../libp2p/transport.ts';
 import type { WebSocketAcceptor } from '../libp2p/web-socket-listener.ts';
 import { Allowances } from '../limits/allowance.ts';
 import { type Endpoint, endpointOf } from '../sockets/endpoint.ts';
+import { responseWith } from '../sockets/http-head.ts';
 import type { ListeningPlace } from './beacon-packets.ts';
+import type { TunnelParts } from './serve-tunnel.ts';
 
 /**
  * The time that a hub gives a new connection of a link to become encrypted. After that, it is closed.
@@ -32,7 +34,7 @@ type Components = Parameters<TransportFactory>[0];
 /** The transport uses no other component. */
 const components: Partial<Components> = { logger: { forComponent: () => silent } };
 
-interface PortParts {
+interface PortParts extends TunnelParts {
   readonly clock: Clock;
   canAdmit(): Promise<boolean>;
   /** Secures the connection of a site. Until `admit` is called, it can be evicted to make room for others. */
@@ -95,6 +97,9 @@ export class LinkPorts {
     tcp.addEventListener('close', onClose);
     const { signal } = deadline;
     const first = await peek(tcp, signal);
+    // A port that expects no ticket, such as a hub's, refuses `CONNECT` like any other unknown method.
+    if (String.fromCharCode(first) === 'C' && this.#parts.tunnels.hasUnused)
+      return (await import('./serve-tunnel.ts')).serveTunnel(this.#parts, tcp, leave, signal);
     const isPlain = first === multistreamHeader[0] && endpoint.scheme === 'tcp';
     if (!isPlain && !/[A-Z]/.test(String.fromCharCode(first))) {
       // No method of HTTP begins so. This answer shows a site at once that its address has the wrong scheme.
@@ -156,9 +161,6 @@ function addressesOf(port: Port): readonly Multiaddr[] {
 const tooMany = (): Error => new Error('too many connections are waiting for the handshake');
 
 const routeOf = (url: string): string => url.replace(/\/?(\?.*)?$/, '');
-
-const responseWith = (status: string): string =>
-  `HTTP/1.1 ${status}\r\nCache-Control: no-store\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`;
 
 /** Resolves with the first byte, and leaves it for the next reader. */
 function peek(connection: MultiaddrConnection, signal: AbortSignal): Promise<number> {

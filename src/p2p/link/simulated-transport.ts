@@ -1,14 +1,15 @@
 /** The links of a simulated node. They suffer the same partitions, crashes and delays as its other connections. */
 import { Deadline, firstOf, untilAborted } from '../../base/runtime/waiting.ts';
 import { type ChannelReceiver, connectTimeoutMs, type NetworkCounters } from '../network.ts';
-import { refused, stopped, unanswered, undialable } from '../network-errors.ts';
+import { refused, stopped, unanswered, undialable, unreachable } from '../network-errors.ts';
 import { connectEndpoints, type Endpoint } from '../simulated/connection.ts';
 import type { NodeEnvironment } from '../simulated/medium.ts';
 import type { SimulatedNetwork } from '../simulated/network.ts';
-import type { Beacon, BeaconParts, LanTransport } from './lan.ts';
+import type { Beacon, BeaconParts, Entrance, LanTransport, Tunnel } from './lan.ts';
 import { SimulatedBeacon } from './simulated-beacon.ts';
 import { type LineLimits, SimulatedLine } from './simulated-line.ts';
 import type { LinkConnection, LinkTransport } from './transport.ts';
+import { Tunnels } from './tunnels.ts';
 
 const listeners = new WeakMap<SimulatedNetwork, SimulatedLinkTransport>();
 
@@ -19,6 +20,7 @@ export class SimulatedLinkTransport implements LinkTransport, LanTransport {
   readonly #limits: () => LineLimits;
   readonly #connections = new Set<LinkConnection>();
   readonly #stopping = new AbortController();
+  readonly #tunnels: Tunnels;
   #onConnection: ((connection: LinkConnection) => void) | undefined;
 
   /** The network of `node` need not be started. */
@@ -26,6 +28,7 @@ export class SimulatedLinkTransport implements LinkTransport, LanTransport {
     this.#limits = limits;
     this.#world = world;
     this.#node = node;
+    this.#tunnels = new Tunnels(node.clock, (length) => node.rng.bytes(length));
   }
 
   /** A simulated machine has one address, whichever are given. */
@@ -44,22 +47,58 @@ export class SimulatedLinkTransport implements LinkTransport, LanTransport {
   }
 
   async dial(address: string, signal?: AbortSignal): Promise<LinkConnection> {
+    using deadline = this.#deadlineFor(address);
+    const target = await this.#reach(address, firstOf(signal, deadline.signal, this.#stopping.signal));
+    const listener = listenerAt(address, target);
+    const [ours, theirs, endpoint] = this.#pair(listener, this.#node.rng.bytes(32));
+    endpoint.transmit(() => listener.#onConnection?.(theirs));
+    return ours;
+  }
+
+  offerTunnel(address: string, via?: string): Tunnel | undefined {
+    return this.#tunnels.offer(address, via);
+  }
+
+  /** Joins two connections at the sharer, so each hop has its own faults. */
+  async dialThrough(entrance: Entrance, address: string, signal?: AbortSignal): Promise<LinkConnection> {
+    using deadline = this.#deadlineFor(address);
+    const over = firstOf(signal, deadline.signal, this.#stopping.signal);
+    const sharer = listenerAt(entrance.address, await this.#reach(entrance.address, over));
+    const tunnel = sharer.#tunnels.redeem(entrance.ticket);
+    if (tunnel === undefined) throw unreachable(address, `${entrance.address} does not accept the ticket`);
+    const far = await sharer.dial(tunnel.address, firstOf(over, tunnel.ended)).catch((error: unknown) => {
+      tunnel.close();
+      over.throwIfAborted();
+      throw unreachable(address, `${entrance.address} could not connect to it`, error);
+    });
+    const [ours, near] = this.#pair(sharer, far.binding);
+    for (const [from, to] of [[near, far] as const, [far, near] as const]) {
+      from.listen({ onFrame: (frame) => to.send(frame), onClose: tunnel.close });
+      tunnel.ended.addEventListener('abort', () => from.close());
+      if (tunnel.ended.aborted) from.close();
+    }
+    return ours;
+  }
+
+  #deadlineFor(address: string): Deadline {
+    const late = (): Error => unanswered(address, `no answer within ${connectTimeoutMs} ms`);
+    return new Deadline(this.#node.clock, connectTimeoutMs, late);
+  }
+
+  #reach(address: string, signal: AbortSignal): Promise<SimulatedNetwork> {
     const host = /^\/memory\/([^/]+)/.exec(address)?.[1];
     if (host === undefined) throw undialable(address);
-    const late = (): Error => unanswered(address, `no answer within ${connectTimeoutMs} ms`);
-    using deadline = new Deadline(this.#node.clock, connectTimeoutMs, late);
-    const target = await untilAborted(this.#roundTrip(host), firstOf(signal, deadline.signal, this.#stopping.signal));
-    const listener = listeners.get(target);
-    if (listener === undefined || target.process.state === 'crashed') throw refused(address);
-    const endpoint = connectEndpoints(this.#world, this.#node, target);
-    const binding = this.#node.rng.bytes(32);
+    return untilAborted(this.#roundTrip(host), signal);
+  }
+
+  #pair(listener: SimulatedLinkTransport, binding: Uint8Array): Pair {
+    const endpoint = connectEndpoints(this.#world, this.#node, listener.#node);
     const limits = (): LineLimits => ({ ...listener.#limits(), ...this.#limits() });
     const ours = this.#connect(endpoint, binding, limits);
     const theirs = listener.#connect(endpoint.other, binding, limits);
     ours.other = theirs;
     theirs.other = ours;
-    endpoint.transmit(() => listener.#onConnection?.(theirs));
-    return ours;
+    return [ours, theirs, endpoint];
   }
 
   #connect(endpoint: Endpoint<SimulatedNetwork>, binding: Uint8Array, limits: () => LineLimits): SimulatedConnection {
@@ -83,8 +122,17 @@ export class SimulatedLinkTransport implements LinkTransport, LanTransport {
     if (listeners.get(this.#node) === this) listeners.delete(this.#node);
     this.#onConnection = undefined;
     this.#stopping.abort(stopped());
+    this.#tunnels.closeAll();
     for (const connection of this.#connections) connection.close();
   }
+}
+
+type Pair = [ours: SimulatedConnection, theirs: SimulatedConnection, Endpoint<SimulatedNetwork>];
+
+function listenerAt(address: string, machine: SimulatedNetwork): SimulatedLinkTransport {
+  const listener = listeners.get(machine);
+  if (listener === undefined || machine.process.state === 'crashed') throw refused(address);
+  return listener;
 }
 
 const addressOf = ({ host }: SimulatedNetwork): string => `/memory/${host}`;

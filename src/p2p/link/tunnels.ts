@@ -1,0 +1,62 @@
+/** The tunnels that a transport has offered. Each leads to one address, and its ticket opens it once. */
+import type { Clock } from '../../base/runtime/clock.ts';
+import type { Tunnel } from './lan.ts';
+
+/**
+ * The time within which a neighbour must use its ticket for a tunnel to the hub.
+ * @limit Links
+ */
+const ticketMs = 10_000;
+/**
+ * The tunnels to the hub that one device keeps open for its neighbours.
+ * @limit Links
+ */
+const maxTunnels = 256;
+
+export interface OfferedTunnel extends Tunnel {
+  readonly address: string;
+  readonly via: string | undefined;
+}
+
+export class Tunnels {
+  readonly #clock: Clock;
+  readonly #randomBytes: (length: number) => Uint8Array;
+  readonly #all = new Set<Tunnel>();
+  readonly #unused = new Map<string, OfferedTunnel>();
+
+  constructor(clock: Clock, randomBytes: (length: number) => Uint8Array) {
+    this.#clock = clock;
+    this.#randomBytes = randomBytes;
+  }
+
+  get hasUnused(): boolean {
+    return this.#unused.size > 0;
+  }
+
+  offer(address: string, via: string | undefined): Tunnel | undefined {
+    if (this.#all.size >= maxTunnels) return undefined;
+    const ticket = Buffer.from(this.#randomBytes(16)).toString('hex');
+    const ending = new AbortController();
+    const expiry = this.#clock.after(ticketMs, () => this.#unused.get(ticket)?.close());
+    const close = (): void => {
+      expiry.cancel();
+      this.#all.delete(tunnel);
+      this.#unused.delete(ticket);
+      ending.abort(new Error('the tunnel was closed'));
+    };
+    const tunnel: OfferedTunnel = { address, via, ticket, ended: ending.signal, close };
+    this.#all.add(tunnel);
+    this.#unused.set(ticket, tunnel);
+    return tunnel;
+  }
+
+  redeem(ticket: string): OfferedTunnel | undefined {
+    const tunnel = this.#unused.get(ticket);
+    this.#unused.delete(ticket);
+    return tunnel;
+  }
+
+  closeAll(): void {
+    for (const tunnel of this.#all) tunnel.close();
+  }
+}
