@@ -123,6 +123,7 @@ export type {
   Award,
   UnawardedLot,
 } from './features/allocation/api/allocation.ts';
+export type { Crew, CrewGrant, Crews } from './features/links/api/crews.ts';
 export type {
   ApproveDevicesOptions,
   EnrolmentKey,

@@ -61,6 +61,32 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
          */
         readonly offer?: Omit<AccessGrant, 'subject'> | undefined;
         /**
+         * Connects this device to the other sites of its crew that it can reach, so that they work together without the
+         * hub. It opens a port, which serves only members of the crew. It needs `mode: 'hybrid'`.
+         * @defaultValue `false`: the device opens no port, and its messages for the crew go through the hub
+         */
+        readonly neighbours?:
+          | boolean
+          | undefined
+          | {
+              /**
+               * The addresses to listen on.
+               * @defaultValue `['0.0.0.0:4712']`, or any free port if that one is in use
+               */
+              readonly listen?: readonly string[] | undefined;
+              /**
+               * Addresses of neighbours, such as `['192.168.1.20']`, for a network that blocks multicast. One that answers
+               * is enough, because it tells of the others.
+               * @defaultValue none
+               */
+              readonly addresses?: readonly string[] | undefined;
+              /**
+               * Announces this device and finds others by mDNS.
+               * @defaultValue `true`
+               */
+              readonly multicast?: boolean | undefined;
+            };
+        /**
          * Lets this device check tokens without the site's other devices, also after a restart. Its pages then go on
          * reading mirrors. It knows only the revocations that have reached it, so one that is cut off accepts a token
          * that the others revoke meanwhile. Granting a token still needs a quorum. It needs `mode: 'hybrid'`.
@@ -526,6 +552,9 @@ export interface ResolvedOptions<Custom = Record<string, Value>> {
         readonly invitation: string;
         readonly proxy?: string | undefined;
         readonly checkTokensAlone?: boolean | undefined;
+        readonly neighbours?:
+          | { readonly listen?: readonly string[]; readonly addresses: readonly string[]; readonly multicast: boolean }
+          | undefined;
         /** Set if the line is an enrolment key: the prefix that it asks for, and the name that the user has given. */
         readonly naming?: { readonly prefix: string; readonly given: string | undefined };
         /** The name of the site, which is also its `home`. */

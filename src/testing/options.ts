@@ -12,6 +12,7 @@ import {
 } from '../base/checks/arguments.ts';
 import type { Logger } from '../base/reporting/log.ts';
 import type { Latency } from '../base/runtime/clock.ts';
+import type { CrewGrant } from '../features/links/api/crews.ts';
 import { readLink } from '../features/links/node/options.ts';
 import { defaultLogger } from '../node/default-logger.ts';
 import type { CoordinationOptions, MeshOptions, ResolvedOptions } from '../node/options.ts';
@@ -56,6 +57,10 @@ export interface SimulatedLink {
   readonly pingMs?: number;
   readonly pingTimeoutMs?: number;
   readonly checkTokensAlone?: boolean;
+  /** With a `grant`: the crew that the site joins. It must be among the simulation's `crews`, or be set at the hub. */
+  readonly crew?: string;
+  /** The address of the simulation's third node is `/memory/node3`. Multicast reaches all that no partition cuts off. */
+  readonly neighbours?: boolean | { readonly addresses?: readonly string[]; readonly multicast?: boolean };
   /** The name of the site. Default: its `home` or `zone`, or else the name of the node, behind the prefix of a key. */
   readonly name?: string;
   readonly offer?: Omit<AccessGrant, 'subject'>;
@@ -64,6 +69,8 @@ export interface SimulatedLink {
 export interface SimulationOptions<Nodes = number | readonly SimulatedNodeOptions[]> {
   /** The number of nodes (1 to 100), or a list with the options of each node. */
   readonly nodes: Nodes;
+  /** The grant of each crew, by its name. The hub gets them before the first site is invited. */
+  readonly crews?: Readonly<Record<string, CrewGrant>>;
   /** The same seed gives the same run, so a failure is reproducible. Default 1. */
   readonly seed?: number;
   /** The one-way latency between nodes, in milliseconds. Default 0.2 to 2. */
@@ -116,6 +123,7 @@ const schema = v.object({
     [wholeFrom(1, maxNodes), v.pipe(v.array(v.looseObject({})), v.minLength(1), v.maxLength(maxNodes))],
     `must be a number from 1 to ${maxNodes}, or a list with the options of each node`,
   ),
+  crews: v.optional(v.record(v.string(), v.looseObject({}), 'must have a grant under the name of each crew')),
   seed: v.optional(wholeFrom(0, 2 ** 32 - 1), 1),
   latency: v.optional(latency, { minMs: 0.2, maxMs: 2 }),
   zoneLatency: v.optional(latency),
@@ -129,10 +137,12 @@ export interface ResolvedNode extends ResolvedOptions {
   readonly given?: SimulatedNodeOptions;
   /** The grant with which the simulation invites the node's site. */
   readonly grant?: SimulatedLink['grant'];
+  readonly crew?: SimulatedLink['crew'];
 }
 
 export interface ResolvedSimulation {
   readonly nodes: readonly ResolvedNode[];
+  readonly crews?: SimulationOptions['crews'];
   readonly seed: number;
   readonly latency: Latency;
   readonly zoneLatency?: Latency | undefined;
@@ -197,12 +207,14 @@ export function resolveNode(options: SimulatedNodeOptions, index: number, kept?:
   const name = `node-${index + 1}`;
   const common = { name, logger, ...rest, ...(acceptLinks && { acceptLinks: ['/memory/hub'] }) };
   if (link === undefined) return { ...resolveOptions({ mode: 'cluster', ...common }), given: options };
-  const { grant, ...long }: SimulatedLink = typeof link === 'string' ? { invitation: link } : link;
+  const { grant, crew, ...long }: SimulatedLink = typeof link === 'string' ? { invitation: link } : link;
   if ((grant === undefined) === (long.invitation === undefined))
     throw wrongOptions({ link: 'must have either a grant or an invitation' });
+  if (crew !== undefined && grant === undefined)
+    throw wrongOptions({ 'link.crew': 'needs a grant; an invitation names its crew itself' });
   if ('proxy' in long) throw wrongOptions({ 'link.proxy': 'is not simulated; leave it out' });
   // The hub makes the invitation for a grant once it runs.
-  const toCome = grant && (() => ({ name: long.name ?? options.home ?? options.zone ?? common.name }));
+  const toCome = grant && (() => ({ name: long.name ?? options.home ?? options.zone ?? common.name, crew }));
   const ofSite = { ...common, discover: false, link: { invitation: '', ...long } };
   const resolve = (env: NodeJS.ProcessEnv): ResolvedOptions =>
     resolveOptions(ofSite, env, { link: (all) => readLink(all, env, toCome) });
@@ -213,5 +225,6 @@ export function resolveNode(options: SimulatedNodeOptions, index: number, kept?:
     ...(isUnnamed ? resolve({ QUORATE_SITE: kept ?? naming.prefix + common.name }) : resolved),
     given: options,
     grant,
+    crew,
   };
 }

@@ -51,7 +51,6 @@ import {
   type ResolvedSimulation,
   resolveNode,
   resolveSimulation,
-  type SimulatedLink,
   type SimulatedNodeOptions,
   type SimulationOptions,
 } from './options.ts';
@@ -139,16 +138,18 @@ class Simulation implements SimulatedMesh {
   readonly #meshes = new Set<Mesh>();
   readonly #extend: ExtendHost | undefined;
   readonly #replays: boolean;
+  readonly #crews: NonNullable<ResolvedSimulation['crews']>;
   readonly #time: Promise<void>;
   #isEnding = false;
   #isOver = false;
 
   constructor(
-    { nodes, seed, latency, zoneLatency = latency, loss, validators, realTime, replay }: ResolvedSimulation,
+    { nodes, crews = {}, seed, latency, zoneLatency = latency, loss, validators, realTime, replay }: ResolvedSimulation,
     extend?: ExtendHost,
   ) {
     this.#extend = extend;
     this.#replays = replay;
+    this.#crews = crews;
     const zones = this.#zones;
     this.#world = new SimulatedWorld({
       seed,
@@ -169,6 +170,7 @@ class Simulation implements SimulatedMesh {
     if (hub.named === undefined) await this.#found();
     else for (const machine of hub.machines) await this.#boot(machine);
     await this.#until(() => hub.hasMet, `The ${hub.machines.length} nodes have not found each other`);
+    for (const [name, grant] of Object.entries(this.#crews)) await this.#hubFor(name).links.crews.set(name, grant);
     for (const [name, site] of this.#sites) {
       for (const machine of site.machines) await this.#boot(machine);
       await this.#until(() => site.hasMet, `The nodes of '${name}' have not found each other`);
@@ -177,6 +179,11 @@ class Simulation implements SimulatedMesh {
       if (site.invitation !== undefined)
         await this.#until(() => sees(site, hubName) && sees(hub, name), `The site '${name}' has not reached its hub`);
     }
+    const sociable = this.#machines.filter(({ options }) => options.crew && options.link?.neighbours?.multicast);
+    const meets = ({ mesh, site, options }: SimulatedMachine, other: SimulatedMachine): boolean =>
+      other.site === site || other.options.crew !== options.crew || linksOf((mesh as Mesh).links).isUp(`${other.site}`);
+    const haveMet = (): boolean => sociable.every((one) => sociable.every((other) => meets(one, other)));
+    await this.#until(haveMet, 'The neighbours have not found each other');
   }
 
   /** Starts nodes that choose their validators, and waits until they can lose one if they are enough for that. */
@@ -433,15 +440,17 @@ class Simulation implements SimulatedMesh {
     return given?.acceptLinks ?? (this.#beganWithSites && site === undefined && mode === 'cluster');
   }
 
-  /** Resolves with the line that all devices of a site share. */
-  #invite(site: Circle, name: string, grant: NonNullable<SimulatedLink['grant']>, replace = false): Promise<string> {
-    if (site.invitation !== undefined && !replace) return site.invitation;
+  #hubFor(invited: string): Mesh {
     const hub = this.#hub.machines.find((machine) => machine.isRunning && this.#acceptsLinks(machine))?.mesh;
-    if (hub === undefined) {
-      const text = `No running node can invite '${name}'. Give a node without a link the option acceptLinks: true.`;
-      throw new QuorateError('INVALID_ARGUMENT', text);
-    }
-    site.invitation = hub.links.invite(name, { grant, replace });
+    if (hub !== undefined) return hub;
+    const text = `No running node can invite '${invited}'. Give a node without a link the option acceptLinks: true.`;
+    throw new QuorateError('INVALID_ARGUMENT', text);
+  }
+
+  /** Resolves with the line that all devices of a site share. */
+  #invite(site: Circle, name: string, { grant, crew }: ResolvedNode, replace = false): Promise<string> {
+    if (site.invitation !== undefined && !replace) return site.invitation;
+    site.invitation = this.#hubFor(name).links.invite(name, { grant, crew, replace });
     return site.invitation;
   }
 
@@ -450,7 +459,7 @@ class Simulation implements SimulatedMesh {
     const circle = this.#circleOf(machine);
     const { link, grant } = machine.options;
     const invited = link &&
-      grant && { ...link, invitation: await this.#invite(circle, link.name, grant, replacesSite) };
+      grant && { ...link, invitation: await this.#invite(circle, link.name, machine.options, replacesSite) };
     const options = {
       ...circle.optionsOf(machine),
       ...(invited && { link: invited }),

@@ -88,7 +88,12 @@ type Send = (input: unknown) => Promise<unknown>;
 
 /** Resolves with the first reply or the error. It checks neither the input nor the reply. */
 function senderOf(mesh: Mesh, peer: string, name: string): Send {
-  const request: LinkRequest<unknown, unknown> = { name, servedBy: 'both', input: v.unknown(), reply: v.unknown() };
+  const request: LinkRequest<unknown, unknown> = {
+    name,
+    servedBy: ['hub', 'site'],
+    input: v.unknown(),
+    reply: v.unknown(),
+  };
   return async (input) => {
     try {
       for await (const reply of linksOf(mesh.links).follow(peer, request, input)) return reply;
@@ -203,6 +208,7 @@ const attempts: Record<string, (send: Send, victim: Victim, from: string, to: st
   // These two concern only the link itself. Without the site's own mark or the hub's keys, they have no effect.
   'link.probe': async (send) => expect(await send({ mark: 'made-up' })).toEqual({ isOwn: false }),
   'link.terms': async (send) => expect(await send({ grant: grantOf('') })).toHaveProperty('error'),
+  'link.roster': async (send) => expect(await send({ roster: Uint8Array.of(1) })).toHaveProperty('error'),
   'messages.deliver': tryMessages,
   'mirror.heads': async (send, { name }) => expect(JSON.stringify(await send({ digest: 0 }))).not.toContain(name),
   'mirror.changes': onName({ cursor: 0 }),
@@ -235,7 +241,7 @@ describe.each([
   { way: "the hub at Bob's", mesh: hub, peer: 'bob', victims: [bobsAtHub, ofAda] },
 ])('$way', ({ mesh, peer, victims }) => {
   const [from, to] = peer === 'hub' ? [mesh.status().zone, ''] : ['', peer];
-  const requests = [...served.values()].filter(({ servedBy }) => servedBy !== (peer === 'hub' ? 'site' : 'hub'));
+  const requests = [...served.values()].filter(({ servedBy }) => servedBy.includes(peer === 'hub' ? 'hub' : 'site'));
 
   it.each(requests.map(({ name }) => name))('%s shows and changes nothing of others', async (name) => {
     const attempt =

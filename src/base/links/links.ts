@@ -5,6 +5,12 @@ export { hubName } from '../identity/hub-name.ts';
 /** Returns the subject of all that a peer causes. No token may state it. */
 export const subjectOfLink = (peer: string): string => `link:${peer}`;
 
+/** Returns the name under which a site knows the home of a neighbour. No home of the hub can be called so. */
+export const homeOfNeighbour = (peer: string): string => `${peer}:${peer}`;
+
+/** The inverse of `homeOfNeighbour`. */
+export const neighbourIn = (home: string): string | undefined => /^([^:]+):\1$/.exec(home)?.[1];
+
 interface StoreOptions {
   readonly signal?: AbortSignal | undefined;
   readonly timeoutMs?: number | undefined;

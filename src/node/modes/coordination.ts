@@ -6,7 +6,7 @@
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { hubName } from '../../base/links/links.ts';
+import { homeOfNeighbour, hubName, neighbourIn } from '../../base/links/links.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import { otherZone, scoped, scopedNames } from '../../protocols/coordination/scope.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
@@ -63,13 +63,16 @@ export function clusterCoordination<Custom>(
   const ofZone = home === zone ? own : undefined;
   const linked = new Map<string, Home>();
   const across = (link: string): Home => {
-    if (ownRoot === undefined) return root.home;
-    if (!linked.has(link)) linked.set(link, linkedGroup(assembly, host, parts, { name: link, link }).home);
+    if (ownRoot === undefined && link === hubName) return root.home;
+    const name = ownRoot === undefined ? homeOfNeighbour(link) : link;
+    if (!linked.has(link)) linked.set(link, linkedGroup(assembly, host, parts, { name, link }).home);
     return linked.get(link) as Home;
   };
   const isAcross = (name: string): boolean => ownRoot === undefined || parts.directory.isLinked?.(name) === true;
+  const linkTo = (name: string): string => (ownRoot === undefined ? (neighbourIn(name) ?? hubName) : name);
   const at = (name: string): Home =>
-    followed.find((group) => group.home.name === name)?.home ?? (isAcross(name) ? across(name) : otherHomes.at(name));
+    followed.find((group) => group.home.name === name)?.home ??
+    (isAcross(name) ? across(linkTo(name)) : otherHomes.at(name));
   const hasHadMember = homesOfMembers(parts.membership);
   // A home that is cut off stays one. Otherwise the root would take its names.
   const homeOf = (other: string): Coordination | undefined =>

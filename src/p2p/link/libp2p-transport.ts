@@ -32,7 +32,7 @@ import { type OfferedTunnel, Tunnels } from './tunnels.ts';
  */
 const dialStepMs = 10_000;
 
-interface DialSettings {
+export interface DialSettings {
   readonly proxy?: string | undefined;
   readonly pingTimeoutMs?: number | undefined;
 }

@@ -1,5 +1,6 @@
 /** What a link needs from a network: encrypted connections between strangers. It is separate from the mesh's `Network`. */
 import type { ChannelReceiver, NetworkCounters } from '../network.ts';
+import type { LanTransport } from './lan.ts';
 
 export const maxFrameBytes = 65_536;
 /** The most that a sender may have in flight: 80 Mbit/s at a round trip of 100 ms. */
@@ -20,7 +21,7 @@ export interface LinkConnection {
   close(): void;
 }
 
-export interface LinkTransport {
+export interface LinkTransport extends LanTransport {
   /** The bytes of all connections, open and closed. */
   readonly counters: Readonly<NetworkCounters>;
   /**

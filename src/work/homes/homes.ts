@@ -55,6 +55,8 @@ export interface Homes extends Pick<Groups, 'root' | 'own' | 'at' | 'isAlone'> {
   readonly hasRoot: boolean;
   /** Returns the peer that has an agent, or a name below one. Returns undefined if this mesh has it. */
   linkOf(name: string): string | undefined;
+  /** At a site: returns why it cannot tell yet whether an agent is the hub's or a neighbour's. Messages then wait. */
+  doubtOf(agent: string): string | undefined;
   /** Returns the peers that may have agents of a kind, or of any kind. */
   linksOf(kind?: string): readonly string[];
   /** Whether a home is a linked site of this hub. */

@@ -12,7 +12,7 @@ export const shop = { zone: 'shop-7', link: { grant } };
 
 export const request = (name: string): LinkRequest<string, string> => ({
   name,
-  servedBy: 'both',
+  servedBy: ['hub', 'site'],
   input: v.string(),
   reply: v.string(),
 });

@@ -177,6 +177,10 @@ export class KnownHomes implements Homes {
     return this.#routes?.linkOf(name);
   }
 
+  doubtOf(agent: string): string | undefined {
+    return this.#routes?.doubtOf(agent);
+  }
+
   linksOf(kind?: string): readonly string[] {
     return this.#routes?.linksOf(kind) ?? [];
   }

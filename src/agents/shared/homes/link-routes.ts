@@ -15,7 +15,7 @@ export interface RoutingParts {
   readonly onChange: () => void;
 }
 
-export interface NamesAcrossLinks extends Pick<Homes, 'linkOf' | 'linksOf'> {
+export interface NamesAcrossLinks extends Pick<Homes, 'linkOf' | 'linksOf' | 'doubtOf'> {
   isSite(home: string): boolean;
   /** Whether a site may have kinds that it has not named yet: it is only invited, is offline, or may still be starting. */
   isAwaitedSite(home: string): boolean;

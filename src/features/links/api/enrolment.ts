@@ -27,6 +27,8 @@ export interface NamedGrants {
 export interface EnrolmentKeyOptions extends OrderingOptions {
   /** The name of a grant. An object becomes a new named grant, with the name of the key. */
   readonly grant: string | NamedGrant['grant'];
+  /** The crew that each new site joins. */
+  readonly crew?: string | undefined;
   /** How many sites the key can add. A device that replaces another does not count. */
   readonly maxSites: number;
   /** How long devices can enrol, by the hub's clock. Default: 90 days. At most 3,660 days. */
@@ -41,6 +43,7 @@ export interface EnrolmentKey {
   readonly name: string;
   readonly state: 'open' | 'exhausted' | 'expired' | 'revoked';
   readonly grantName: string;
+  readonly crew?: string | undefined;
   readonly prefix: string;
   /** Also true for a key from before a restore of the hub, and for every key until that restore is confirmed. */
   readonly approval: boolean;
@@ -64,6 +67,8 @@ export interface PendingDevice {
   readonly enrolmentKey: string | undefined;
   /** The named grant that it gets, unless its name has a grant already. */
   readonly grantName: string | undefined;
+  /** The crew that it joins, unless its name is that of a site already. */
+  readonly crew?: string | undefined;
   /** It has proved that this hub admitted it under this name, which a restore has made the hub forget. */
   readonly isReturning: boolean;
   /** What has the name already: a site in one of these states, or agents, messages or other `data` of the hub. */
@@ -78,6 +83,8 @@ export interface ApproveDevicesOptions extends OrderingOptions {
   readonly replace?: boolean | undefined;
   /** The name of a grant, in place of the one that each would get. Needed if a restore has lost a site's own grant. */
   readonly grant?: string | undefined;
+  /** A crew, in place of the one that each would join. A device that returns after a restore joins none without it. */
+  readonly crew?: string | undefined;
 }
 
 /** Keys with which devices join by themselves. See docs/operations/enrolment.md. */

@@ -4,6 +4,7 @@ import type { AccessGrant } from '../../../base/access/access.ts';
 import type { SiteReport, SiteTrouble } from '../../../base/links/site-report.ts';
 import type { Finding } from '../../../base/reporting/finding.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
+import type { Crews } from './crews.ts';
 import type { FleetEnrolment, NamedGrants } from './enrolment.ts';
 
 /** What the other side of a link may do: a client's grant, whose subject is `link:NAME`. At most 24 KiB. */
@@ -12,6 +13,8 @@ export type LinkGrant = Omit<AccessGrant, 'subject'>;
 export interface InviteOptions extends OrderingOptions {
   /** A grant, or the name of one in `grants`. A new site needs it, and otherwise the default is the grant that it has. */
   readonly grant?: LinkGrant | string | undefined;
+  /** The name of a crew in `crews`, which the site joins. Default: the one that it is in, if any. */
+  readonly crew?: string | undefined;
   /** How long the invitation can be redeemed, by the hub's clock. Default: 7 days. At most 366 days. */
   readonly expiresInMs?: number | undefined;
   /**
@@ -53,6 +56,8 @@ export interface LinkStatus {
   readonly grant: LinkGrant;
   /** The named grant from which `grant` is made, if any. */
   readonly grantName?: string | undefined;
+  /** The crew that it is in, if any. */
+  readonly crew?: string | undefined;
   /** The enrolment key with which it came, if any. */
   readonly enrolmentKey?: string | undefined;
   /** Set while an invitation is open. */
@@ -70,6 +75,7 @@ export interface MeshLinks {
   readonly site: string | undefined;
   readonly grants: NamedGrants;
   readonly enrolment: FleetEnrolment;
+  readonly crews: Crews;
   /**
    * Resolves with one line, which admits one site. Keep it secret until it is used. Rejects with `ALREADY_EXISTS` if the
    * name has a device or an open invitation, unless `replace` is set.

@@ -18,14 +18,14 @@ const user = v.optional(subjectSchema);
 /** A reply has names and their last positions. One without `changed` says that anything may have changed. */
 export const followRequest = linkRequest({
   name: 'documents.follow',
-  servedBy: 'hub',
+  servedBy: ['hub'],
   input: v.object({ names: listOf(namesSchema, maxFollowed) }),
   reply: v.object({ changed: v.optional(listOf(v.tuple([name, count]), maxNoticed)) }),
 });
 
 export const compareRequest = linkRequest({
   name: 'documents.compare',
-  servedBy: 'hub',
+  servedBy: ['hub'],
   input: v.object({ names: namesSchema, ranges: rangesSchema }),
   reply: summariesSchema,
 });
@@ -33,7 +33,7 @@ export const compareRequest = linkRequest({
 /** For a site that knows no position. `changes` is missing if the hub has nothing, or the site's copy is void. */
 export const fetchRequest = linkRequest({
   name: 'documents.fetch',
-  servedBy: 'hub',
+  servedBy: ['hub'],
   input: v.object({ name, validThrough: count, vector: bytes }),
   reply: v.object({
     generation,
@@ -44,7 +44,7 @@ export const fetchRequest = linkRequest({
 /** Hands in an update, and reads on from a position. `page` is missing if that position is gone, or the copy is void. */
 export const syncRequest = linkRequest({
   name: 'documents.sync',
-  servedBy: 'hub',
+  servedBy: ['hub'],
   input: v.object({ name, validThrough: count, after: count, update: v.optional(bytes), user }),
   reply: v.object({
     generation,
@@ -55,7 +55,7 @@ export const syncRequest = linkRequest({
 /** With `user`, it erases: it needs only `write`, and deletes the document only if that is the user's alone. */
 export const deleteRequest = linkRequest({
   name: 'documents.delete',
-  servedBy: 'hub',
+  servedBy: ['hub'],
   input: v.object({ name, user }),
   reply: v.object({ generation, wasThere: v.boolean() }),
 });

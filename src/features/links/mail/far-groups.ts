@@ -3,7 +3,8 @@
  *
  * Both sides may have a root and further homes. Calls go to a peer's *main* group: the hub's root, or the site's own home.
  * That has the peer's name here, and any other is `PEER:HOME`, which no home can be called. A site without a root calls
- * the hub's groups by their own names, so a member that takes an invitation keeps its channels.
+ * the hub's groups by their own names, so a member that takes an invitation keeps its channels. Its neighbours
+ * are always `PEER:PEER`, so neither they nor the hub can name each other's.
  */
 import { hubName } from '../../../base/links/links.ts';
 import { rootName } from '../../../work/homes/names.ts';
@@ -24,7 +25,7 @@ export interface Side {
 export const mainGroupOf = (peer: string): FarGroup => ({ peer, home: peer === hubName ? rootName : peer });
 
 export function farName({ site, hasRoot }: Side, { peer, home }: FarGroup): string {
-  if (!hasRoot && home !== site) return home;
+  if (!hasRoot) return peer === hubName && home !== site ? home : `${peer}:${home}`;
   return home === mainGroupOf(peer).home ? peer : `${peer}:${home}`;
 }
 

@@ -36,6 +36,8 @@ export async function receive(parts: ReceptionParts, delivery: Delivery, context
   const { peer, signal } = context;
   await homes.whenRouted({ signal });
   if (!isOfThisMesh(homes, to)) throw new QuorateError('NOT_FOUND', `The other side has no home '${to}'.`);
+  if (peer.role === 'neighbour' && delivery.from !== peer.name)
+    throw new QuorateError('NOT_PERMITTED', 'A neighbour sends only for its own home.', { reason: 'not-granted' });
   const from = farName(side, { peer: peer.name, home: delivery.from });
   const receiver = await parts.carrierOf({ name: from, origin: () => delivery.origin }).reach(to, undefined, signal);
   const origin = receiver?.origin;
@@ -60,10 +62,10 @@ const isOfThisMesh = (homes: Homes, home: string): boolean =>
   homes.all().some(({ name }) => name === home);
 
 /** Checks a call against the grant. Soon after a start, it throws for a kind without a host, so the peer retries. */
-function refusalOf(parts: ReceptionParts, { grant, principal }: LinkPeer, need: Need): RefusalReason | undefined {
+function refusalOf(parts: ReceptionParts, { role, grant, principal }: LinkPeer, need: Need): RefusalReason | undefined {
   const { side, clock, startedAt, knowsMethods } = parts;
   // A site without a root or an `offer` lets its hub call all its agents.
-  if (grant === undefined && !side.hasRoot) return undefined;
+  if (role === 'hub' && grant === undefined && !side.hasRoot) return undefined;
   const isGranted = principal.may(need);
   const isCertain = grant !== undefined && isGranted === principal.may({ ...need, mustBeNamed: true });
   if (isCertain || knowsMethods(kindAbove(need.name as string))) return isGranted ? undefined : 'not-granted';

@@ -109,7 +109,7 @@ export type Receipt = v.InferOutput<typeof receipt>;
 
 export const deliverRequest: LinkRequest<Delivery, Receipt> = {
   name: 'messages.deliver',
-  servedBy: 'both',
+  servedBy: ['hub', 'site', 'neighbour'],
   input: delivery,
   reply: receipt,
 };

@@ -48,7 +48,7 @@ function request<Input, Reply>(
   input: v.GenericSchema<unknown, Input>,
   reply: v.GenericSchema<unknown, Reply>,
 ): LinkRequest<Input, Reply> {
-  return { name: `mirror.${verb}`, servedBy: 'hub', input, reply };
+  return { name: `mirror.${verb}`, servedBy: ['hub'], input, reply };
 }
 
 /** The *head* of a map or variable changes whenever that does. It is 0 for one that the hub no longer has. */

@@ -1,7 +1,7 @@
 /**
  * Decides which names are across a link.
  *
- * A site without a root has its own home, and all else is the hub's. A mesh with a root asks its own schemes first. What a
+ * A site without a root has its own home, and all else is the hub's or its crew's (`crew-routes.ts`). A mesh with a root asks its own schemes first. What a
  * peer says about its kinds never becomes a scheme: it counts only for a kind of which this mesh has nothing, and a site's
  * word counts only for the keys that begin with its own name.
  */
@@ -20,6 +20,7 @@ import { unknownGraceMs } from '../../../work/gone.ts';
 import { zoneIn } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-lists.ts';
 import type { Links } from '../wire/links.ts';
+import { type Placement, placeInCrew } from './crew-routes.ts';
 
 interface NameRoutesParts extends RoutingParts {
   readonly links: Links;
@@ -79,6 +80,24 @@ export class NameRoutes implements NamesAcrossLinks {
   }
 
   linkOf(name: string): string | undefined {
+    const link = this.#linkWithoutCrew(name);
+    return link === hubName && this.#placeInCrew(name) === 'neighbour' ? zoneIn(name) : link;
+  }
+
+  doubtOf(name: string): string | undefined {
+    if (this.#linkWithoutCrew(name) !== hubName) return undefined;
+    const placement = this.#placeInCrew(name);
+    return typeof placement === 'string' ? undefined : placement.doubt;
+  }
+
+  #placeInCrew(name: string): Placement {
+    const { links, policies, expected } = this.#parts;
+    if (this.#hasRoot || (links.isReady && !links.isInCrew)) return 'hub';
+    const kind = kindAbove(name);
+    return placeInCrew(links, name, policies.byKind.get(kind)?.home === 'zone' || expected.has(kind));
+  }
+
+  #linkWithoutCrew(name: string): string | undefined {
     const { links, policies, registry, entries } = this.#parts;
     const kind = kindAbove(name);
     const home = zoneIn(name);

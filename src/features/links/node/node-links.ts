@@ -114,11 +114,11 @@ export class NodeLinks implements Links {
   };
 
   names(): Iterable<string> {
-    return this.site === undefined ? (this.#side?.names() ?? []) : [hubName];
+    return this.#side?.names() ?? (this.site === undefined ? [] : [hubName]);
   }
 
   has(peer: string): boolean {
-    return this.site === undefined ? (this.#side?.has(peer) ?? false) : peer === hubName;
+    return this.#side?.has(peer) ?? (this.site !== undefined && peer === hubName);
   }
 
   peer(name: string): LinkPeer | undefined {
@@ -127,6 +127,14 @@ export class NodeLinks implements Links {
 
   isUp(peer: string): boolean {
     return this.#side?.isUp(peer) ?? false;
+  }
+
+  get crew(): Links['crew'] {
+    return this.#side?.crew;
+  }
+
+  get isInCrew(): boolean {
+    return this.#side?.isInCrew ?? false;
   }
 
   get unnoticedMs(): number {
@@ -169,18 +177,22 @@ export class NodeLinks implements Links {
   }
 
   readonly serve: Links['serve'] = (request, handler) => {
-    const otherSide = this.site === undefined ? 'site' : 'hub';
-    if (request.servedBy !== otherSide) this.#served.set(request.name, { request, handler } as Served);
+    const isServed = request.servedBy.some((role) => (role === 'hub') === (this.site === undefined));
+    if (isServed) this.#served.set(request.name, { request, handler } as Served);
   };
 
   status(): MeshStatus['links'] {
-    return this.#side && { site: this.site, addresses: this.#side.transport?.addresses() ?? [] };
+    return this.#side && { site: this.site, addresses: this.#side.transports.flatMap((one) => one.addresses()) };
   }
 
   /** Adds the bytes of links to those of the mesh. */
   addTraffic({ bytesSent, bytesReceived }: MeshStatus['traffic']): MeshStatus['traffic'] {
-    const own = this.#side?.transport?.counters ?? { bytesSent: 0, bytesReceived: 0 };
-    return { bytesSent: bytesSent + own.bytesSent, bytesReceived: bytesReceived + own.bytesReceived };
+    const sum = { bytesSent, bytesReceived };
+    for (const { counters } of this.#side?.transports ?? []) {
+      sum.bytesSent += counters.bytesSent;
+      sum.bytesReceived += counters.bytesReceived;
+    }
+    return sum;
   }
 
   findings(): readonly Finding[] {
@@ -217,6 +229,13 @@ export class NodeLinks implements Links {
       approve: async (...given) => (await this.#ofHub()).enrolment.approve(...given),
       reject: async (...given) => (await this.#ofHub()).enrolment.reject(...given),
       confirmRestore: async (...given) => (await this.#ofHub()).enrolment.confirmRestore(...given),
+    },
+    crews: {
+      set: async (...given) => (await this.#ofHub()).crews.set(...given),
+      list: async (...given) => (await this.#ofHub()).crews.list(...given),
+      delete: async (...given) => (await this.#ofHub()).crews.delete(...given),
+      add: async (...given) => (await this.#ofHub()).crews.add(...given),
+      remove: async (...given) => (await this.#ofHub()).crews.remove(...given),
     },
     invite: async (name, options) => (await this.#load()).api.invite(name, options),
     list: async (options) => (this.#isUsed ? (await this.#load()).api.list(options) : []),

@@ -3,6 +3,7 @@
 import * as v from 'valibot';
 import type { Permission, Resource } from '../../../base/access/access.ts';
 import { grantEntries, permissionsOf, resources } from '../../../base/access/grant.ts';
+import { asMultiaddr } from '../../../base/addresses.ts';
 import { type Problems, problemOf, problemsIn } from '../../../base/checks/arguments.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import { paceEntries } from '../../../base/links/pace-schema.ts';
@@ -13,6 +14,8 @@ import { siteName } from '../wire/shapes.ts';
 const linkVariable = 'QUORATE_LINK';
 const proxyVariable = 'QUORATE_LINK_PROXY';
 export const siteVariable = 'QUORATE_SITE';
+
+export const neighboursPort = 4712;
 
 const noInvitation = "must be the line that 'quorate invite' has printed";
 
@@ -74,6 +77,32 @@ function isProxy(given: unknown): boolean {
   return url !== null && /^https?:$/.test(url.protocol) && `${url.pathname}${url.search}${url.hash}` === '/';
 }
 
+const portOf = (given: string): string =>
+  /^[\w.-]*[a-z.][\w.-]*$|^\[.*\]$/i.test(given) ? `${given}:${neighboursPort}` : given;
+const noAddress = `must be an address such as 192.168.1.20, till-1.lan:${neighboursPort} or 0.0.0.0:${neighboursPort}`;
+const nearby = v.array(
+  v.pipe(
+    v.string(noAddress),
+    v.trim(),
+    v.transform((given) => asMultiaddr(portOf(given))),
+    v.regex(/^\/(?:(?:ip[46]|dns[46]?)\/[^/]+\/tcp\/\d{1,5}|memory\/\w+)$/, noAddress),
+  ),
+  'must be a list of addresses',
+);
+const neighbourSettings = v.strictObject(
+  {
+    listen: v.optional(v.pipe(nearby, v.nonEmpty('must have an address'))),
+    addresses: v.optional(nearby, []),
+    multicast: v.optional(v.boolean('must be true or false'), true),
+  },
+  'must be true, or an object with listen, addresses or multicast',
+);
+const neighboursSchema = v.pipe(
+  v.unknown(),
+  v.transform((given) => (given === true ? {} : given || undefined)),
+  v.optional(neighbourSettings),
+);
+
 const linkSchema = v.strictObject({
   ...paceEntries,
   proxy: v.optional(v.custom<string | false>((given) => given === false || isProxy(given), noProxy)),
@@ -86,12 +115,13 @@ const linkSchema = v.strictObject({
     }),
   ),
   name: v.optional(siteName),
+  neighbours: v.optional(neighboursSchema),
   checkTokensAlone: v.optional(v.boolean('must be true or false')),
 });
 
 type Options = MeshOptions<unknown, unknown>;
 
-type ReadInvitation = (line: string) => Partial<Pick<Invitation, 'name' | 'prefix' | 'mesh'>>;
+type ReadInvitation = (line: string) => Partial<Pick<Invitation, 'name' | 'prefix' | 'mesh' | 'crew'>>;
 
 interface LinkReading {
   readonly link?: ResolvedOptions['link'];
@@ -152,7 +182,7 @@ export function readLink(
 function conflicts(
   options: Options,
   name: string,
-  { name: invited, mesh: meshOfHub }: ReturnType<ReadInvitation>,
+  { name: invited, mesh: meshOfHub, crew }: ReturnType<ReadInvitation>,
 ): Problems {
   const { mode, mesh = 'default', coordination } = options;
   const problems: Problems = {};
@@ -166,8 +196,13 @@ function conflicts(
   if (options.acceptLinks !== undefined)
     problems['acceptLinks'] = `is for a hub, and this node is the site '${name}'; leave it out, or pass link: false`;
   if (mode === 'cluster') {
-    if (typeof options.link === 'object' && options.link?.checkTokensAlone === true)
-      problems['link.checkTokensAlone'] = "is for the devices of a site; leave it out, or use mode: 'hybrid'";
+    for (const option of ['checkTokensAlone', 'neighbours'] as const) {
+      if (typeof options.link === 'object' && options.link?.[option])
+        problems[`link.${option}`] = "is for the devices of a site; leave it out, or use mode: 'hybrid'";
+    }
+    if (crew !== undefined)
+      problems['mode'] =
+        `must be 'hybrid' for a site of the crew '${crew}'; leave it out, or invite the site without one`;
     if (mesh === meshOfHub && options.discover !== false)
       problems['mesh'] =
         `is also the name of the hub's mesh, which this node would join on the same machine; choose another, or pass discover: false`;

@@ -7,8 +7,8 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { subjectOfLink } from '../../../base/links/links.ts';
 import { callListener } from '../../../base/runtime/emitter.ts';
 import type { LinkGrant } from '../api/mesh-links.ts';
-import type { LinkPeer } from '../wire/links.ts';
-import { bytesOfKey } from './keys.ts';
+import { bytesOfKey } from '../wire/keys.ts';
+import type { LinkPeer, Role } from '../wire/links.ts';
 import type { SideParts } from './side.ts';
 
 const using = ['call', 'invite', 'read', 'approve', 'signal', 'cancel'] as const;
@@ -45,11 +45,14 @@ export const operates = (offer: LinkGrant | undefined, name?: string): boolean =
 export const operatesAll = (offer: LinkGrant | undefined): boolean => operates(offer, '');
 
 interface Facts {
+  readonly role: Role;
   readonly name: string;
   readonly origin: string;
   readonly key: NodeId;
-  /** Undefined for `defaultOffer`. */
+  /** Undefined for `defaultOffer`, which only a hub can have. */
   readonly grant: LinkGrant | undefined;
+  /** For a neighbour: the site's own offer, if it has one. The hub writes a crew's grant, so that must not exceed it. */
+  readonly offer?: LinkGrant | undefined;
 }
 
 type Parts = Pick<SideParts, 'homes' | 'definitions' | 'policies' | 'onError'>;
@@ -58,7 +61,17 @@ export function limitsOf({ limits = {} }: LinkGrant = defaultOffer): ClientLimit
   return { ...defaultLimits, ...Object.fromEntries(Object.entries(limits).filter(([, most]) => most !== undefined)) };
 }
 
+/** Returns the limits of a grant, with each lowered to one that an offer sets. */
+function limitsWithin(grant: LinkGrant | undefined, { limits = {} }: LinkGrant = {}): ClientLimits {
+  const granted = limitsOf(grant);
+  const lower = Object.entries(limits).filter(
+    ([name, most]) => most < (granted[name as keyof ClientLimits] ?? Infinity),
+  );
+  return { ...granted, ...Object.fromEntries(lower) };
+}
+
 export class Peer implements LinkPeer {
+  readonly role: Role;
   readonly name: string;
   readonly origin: string;
   readonly publicKey: Uint8Array;
@@ -66,12 +79,15 @@ export class Peer implements LinkPeer {
   readonly principal: Principal;
   kinds: readonly string[] = [];
   readonly #parts: Parts;
+  readonly #offer: AccessGrant | undefined;
   readonly #listeners = new Set<(error: Error) => void>();
   #endedBy: Error | undefined;
 
-  constructor({ name, origin, key, grant }: Facts, parts: Parts) {
+  constructor({ role, name, origin, key, grant, offer }: Facts, parts: Parts) {
     const subject = subjectOfLink(name);
     this.#parts = parts;
+    this.#offer = offer && { ...offer, subject };
+    this.role = role;
     this.name = name;
     this.origin = origin;
     this.publicKey = bytesOfKey(key);
@@ -80,7 +96,7 @@ export class Peer implements LinkPeer {
       subject,
       peer: name,
       expiresAt: Number.MAX_SAFE_INTEGER,
-      limits: limitsOf(grant),
+      limits: limitsWithin(grant, offer),
       may: (need) => this.#may(need),
       closedKinds: (part) =>
         [...(parts.definitions?.kinds() ?? [])].filter(
@@ -104,9 +120,20 @@ export class Peer implements LinkPeer {
   }
 
   #may(need: Need): boolean {
-    const { homes, definitions } = this.#parts;
     if (this.#needsHost(need)) return false;
-    if (this.grant !== undefined) return allows(this.grant, need, definitions?.methodsOf);
+    if (this.grant === undefined) return this.role === 'hub' && this.#isOfferedByDefault(need);
+    return allows(this.grant, need, this.#parts.definitions?.methodsOf) && this.#isOffered(need);
+  }
+
+  /** A site chooses its documents with `keep`, and by default takes messages for any method. */
+  #isOffered(need: Need): boolean {
+    if (this.role !== 'neighbour' || need.resource === 'documents') return true;
+    if (this.#offer !== undefined) return allows(this.#offer, need, this.#parts.definitions?.methodsOf);
+    return need.verb === 'call' || this.#isOfferedByDefault(need);
+  }
+
+  #isOfferedByDefault(need: Need): boolean {
+    const { homes } = this.#parts;
     const isOwn = need.name === undefined || homes.known(need.name) === homes.own;
     return isOwn && allows({ ...offerOf(undefined, homes), subject: this.principal.subject }, need);
   }

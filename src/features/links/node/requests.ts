@@ -4,10 +4,23 @@ import * as v from 'valibot';
 import { QuorateError } from '../../../base/errors.ts';
 import { printable } from '../../../base/reporting/printable.ts';
 import { ratchetSchema } from '../validator/ratchet.ts';
-import { maxSuccessions, successionSchema } from '../validator/rows.ts';
+import { maxSuccessions } from '../validator/rows.ts';
 import { conditionSchema, maxSiteFindings, symptomSchema } from '../wire/condition.ts';
 import { type LinkRequest, linkRequest } from '../wire/links.ts';
-import { addresses, count, key, kinds, listOf, secret, signature, siteName, voucher, word } from '../wire/shapes.ts';
+import { signedRoster } from '../wire/roster.ts';
+import {
+  addresses,
+  count,
+  key,
+  kinds,
+  listOf,
+  secret,
+  signature,
+  siteName,
+  successionSchema,
+  voucher,
+  word,
+} from '../wire/shapes.ts';
 import { statedGrant } from './grants.ts';
 
 const lineage = {
@@ -26,16 +39,20 @@ const termsSchema = v.object({
 });
 export type Terms = v.InferOutput<typeof termsSchema>;
 
+/** Null takes a site out of its crew. */
+const rosterOrNone = v.nullable(signedRoster);
+export type RosterOrNone = v.InferOutput<typeof rosterOrNone>;
+
 export const challenge = linkRequest({
   name: 'link.challenge',
-  servedBy: 'hub',
+  servedBy: ['hub'],
   input: v.object({ generation: count }),
   reply: v.object({ ...lineage, proof: signature }),
 });
 
 export const hello = linkRequest({
   name: 'link.hello',
-  servedBy: 'hub',
+  servedBy: ['hub'],
   input: v.object({
     name: siteName,
     key,
@@ -49,25 +66,37 @@ export const hello = linkRequest({
     kinds,
     version: word,
     backlog: count,
+    /** The digest of the site's roster, or null if it has none. A site that cannot be in a crew leaves it out. */
+    roster: v.optional(v.nullable(word)),
   }),
-  reply: v.union([v.object({ refusal: word }), v.object({ terms: termsSchema, voucher: v.optional(voucher) })]),
+  reply: v.union([
+    v.object({ refusal: word }),
+    v.object({ terms: termsSchema, voucher: v.optional(voucher), roster: v.optional(rosterOrNone) }),
+  ]),
 });
 export type Hello = v.InferOutput<typeof hello.input>;
 export type HelloReply = v.InferOutput<typeof hello.reply>;
 
-export const newTerms = linkRequest({ name: 'link.terms', servedBy: 'site', input: termsSchema, reply: v.unknown() });
+export const newTerms = linkRequest({ name: 'link.terms', servedBy: ['site'], input: termsSchema, reply: v.unknown() });
+
+export const newRoster = linkRequest({
+  name: 'link.roster',
+  servedBy: ['site'],
+  input: v.object({ roster: rosterOrNone }),
+  reply: v.unknown(),
+});
 
 /** Asks a connected site whether a second hello under its key comes from one of its own devices. */
 export const probe = linkRequest({
   name: 'link.probe',
-  servedBy: 'site',
+  servedBy: ['site'],
   input: v.object({ mark: word }),
   reply: v.object({ isOwn: v.boolean() }),
 });
 
 export const report = linkRequest({
   name: 'link.report',
-  servedBy: 'hub',
+  servedBy: ['hub'],
   input: v.object({
     backlog: count,
     kinds,
@@ -86,7 +115,7 @@ const findingText = v.pipe(v.string(), v.maxLength(maxFindingText), v.transform(
 /** Asks a site for the texts of its findings. They may quote a user's data, so the hub never stores or logs them. */
 export const diagnose = linkRequest({
   name: 'link.diagnose',
-  servedBy: 'site',
+  servedBy: ['site'],
   input: v.object({}),
   reply: listOf(v.object({ ...symptomSchema.entries, found: findingText, advice: findingText }), maxSiteFindings),
 });

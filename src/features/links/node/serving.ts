@@ -3,9 +3,10 @@
 import type { ClientLimits } from '../../../base/access/access.ts';
 import { redacted } from '../../../base/access/redact.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { Replies } from '../session/responder.ts';
 import type { SessionLimits } from '../session/session.ts';
-import type { LinkContext, LinkPeer } from '../wire/links.ts';
+import type { LinkContext, LinkPeer, Role } from '../wire/links.ts';
 import { checkInput } from './requests.ts';
 import type { SideParts } from './side.ts';
 
@@ -30,6 +31,9 @@ export function logAndRedact(error: unknown, { onError }: Pick<SideParts, 'onErr
   return redacted(new QuorateError('HANDLER_FAILED', 'A request over a link has failed.'));
 }
 
+/** What this side is to a peer of each role. */
+const roleTowards: Readonly<Record<Role, Role>> = { hub: 'site', site: 'hub', neighbour: 'neighbour' };
+
 /** Returns undefined for a request that this side does not serve. */
 export function serve(
   parts: Pick<SideParts, 'served' | 'onError'>,
@@ -40,6 +44,10 @@ export function serve(
 ): Replies | undefined {
   const served = parts.served.get(name);
   if (served === undefined) return undefined;
+  if (!served.request.servedBy.includes(roleTowards[peer.role])) {
+    const text = `A ${peer.role} may not send the request '${name}'. Nothing was done.`;
+    throw new QuorateError('NOT_PERMITTED', text, { reason: 'not-granted' });
+  }
   const input = checkInput(served.request, given);
   const ended = new AbortController();
   const context: LinkContext = { peer, signal: ended.signal };
@@ -72,4 +80,21 @@ export function serve(
     release();
     return fail(error);
   }
+}
+
+/** Holds a request until a handshake has ended. The peer may send one before that. */
+export function serveLater(
+  parts: Pick<SideParts, 'served' | 'onError'>,
+  admitted: Promise<{ readonly peer: LinkPeer | undefined }>,
+  name: string,
+  input: unknown,
+  signal: AbortSignal,
+): Replies | undefined {
+  async function* later(): AsyncIterable<unknown> {
+    const { peer } = await untilAborted(admitted, signal);
+    const replies = peer && serve(parts, peer, name, input, signal);
+    if (replies !== undefined && Symbol.asyncIterator in replies) yield* replies;
+    else yield replies;
+  }
+  return parts.served.has(name) ? later() : undefined;
 }

@@ -86,11 +86,14 @@ export interface SideParts extends NodeParts, LateParts {
   readonly onChange: (peer: string) => void;
 }
 
+type HubOnly = 'grants' | 'enrolment' | 'crews';
+
 export interface Side extends Omit<Links, 'site' | 'onChange' | 'serve' | 'whenUsed' | 'ask' | 'follow' | 'preload'> {
-  readonly transport: LinkTransport | undefined;
-  readonly api: Omit<MeshLinks, 'site' | 'grants' | 'enrolment'>;
+  /** A site has a second one for its neighbours. */
+  readonly transports: readonly LinkTransport[];
+  readonly api: Omit<MeshLinks, 'site' | HubOnly>;
   /** Only a hub has these. */
-  readonly ofHub?: Pick<MeshLinks, 'grants' | 'enrolment'>;
+  readonly ofHub?: Pick<MeshLinks, HubOnly>;
   readonly router: Pick<Links, 'ask' | 'follow' | 'preload'> & { accept(channel: Channel): void; fill(): Fill };
   /** Opens the port of a hub, or lets a site dial. */
   start(): Promise<void>;

@@ -10,7 +10,7 @@
 import { type Pace, paceRanges } from '../../../base/links/pace.ts';
 
 /** Below the 30 s after which the strictest NATs and proxies forget a connection. */
-const defaultPingMs = 25_000;
+export const defaultPingMs = 25_000;
 /** The listener waits this much longer, so that only the dialler pings an idle link. */
 const listenerLagMs = 10_000;
 const minSilenceMs = 2_000;

@@ -3,11 +3,25 @@
 import * as v from 'valibot';
 import { since } from '../../../protocols/store/declare.ts';
 import { conditionSchema } from '../wire/condition.ts';
-import { count, key, kinds, label, listOf, namePrefix, secret, siteName, voucher, word } from '../wire/shapes.ts';
+import { signedRoster } from '../wire/roster.ts';
+import {
+  count,
+  key,
+  kinds,
+  label,
+  listOf,
+  namePrefix,
+  nearbyAddresses,
+  secret,
+  siteName,
+  successionSchema,
+  voucher,
+  word,
+} from '../wire/shapes.ts';
 import { refusals, verdicts } from './admission.ts';
 import { applicantSchema, enrolmentKeySchema, summarySchema } from './enrolment/rows.ts';
 import { ratchetSchema } from './ratchet.ts';
-import { encodedGrant, holderSchema, hubSchema, siteSchema, successionSchema, uplinkSchema } from './rows.ts';
+import { encodedGrant, holderSchema, hubSchema, siteSchema, uplinkSchema } from './rows.ts';
 
 export const linksTopic = 'links/changes';
 export const maxDepartures = 200;
@@ -42,6 +56,22 @@ export type Place = v.InferOutput<typeof place>;
 const devices = listOf(v.strictObject({ name: siteName, key }), maxDevicesPerCommand);
 const grantName = since(10, v.optional(label));
 
+const crew = since(11, v.optional(label));
+
+const crewCommands = v.variant('kind', [
+  request('links.defineCrew', { name: label, grant: encodedGrant }),
+  request('links.deleteCrew', { name: label }),
+  request('links.assign', { name: siteName, crew }),
+  request('links.remember', { name: siteName, addresses: nearbyAddresses }),
+  // It is ignored unless `former` is the digest of the stored roster.
+  request('links.keepRoster', { former: v.optional(word), roster: v.optional(signedRoster) }),
+]);
+const crewQueries = v.variant('kind', [
+  request('links.crew', { name: label }),
+  request('links.roster', {}),
+  request('links.remembered', {}),
+]);
+
 const enrolmentCommands = v.variant('kind', [
   request('links.define', { name: label, grant: encodedGrant }),
   request('links.undefine', { name: label }),
@@ -55,17 +85,21 @@ const enrolmentCommands = v.variant('kind', [
     approval: v.boolean(),
     maxSites: count,
     expiresInMs: count,
+    crew,
   }),
   request('links.revoke', { name: label }),
   request('links.enrol', application.entries),
-  request('links.approve', { devices, grantName, replace: v.boolean() }),
+  request('links.approve', { devices, grantName, crew, replace: v.boolean() }),
   request('links.reject', { devices }),
   request('links.confirmRestore', {}),
 ]);
 const enrolmentQueries = v.variant('kind', [
   request('links.decide', { ...application.entries, date: v.number() }),
   request('links.isOccupied', { name: siteName, places: v.array(place) }),
-  request('links.page', { of: v.picklist(['grants', 'keys', 'pending']), after: v.optional(word) }),
+  request('links.page', {
+    of: v.union([v.picklist(['grants', 'keys', 'pending']), since(11, v.literal('crews'))]),
+    after: v.optional(word),
+  }),
 ]);
 
 export const commands = v.variant('kind', [
@@ -77,6 +111,7 @@ export const commands = v.variant('kind', [
     expiresInMs: count,
     grant: v.optional(encodedGrant),
     grantName,
+    crew,
     replace: v.boolean(),
   }),
   request('links.grant', { name: siteName, grant: encodedGrant, grantName }),
@@ -100,12 +135,14 @@ export const commands = v.variant('kind', [
   // A compare-and-set: it is ignored unless `revision` is one above the stored one.
   request('links.save', { uplink: uplinkSchema }),
   ...enrolmentCommands.options.map((command) => since(10, command)),
+  ...crewCommands.options.map((command) => since(11, command)),
 ]);
 export const queries = v.variant('kind', [
   request('links.changes', { after: count }),
   request('links.seed', {}),
   request('links.uplink', {}),
   ...enrolmentQueries.options.map((query) => since(10, query)),
+  ...crewQueries.options.map((query) => since(11, query)),
 ]);
 export type Command = v.InferOutput<typeof commands>;
 export type CommandOf<Verb extends string> = Extract<Command, { kind: `links.${Verb}` }>;
@@ -121,7 +158,17 @@ export const changesAnswer = v.object({
 });
 export type Changes = v.InferOutput<typeof changesAnswer>;
 export const seedAnswer = v.object({ hub: hubSchema, seed: secret });
-export const uplinkAnswer = v.object({ uplink: v.optional(uplinkSchema), isBanned: v.boolean() });
+export const uplinkAnswer = v.object({
+  uplink: v.optional(uplinkSchema),
+  /** The site has banned its hub. */
+  isBanned: v.boolean(),
+  /** Set if the site has a roster. It tells a device whether to read that again. */
+  rosterDigest: v.optional(word),
+  /** The neighbours that this site has banned itself. */
+  banned: v.optional(v.array(siteName), []),
+});
+export const rememberedAnswer = v.array(v.tuple([siteName, nearbyAddresses]));
+export const rosterAnswer = v.optional(signedRoster);
 
 export const enrolAnswer = v.picklist(verdicts);
 export const decisionAnswer = v.object({ verdict: enrolAnswer, applicant: v.optional(applicantSchema) });

@@ -27,6 +27,7 @@ import {
   type Query,
   queries,
 } from './commands.ts';
+import * as crews from './crews.ts';
 import * as enrolment from './enrolment/changes.ts';
 import { isOccupied, listPage } from './enrolment/queries.ts';
 import { summaryRow } from './enrolment/rows.ts';
@@ -40,12 +41,13 @@ import {
   hubRow,
   keyOf,
   maxSuccessions,
+  payer,
   type Site,
   seedRow,
   sites,
   uplinkRow,
 } from './rows.ts';
-import { dropApplicant, payer, saveInvited, saveSite, saveSummary, withGrant, withoutDevice } from './saving.ts';
+import { dropApplicant, saveInvited, saveSite, saveSummary, withCrew, withGrant, withoutDevice } from './saving.ts';
 
 const maxCopies = 8;
 
@@ -98,7 +100,18 @@ export class LinksReducer implements RowReducer<Command, Query> {
       case 'links.reject':
         return enrolment.onReject(command, context);
       case 'links.confirmRestore':
+        if (context.features.crews) context.rows.put(crews.leastRevision, [], context.nextToken(), payer);
         return saveSummary({ isRestored: false }, context);
+      case 'links.defineCrew':
+        return onDefineCrew(command, context);
+      case 'links.deleteCrew':
+        return crews.onDeleteCrew(command, context);
+      case 'links.assign':
+        return onAssign(command, context);
+      case 'links.remember':
+        return crews.onRemember(command, context);
+      case 'links.keepRoster':
+        return crews.onKeepRoster(command, context);
     }
   }
 
@@ -108,7 +121,11 @@ export class LinksReducer implements RowReducer<Command, Query> {
     if (query.kind === 'links.isOccupied') return done(isOccupied(query, rows));
     if (query.kind === 'links.page') return done(listPage(query, rows));
     if (query.kind === 'links.seed') return done({ hub: rows.get(hubRow, []), seed: rows.get(seedRow, []) });
-    return done({ uplink: rows.get(uplinkRow, []), isBanned: rows.has(bannedPeers, [hubName]) });
+    if (query.kind === 'links.crew') return done(crews.contentOf(rows, query.name));
+    if (query.kind === 'links.remembered') return done(crews.rememberedIn(rows));
+    if (query.kind === 'links.roster') return done(rows.get(crews.rosterRow, []));
+    const isBanned = rows.has(bannedPeers, [hubName]);
+    return done({ uplink: rows.get(uplinkRow, []), isBanned, ...crews.crewOfSite(rows) });
   }
 
   recovered(context: RowContext): void {
@@ -162,7 +179,7 @@ function onRotate({ generation, seed, succession }: CommandOf<'rotate'>, context
 }
 
 function onInvite(command: CommandOf<'invite'>, context: RowContext): Answer {
-  const { name, digest, expiresInMs, grant, grantName, replace } = command;
+  const { name, digest, expiresInMs, grant, grantName, crew, replace } = command;
   const { rows, date } = context;
   const hub = rows.get(hubRow, []);
   const site = rows.get(sites, [name]);
@@ -174,7 +191,23 @@ function onInvite(command: CommandOf<'invite'>, context: RowContext): Answer {
 
   const invitation = { digest, expiresAt: date + expiresInMs, restores: hub.restores };
   const invited = { ...(grant === undefined ? site : withGrant(site, command)), invitation };
-  return enrolment.refuseUnknownGrant(grantName, context) ?? saveInvited(name, invited, context);
+  return (
+    enrolment.refuseUnknownGrant(grantName, context) ??
+    crews.refuseCrew(rows, crew, name) ??
+    saveInvited(name, withCrew(invited, crew ?? site?.crew), context)
+  );
+}
+
+function onDefineCrew(command: CommandOf<'defineCrew'>, context: RowContext): Answer {
+  const member = crews.defineCrew(command, context);
+  if (member === undefined) return done();
+  return saveSite(member, { ...context.rows.get(sites, [member]), rosterChange: context.nextToken() }, context);
+}
+
+function onAssign({ name, crew }: CommandOf<'assign'>, context: RowContext): Answer {
+  const site = context.rows.get(sites, [name]);
+  if (site?.grant === undefined) return refused('NOT_FOUND', { name });
+  return crews.refuseCrew(context.rows, crew, name) ?? saveSite(name, withCrew(site, crew), context);
 }
 
 function onGrant(command: CommandOf<'grant'>, context: RowContext): Answer {
@@ -188,7 +221,8 @@ function onForget({ name }: CommandOf<'forget'>, context: RowContext): Answer {
   const site = context.rows.get(sites, [name]);
   if (site === undefined) return refused('NOT_FOUND', { name });
   dropApplicant(name, context);
-  return saveSite(name, { ...withGrant(withoutDevice(site, context), {}), invitation: undefined }, context);
+  const emptied = { ...withGrant(withoutDevice(site, context), {}), invitation: undefined };
+  return saveSite(name, withCrew(emptied, undefined), context);
 }
 
 function onAdmit(command: CommandOf<'admit'>, context: RowContext): Answer {

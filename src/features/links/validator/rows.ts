@@ -2,13 +2,13 @@
 
 import * as v from 'valibot';
 import { encodeValue } from '../../../base/encoding/codec.ts';
-import type { NodeId } from '../../../base/identity/node-id.ts';
+import { type NodeId, noNode } from '../../../base/identity/node-id.ts';
 import { hubName } from '../../../base/links/links.ts';
 import { peerIn } from '../../../base/links/users.ts';
 import type { Cap } from '../../../base/reporting/caps.ts';
-import { bytes, node, type RowReader, since, table } from '../../../protocols/store/declare.ts';
+import { bytes, node, type Payer, type RowReader, since, table } from '../../../protocols/store/declare.ts';
 import { storedReportSchema } from '../wire/condition.ts';
-import { addresses, count, key, kinds, label, secret, signature, voucher, word } from '../wire/shapes.ts';
+import { addresses, count, key, kinds, label, secret, successionSchema, voucher, word } from '../wire/shapes.ts';
 import { ratchetSchema } from './ratchet.ts';
 
 /**
@@ -27,15 +27,14 @@ export const missedKeysCap: Cap = {
   advice: "Connect the site before you rotate again, or give it up with 'quorate homes forget NAME'.",
 };
 
+/** The rows of links are charged to no node's quota, whichever node writes them. */
+export const payer: Payer = { node: noNode, name: 'links' };
+
 export const maxInvitationMs = 366 * 86_400_000;
 
 export const encodedGrant = bytes(maxGrantBytes);
 /** What a site with a named grant has as its own, so that a node of 0.4.0 allows it nothing. */
 export const emptyGrant = encodeValue({});
-
-/** A key of the hub, signed by the one before it. */
-export const successionSchema = v.object({ key, signature });
-export type Succession = v.InferOutput<typeof successionSchema>;
 
 export const hubSchema = v.object({
   /** The hub's first key, which stays its id after rotations. */
@@ -81,6 +80,9 @@ export const siteSchema = v.object({
   /** The named grant that counts in place of `grant`. */
   grantName: v.optional(label),
   enrolmentKey: v.optional(label),
+  crew: v.optional(label),
+  /** The token of the last change of this row that has also changed a roster. */
+  rosterChange: v.optional(count),
   /** The token at which the name last changed hands. A voucher with a higher one is from after the hub's backup. */
   serial: v.optional(count),
   /**
@@ -135,6 +137,8 @@ export const sites = table<[name: string], Site>('links.site');
 /** Each site under the token of its last change, so that a node reads only what is new to it. */
 export const changes = table<[change: number], string>('links.change');
 export const bannedPeers = table<[name: string]>('links.ban');
+/** At a site: all that have ever been in its crew, whose work may still be stored, with their last addresses. */
+export const knownNeighbours = table<[name: string], readonly string[]>('links.neighbour');
 export const uplinkRow = table<[], Uplink>('links.uplink');
 
 /** Returns the seed of this site's key and the origin of its hub, once it has redeemed an invitation. */
@@ -146,5 +150,6 @@ export function siteKeyOf(rows: RowReader): { readonly seed: Uint8Array; readonl
 /** Returns whether a subject is a peer's. Only a hub's root and a site's own home store links, so only they can tell. */
 export function isOfLink(rows: RowReader, subject: string | undefined): boolean {
   const peer = peerIn(subject);
-  return peer !== undefined && (peer === hubName ? rows.has(uplinkRow, []) : rows.has(sites, [peer]));
+  if (peer === undefined) return false;
+  return peer === hubName ? rows.has(uplinkRow, []) : rows.has(sites, [peer]) || rows.has(knownNeighbours, [peer]);
 }

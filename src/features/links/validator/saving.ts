@@ -1,7 +1,7 @@
 /** Writes the rows of a hub, with the indexes, counts and events that go with them. */
-import { noNode } from '../../../base/identity/node-id.ts';
-import { type Answer, done, type Payer, type RowContext, type RowReader } from '../../../protocols/store/declare.ts';
+import { type Answer, done, type RowContext, type RowReader } from '../../../protocols/store/declare.ts';
 import { linksTopic } from './commands.ts';
+import { enlist } from './crews.ts';
 import {
   type Applicant,
   applicants,
@@ -13,22 +13,20 @@ import {
   type Summary,
   summaryRow,
 } from './enrolment/rows.ts';
-import { bannedPeers, changes, type Site, sites } from './rows.ts';
-
-/** The rows of links are charged to no node's quota, whichever node writes them. */
-export const payer: Payer = { node: noNode, name: 'links' };
+import { bannedPeers, changes, payer, type Site, sites } from './rows.ts';
 
 export function saveSite(name: string, site: Partial<Site>, context: RowContext): Answer {
   const { rows } = context;
-  const formerGrant = rows.get(sites, [name])?.grantName;
+  const { grantName: formerGrant, crew: formerCrew } = rows.get(sites, [name]) ?? {};
   if (formerGrant !== site.grantName) {
     if (formerGrant !== undefined) rows.delete(grantUsers, [formerGrant, 'site', name]);
     if (site.grantName !== undefined) rows.put(grantUsers, [site.grantName, 'site', name], true, payer);
   }
+  const changesRoster = enlist(name, formerCrew, site, context);
   const change = context.nextToken();
   if (site.change !== undefined) rows.delete(changes, [site.change]);
   rows.put(changes, [change], name, payer);
-  rows.put(sites, [name], { ...site, change }, payer);
+  rows.put(sites, [name], { ...site, change, ...(changesRoster && { rosterChange: change }) }, payer);
   context.emit(linksTopic, true);
   return done();
 }
@@ -51,6 +49,10 @@ export function withGrant(
 ): Partial<Site> {
   const { grantName: _, ...rest } = site ?? {};
   return { ...rest, grant, ...(grantName !== undefined && { grantName }) };
+}
+
+export function withCrew({ crew: _, ...site }: Partial<Site>, crew: string | undefined): Partial<Site> {
+  return crew === undefined ? site : { ...site, crew };
 }
 
 export const summaryOf = (rows: RowReader): Summary => rows.get(summaryRow, []) ?? blankSummary;

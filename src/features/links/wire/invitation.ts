@@ -6,7 +6,7 @@ import { hash } from 'node:crypto';
 import * as v from 'valibot';
 import { decodePayload, encodeValue } from '../../../base/encoding/codec.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import { addresses, count, key, namePrefix, secret, siteName } from './shapes.ts';
+import { addresses, count, key, label, namePrefix, secret, siteName } from './shapes.ts';
 
 const prefix = 'qlink1_';
 /** An enrolment key has a number of its own, at which a site of 0.4.0 asks for an upgrade. */
@@ -18,6 +18,8 @@ const schema = v.object({
   /** An enrolment key has no `name`, but the `prefix` of the names that it admits. */
   name: v.optional(siteName),
   prefix: v.optional(namePrefix),
+  /** It only tells the site to expect a roster. */
+  crew: v.optional(label),
   /** The name of the hub's mesh. */
   mesh: v.string(),
   addresses,

@@ -3,10 +3,14 @@ import type { GenericSchema } from 'valibot';
 import type { AccessGrant, Principal } from '../../../base/access/access.ts';
 import type { KnownLinks } from '../../../base/links/links.ts';
 
+/** What one side of a link is to the other. Two sites of a crew are each other's neighbours. */
+export type Role = 'hub' | 'site' | 'neighbour';
+
 /** The two sides upgrade apart, so a released request only gains optional fields, and its schemas drop unknown ones. */
 export interface LinkRequest<Input, Reply> {
   readonly name: string;
-  readonly servedBy: 'hub' | 'site' | 'both';
+  /** In which roles a node answers it. It is refused to every other peer, before its input is read. */
+  readonly servedBy: readonly Role[];
   readonly input: GenericSchema<unknown, Input>;
   readonly reply: GenericSchema<unknown, Reply>;
 }
@@ -16,15 +20,16 @@ export const linkRequest = <Input, Reply>(request: LinkRequest<Input, Reply>): L
 
 /** The other side of a link, as this side has stored it. */
 export interface LinkPeer {
+  readonly role: Role;
   /** The name of a site, which is also that of its home, or `hubName`. */
   readonly name: string;
-  /** Stays the same across restores and changes of keys, and differs once another device has replaced a site. */
+  /** Stays the same across restores and changes of keys, and differs once another device has replaced a site. A neighbour's is its key. */
   readonly origin: string;
   /** The Ed25519 key with which the peer signs. */
   readonly publicKey: Uint8Array;
   /** The kinds that a site says it hosts in its home. A hub names none. */
   readonly kinds: readonly string[];
-  /** The grant behind `principal`. Undefined for the hub of a site that has no `offer`. */
+  /** The grant behind `principal`. Undefined only for the hub of a site that has no `offer`. */
   readonly grant: AccessGrant | undefined;
   /** What the peer may do here. */
   readonly principal: Principal;
@@ -48,6 +53,10 @@ export interface Links extends KnownLinks {
   /** Returns the peers, also those that are only invited, absent or banned. */
   names(): Iterable<string>;
   peer(name: string): LinkPeer | undefined;
+  /** At a site with a roster: its crew, and what it may do at the other members, which are among the peers. */
+  readonly crew?: { readonly name: string; readonly grant: AccessGrant } | undefined;
+  /** At a site: it has a roster, or its invitation or options let it expect one. */
+  readonly isInCrew?: boolean;
   /** True at a site until its first attempt to connect has ended. `onChange` reports that. */
   readonly isStarting?: boolean;
   /** At a site: for how long its latest connection can have been dead before a ping shows that. */

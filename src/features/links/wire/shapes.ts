@@ -28,6 +28,14 @@ export const signature = v.custom<Uint8Array>((given) => given instanceof Uint8A
 export const word = v.pipe(v.string(), v.regex(/^[\w.+-]{1,64}$/));
 export const addresses = listOf(v.pipe(v.string(), v.regex(/^\/[!-~]{1,320}$/)), maxAddresses);
 
+export const maxNearbyAddresses = 4;
+/** Where a neighbour listens. It has no name in it, so that a neighbour cannot have others look one up. */
+export const nearbyAddress = v.pipe(
+  v.string(),
+  v.regex(/^\/(?:ip[46]\/[\da-f.:]{2,45}\/tcp\/\d{1,5}|memory\/\w{1,32})$/),
+);
+export const nearbyAddresses = listOf(nearbyAddress, maxNearbyAddresses);
+
 /**
  * Kinds that a hub learns from one site. It reaches further ones only if its own code defines them.
  * @limit Links
@@ -47,6 +55,10 @@ export const namePrefix = v.custom<string>(
 );
 /** A name that a device chooses ends up in commands and paths, so it must not look like a flag, or like `..`. */
 export const isChoosable = (name: string, prefix: string): boolean => v.is(label, name) && name.startsWith(prefix);
+
+/** A key of the hub, signed by the one before it. */
+export const successionSchema = v.object({ key, signature });
+export type Succession = v.InferOutput<typeof successionSchema>;
 
 /** The hub's signed word that it has admitted a device. Of two for one name, the later has the higher `serial`. */
 export const voucher = v.object({

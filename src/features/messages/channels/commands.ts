@@ -108,7 +108,7 @@ const leftoverCall = v.strictObject({
   action: v.optional(v.string()),
 });
 export type LeftoverCall = v.InferOutput<typeof leftoverCall>;
-const farHome = v.pipe(v.string(), v.regex(/^[\w.-]{0,64}$/));
+const farHome = v.pipe(v.string(), v.regex(/^[\w.:-]{0,129}$/));
 const ofChannel = { origin: groupId, to: farHome };
 
 /** A part of what a former group with this `origin` has not delivered (`adoption.ts`). */

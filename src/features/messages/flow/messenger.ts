@@ -173,7 +173,8 @@ export class Messenger {
     const homes = run.store.services?.homes;
     if (isByKey) homes?.expectAtSites(kind);
     // If this node does not know the kind, it cannot know its home, so the route leaves that open.
-    const to = homes?.linkOf(agent) !== undefined || homes?.isDeclared(kind) ? homes.known(agent)?.name : undefined;
+    const isDeclared = homes?.linkOf(agent) !== undefined || homes?.isDeclared(kind);
+    const to = isDeclared && homes?.doubtOf(agent) === undefined ? homes?.known(agent)?.name : undefined;
     const route = { from: run.store.home, to, ...(delayMs > 0 && { delayMs }) };
     return {
       agent,

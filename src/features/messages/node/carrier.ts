@@ -36,6 +36,8 @@ export class MeshCarrier implements Carrier {
   async homeOf(unit: string, signal: AbortSignal): Promise<string> {
     const homes = this.#homes;
     const kind = kindAbove(unit);
+    const doubt = homes.doubtOf(unit);
+    if (doubt !== undefined) throw new QuorateError('NO_VALIDATORS', doubt, { name: unit });
     if (homes.linkOf(unit) === undefined && !homes.isDeclared(kind))
       throw homes.isLinked(zoneIn(unit)) ? notNamedBy(zoneIn(unit), kind) : undeclared(kind);
     // A message for a forgotten home still enters that home's channel, which returns it to its sender.

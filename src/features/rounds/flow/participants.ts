@@ -46,7 +46,7 @@ function located(participant: Participant, { homes, links }: FlowServices): Part
   const peer = site === undefined || links.site !== undefined ? undefined : links.peer(site);
   return {
     ...participant,
-    ...(isDeclared && { to: homes.known(agent)?.name }),
+    ...(isDeclared && homes.doubtOf(agent) === undefined && { to: homes.known(agent)?.name }),
     ...(peer && { key: nodeIdFromPublicKey(peer.publicKey) }),
   };
 }

@@ -184,6 +184,8 @@ export const featureFormats = {
   documentChanges: 11,
   /** A site can take over the link and the unsent messages of a group that its devices have left. */
   formerGroups: 11,
+  /** A hub has crews, a site keeps the roster of its own, and both carry sealed messages. */
+  crews: 11,
 } as const;
 
 export type Feature = keyof typeof featureFormats;

@@ -2,12 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { allows } from '../../../../src/base/access/grant.ts';
 import { attempt } from '../../../../src/base/catching.ts';
-import {
-  encodeTemplate,
-  grantFor,
-  isSpelledOut,
-  placesOf,
-} from '../../../../src/features/links/node/hub/enrolment/template.ts';
+import { encodeTemplate, grantFor, isSpelledOut, placesOf } from '../../../../src/features/links/node/template.ts';
 
 const textOf = (maxLength: number, ...units: string[]) =>
   fc.string({ unit: fc.constantFrom(...units), minLength: 1, maxLength });

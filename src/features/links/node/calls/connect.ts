@@ -57,15 +57,17 @@ function withHintOnKey({ links: { site }, homes }: LinkCallsParts, agent: AgentI
   return new QuorateError(error.code, `${hint} ${error.message}`, error.data);
 }
 
-function routesOf({ homes, stopping }: LinkCallsParts): Pick<LinkRoutes, 'peerOf' | 'whenRouted'> {
+function routesOf({ homes, links, stopping }: LinkCallsParts): Pick<LinkRoutes, 'peerOf' | 'whenRouted'> {
   // The library's internal agents, and `KIND@*` for any replica, are never at a peer.
   const mayCross = (agent: unknown): agent is AgentId =>
     typeof agent === 'string' && !agent.startsWith('quorate/') && !agent.endsWith('@*') && !stopping.aborted;
-  let isRouted = !homes.hasRoot;
+  let isRouted = false;
   let routing: Promise<void> | undefined;
   return {
     peerOf: (agent) => (mayCross(agent) ? homes.linkOf(agent) : undefined),
     whenRouted(agent) {
+      // A site must first read its roster.
+      if (!homes.hasRoot) return links.isReady || !mayCross(agent) ? undefined : whenSettled(links.ready());
       // The agents of this mesh's further homes must not wait for the root.
       if (isRouted || !mayCross(agent) || !agent.includes('/') || homes.known(agent)?.name) return undefined;
       routing ??= whenSettled(homes.whenRouted()).then(() => {

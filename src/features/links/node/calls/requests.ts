@@ -19,7 +19,7 @@ const value = v.optional(v.custom<Value>(() => true));
 const node = v.optional(v.custom<NodeId>((given) => typeof given === 'string' && isNodeId(given)));
 
 const operation = {
-  servedBy: 'both',
+  servedBy: ['hub', 'site', 'neighbour'],
   input: v.object({
     name: text(64),
     input: v.record(v.string(), v.unknown()),
@@ -63,7 +63,7 @@ export const statusReply = v.object({
 /** Tells for whom the asker has made each of these calls. An item is null unless the call is the asker's. */
 export const askCallers = linkRequest({
   name: 'runs.callers',
-  servedBy: 'both',
+  servedBy: ['hub', 'site', 'neighbour'],
   input: v.object({ ids: listOf(name, maxActivities) }),
   reply: listOf(v.nullable(v.object({ user: v.optional(name) })), maxActivities),
 });
@@ -86,14 +86,14 @@ export const searchedFields = {
 
 export const searchAgents = linkRequest({
   name: 'agents.search',
-  servedBy: 'both',
+  servedBy: ['hub', 'site', 'neighbour'],
   input: v.object({ ...range, where: value }),
   reply: pageOf(searchedFields),
 });
 
 export const listAgents = linkRequest({
   name: 'agents.list',
-  servedBy: 'both',
+  servedBy: ['hub', 'site', 'neighbour'],
   input: v.object(range),
   reply: pageOf({ bytes: whole, savedAt: v.optional(v.number()) }),
 });
@@ -109,7 +109,7 @@ const item = { type: text(32), name: text(1_024), key: v.optional(v.string()) };
 
 export const endUser = linkRequest({
   name: 'users.end',
-  servedBy: 'both',
+  servedBy: ['hub', 'site', 'neighbour'],
   input: v.object({
     ...ofUser,
     act: v.picklist(['erase', 'ban', 'unban']),
@@ -125,7 +125,7 @@ export const endUser = linkRequest({
 
 export const exportUser = linkRequest({
   name: 'users.export',
-  servedBy: 'site',
+  servedBy: ['site'],
   input: v.object(ofUser),
   reply: v.object({ ...item, value, isShared: v.optional(v.literal(true)) }),
 });

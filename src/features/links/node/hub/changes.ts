@@ -7,8 +7,8 @@ import { unwrap } from '../../../../protocols/store/store.ts';
 import type { Command } from '../../validator/commands.ts';
 import { type Hub, keyOf } from '../../validator/rows.ts';
 import { encodeInvitation } from '../../wire/invitation.ts';
+import { digestOf } from '../../wire/keys.ts';
 import { secretBytes } from '../../wire/shapes.ts';
-import { digestOf } from '../keys.ts';
 import type { SideParts } from '../side.ts';
 import type { Directory } from './directory.ts';
 import type { Listeners } from './listeners.ts';
@@ -28,6 +28,9 @@ export async function change(
   await directory.refresh(options);
 }
 
+/** Returns the field of a command or an invitation. It must be left out for a hub whose format has no crews. */
+export const crewField = (crew: string | undefined): { readonly crew?: string } => (crew === undefined ? {} : { crew });
+
 /** Gives the hub its first key, unless it has one. */
 export async function found(parts: HubParts, options?: OrderingOptions): Promise<void> {
   if (parts.directory.hub !== undefined) return;
@@ -38,7 +41,7 @@ export async function found(parts: HubParts, options?: OrderingOptions): Promise
 /** Stores the digest of a new secret, and resolves with the line that has the secret. */
 export async function issueLine(
   parts: HubParts,
-  admits: { readonly name: string } | { readonly prefix: string },
+  admits: ({ readonly name: string } | { readonly prefix: string }) & { readonly crew?: string },
   commandFor: (digest: string) => Command,
   options: OrderingOptions,
 ): Promise<string> {

@@ -11,8 +11,8 @@ import { isExpected } from '../../../../protocols/store/store.ts';
 import type { Replies, RequestHandler } from '../../session/responder.ts';
 import { ended, LinkSession } from '../../session/session.ts';
 import type { Hub } from '../../validator/rows.ts';
+import { lineageSince, randomWord } from '../../wire/keys.ts';
 import type { LinkPeer } from '../../wire/links.ts';
-import { lineageSince, randomWord } from '../keys.ts';
 import type { WithChunks } from '../link-chunks.ts';
 import {
   challenge,
@@ -32,6 +32,7 @@ import type { Directory } from './directory.ts';
 import { HubHandshake } from './handshake.ts';
 import type { Listeners } from './listeners.ts';
 import { SiteReports } from './reports.ts';
+import type { Rosters } from './rosters.ts';
 
 interface Connection {
   readonly id: string;
@@ -53,8 +54,12 @@ const orphanMs = 120_000;
 /** A health check trusts an answer of the validators for this long, and waits this long for a new one. */
 const confirmMs = 1_500;
 
+interface ConnectionsParts extends SideParts, WithChunks {
+  readonly rosters: Rosters;
+}
+
 export class Connections {
-  readonly #parts: SideParts & WithChunks;
+  readonly #parts: ConnectionsParts;
   readonly #directory: Directory;
   readonly #listeners: Listeners;
   readonly #handshake: HubHandshake;
@@ -67,7 +72,7 @@ export class Connections {
   transport: LinkTransport | undefined;
   #stopChecks: (() => void) | undefined;
 
-  constructor(parts: SideParts & WithChunks, directory: Directory, listeners: Listeners) {
+  constructor(parts: ConnectionsParts, directory: Directory, listeners: Listeners) {
     this.#parts = parts;
     this.#directory = directory;
     this.#listeners = listeners;
@@ -183,7 +188,8 @@ export class Connections {
     const refusal = await this.#handshake.admit(said, connection.binding, holder, signal);
     const voucher = refusal === undefined ? await this.#handshake.applications.voucherOf(said) : undefined;
     if (refusal !== undefined || connection.peer === undefined) return { refusal: refusal ?? 'overtaken' };
-    return { terms: this.#nextTerms(connection, connection.peer, said.generation), voucher };
+    const roster = await this.#parts.rosters.follow(said, connection.session);
+    return { terms: this.#nextTerms(connection, connection.peer, said.generation), voucher, roster };
   }
 
   #nextTerms(connection: Connection, peer: LinkPeer, knownGeneration: number): Terms {

@@ -17,7 +17,7 @@ import {
 import { blankSummary } from '../../validator/enrolment/rows.ts';
 import { type Hub, keyOf, type Site } from '../../validator/rows.ts';
 import { decodeGrant } from '../grants.ts';
-import { grantFor } from './enrolment/template.ts';
+import { grantFor } from '../template.ts';
 
 /** With a `grantName`, `grant` is the named grant, whose bytes all its sites share. Read it with `grantOf`. */
 export interface Entry extends Site {
@@ -31,6 +31,7 @@ interface SigningHub extends Hub {
 interface DirectoryEvents {
   onSite(name: string, before: Entry | undefined): void;
   onKey(): void;
+  onRestoreConfirmed(): void;
 }
 
 /** This interval only makes up for a lost event. */
@@ -150,7 +151,9 @@ export class Directory {
       this.#clear();
       return true;
     }
+    const { isRestored: wasRestored } = this.summary;
     if (summary.change > this.summary.change) this.summary = summary;
+    if (wasRestored && !this.summary.isRestored) this.#events.onRestoreConfirmed();
     if (hub.generation > (this.hub?.generation ?? -1)) {
       this.hub = hub;
       this.#events.onKey();

@@ -16,12 +16,12 @@ import { backlogsByLink } from '../../mail/backlogs.ts';
 import { stateOfInvitation } from '../../validator/admission.ts';
 import { type Hub, keyOf, maxInvitationMs } from '../../validator/rows.ts';
 import type { StoredReport } from '../../wire/condition.ts';
-import { secretBytes, siteName } from '../../wire/shapes.ts';
+import { successionOf } from '../../wire/keys.ts';
+import { label, secretBytes, siteName } from '../../wire/shapes.ts';
 import { pendingErasures } from '../calls/notices.ts';
-import { successionOf } from '../keys.ts';
 import { diagnose } from '../requests.ts';
 import type { LinkRouter } from '../router.ts';
-import { change, found, type HubParts, issueLine } from './changes.ts';
+import { change, crewField, found, type HubParts, issueLine } from './changes.ts';
 import type { Entry } from './directory.ts';
 import { withPending } from './enrolment/enrolment.ts';
 import { grantFields, grantOrName } from './enrolment/named-grants.ts';
@@ -35,6 +35,7 @@ const diagnosisMs = 30_000;
 const inviteArguments = v.object({
   name: siteName,
   grant: v.optional(grantOrName),
+  crew: v.optional(label),
   expiresInMs: v.optional(wholeFrom(1, maxInvitationMs), 7 * dayMs),
   replace: v.optional(v.boolean('must be true or false'), false),
   ...orderingOptions,
@@ -70,13 +71,13 @@ export class Fleet {
 
   async invite(name: string, given: InviteOptions): Promise<string> {
     const { homes } = this.#parts;
-    const { grant, expiresInMs, replace, signal, timeoutMs } = checkCall('invite', inviteArguments, given, { name });
-    const within = { signal, timeoutMs };
+    const { grant, crew, expiresInMs, replace, ...rest } = checkCall('invite', inviteArguments, given, { name });
+    const within = { signal: rest.signal, timeoutMs: rest.timeoutMs };
     if (homes.listed().some((home) => home.name === name && !home.isEdge))
       throw invalid('Nobody was invited', { name: "is that of a home of the hub's own nodes" });
     const granted = grant === undefined ? {} : grantFields(this.#parts, grant);
-    const command = { kind: 'links.invite', name, expiresInMs, replace, ...granted } as const;
-    return issueLine(this.#parts, { name }, (digest) => ({ ...command, digest }), within);
+    const command = { kind: 'links.invite', name, expiresInMs, replace, ...granted, ...crewField(crew) } as const;
+    return issueLine(this.#parts, { name, ...crewField(crew) }, (digest) => ({ ...command, digest }), within);
   }
 
   async setGrant(name: string, grant: LinkGrant | string, options?: OrderingOptions): Promise<void> {
@@ -180,6 +181,7 @@ export class Fleet {
       key: device?.key,
       grant: this.#parts.directory.grantOf(name),
       grantName: site.grantName,
+      ...crewField(site.crew),
       enrolmentKey: site.enrolmentKey,
       invitationExpiresAt: this.#isInvited(site) ? invitation?.expiresAt : undefined,
       problem: hasRecentCopy(site, now) ? 'a clone or an old disk image was refused' : undefined,

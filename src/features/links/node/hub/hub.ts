@@ -15,11 +15,13 @@ import { Peer } from '../peer.ts';
 import { LinkRouter } from '../router.ts';
 import type { Side, SideParts } from '../side.ts';
 import { Connections } from './connections.ts';
+import { crewsOf } from './crews.ts';
 import { Directory, type Entry } from './directory.ts';
 import { enrolmentFindings, HubEnrolment } from './enrolment/enrolment.ts';
 import { namedGrantsOf } from './enrolment/named-grants.ts';
 import { Fleet, hasRecentCopy } from './fleet.ts';
 import { Listeners } from './listeners.ts';
+import { Rosters } from './rosters.ts';
 import { fleetFindings } from './troubles.ts';
 
 const maxNamed = 5;
@@ -38,6 +40,7 @@ export class HubSide implements Side {
   readonly #parts: SideParts;
   readonly #directory: Directory;
   readonly #listeners: Listeners;
+  readonly #rosters: Rosters;
   readonly #connections: Connections;
   readonly #peers = new Map<string, Peer>();
   readonly #copied = new Set<string>();
@@ -52,10 +55,13 @@ export class HubSide implements Side {
       onKey: () => {
         this.#listeners.announceHub();
         this.#connections.updateAll();
+        this.#rosters.reviseAll();
       },
+      onRestoreConfirmed: () => this.#rosters.reviseAll(),
     });
+    this.#rosters = new Rosters(parts, this.#directory);
     this.#connections = new Connections(
-      { ...parts, chunksOf: (...peer) => this.router.chunks.of(...peer) },
+      { ...parts, rosters: this.#rosters, chunksOf: (...peer) => this.router.chunks.of(...peer) },
       this.#directory,
       this.#listeners,
     );
@@ -69,7 +75,7 @@ export class HubSide implements Side {
       backlogs: () => this.#connections.backlogs(),
     });
     const hubParts = { ...parts, directory: this.#directory, listeners: this.#listeners };
-    this.ofHub = { grants: namedGrantsOf(hubParts), enrolment: new HubEnrolment(hubParts) };
+    this.ofHub = { grants: namedGrantsOf(hubParts), enrolment: new HubEnrolment(hubParts), crews: crewsOf(hubParts) };
     this.api = new Fleet({ ...hubParts, enrolment: this.ofHub.enrolment, router: this.router });
   }
 
@@ -88,8 +94,8 @@ export class HubSide implements Side {
     return this.#directory.hub?.origin;
   }
 
-  get transport(): Side['transport'] {
-    return this.#connections.transport;
+  get transports(): Side['transports'] {
+    return [this.#connections.transport].filter((one) => one !== undefined);
   }
 
   get isReady(): boolean {
@@ -118,7 +124,10 @@ export class HubSide implements Side {
       const { origin, key } = device;
       this.#peers.set(
         name,
-        new Peer({ name, origin, key, grant: isBanned ? {} : this.#directory.grantOf(name) }, this.#parts),
+        new Peer(
+          { role: 'site', name, origin, key, grant: isBanned ? {} : this.#directory.grantOf(name) },
+          this.#parts,
+        ),
       );
     }
     const peer = this.#peers.get(name);
@@ -224,6 +233,7 @@ export class HubSide implements Side {
     if (site?.device?.version.startsWith('0.4.')) this.#outdated.add(name);
     else this.#outdated.delete(name);
     this.#connections.reconcile(name);
+    this.#rosters.onSite(name, before, site);
     this.#parts.onChange(name);
   }
 

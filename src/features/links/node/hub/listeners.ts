@@ -4,8 +4,8 @@ import * as v from 'valibot';
 import { keepNewest } from '../../../../base/collections/maps.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Device } from '../../validator/rows.ts';
+import { digestOf, randomWord } from '../../wire/keys.ts';
 import { addresses, maxAddresses, word } from '../../wire/shapes.ts';
-import { digestOf, randomWord } from '../keys.ts';
 import { hubEntry, type SideParts } from '../side.ts';
 
 const entrySchema = v.object({ process: word, addresses });

@@ -4,10 +4,12 @@ import { type ErrorData, QuorateError } from '../../../../base/errors.ts';
 import type { ErrorMessages } from '../../../../protocols/store/store.ts';
 import { conflictTexts } from '../../api/conflicts.ts';
 import type { Conflict } from '../../validator/commands.ts';
+import type { CrewReason } from '../../validator/crews.ts';
 import type { Reason } from '../../validator/enrolment/changes.ts';
 import { namedGrantsCap } from '../../validator/enrolment/rows.ts';
+import { maxCrewSize } from '../../wire/roster.ts';
 
-const byReason: Readonly<Record<Reason, (data: ErrorData) => string>> = {
+const byReason: Readonly<Record<Reason | CrewReason, (data: ErrorData) => string>> = {
   'no-grant': ({ name }) =>
     `There is no named grant '${name}'. Create it with 'quorate links define-grant ${name} --grant FILE'.`,
   'many-grants': ({ limit }) => `A hub has at most ${limit} named grants. ${namedGrantsCap.advice}`,
@@ -24,6 +26,11 @@ const byReason: Readonly<Record<Reason, (data: ErrorData) => string>> = {
   'not-pending': ({ name }) => `No device waits for the name '${name}'. 'quorate enrolment pending' lists them.`,
   'name-in-use': ({ name, conflict }) =>
     `The device '${name}' was not approved, because ${conflictTexts[conflict as Conflict]}. If it is to take that over, approve it with replace: true (--replace).`,
+  'no-crew': ({ name }) => `There is no crew '${name}'. Create it with 'quorate crews set ${name} --grant FILE'.`,
+  'crew-full': ({ name }) =>
+    `The crew '${name}' has ${maxCrewSize} sites, which is the most. Forget those that are gone, or begin another crew.`,
+  'crew-in-use': ({ name, sort, user }) =>
+    `The crew '${name}' was not deleted, because the ${sort} '${user}' is in it. Revoke its keys, and take its sites out.`,
 };
 
 const ofReason = (data: ErrorData): string | undefined => byReason[data['reason'] as Reason]?.(data);
@@ -38,5 +45,5 @@ export const refusalMessages: ErrorMessages = {
     `The site '${data['name']}' has a device or an open invitation. To give the name to another device, invite it with replace: true (--replace).`,
 };
 
-export const notFound = (reason: 'no-grant' | 'no-key' | 'not-pending', name: string): QuorateError =>
+export const notFound = (reason: 'no-grant' | 'no-key' | 'no-crew' | 'not-pending', name: string): QuorateError =>
   new QuorateError('NOT_FOUND', byReason[reason]({ name }), { reason, name });

@@ -9,7 +9,7 @@ import { maxSelected, type Where } from '../../../../base/selection/conditions.t
 import { linkRequest } from '../../wire/links.ts';
 
 const fields = v.record(v.string(), v.unknown());
-const ofSite = { servedBy: 'site', reply: v.unknown() } as const;
+const ofSite = { servedBy: ['site'], reply: v.unknown() } as const;
 const selection = { where: v.custom<Where>(() => true), after: v.optional(v.string()), options: fields };
 const reading = v.object({ ...selection, of: v.picklist(['workflows', 'agents']), limit: wholeFrom(1, maxSelected) });
 
@@ -35,7 +35,7 @@ export const giveTurn = linkRequest({
 
 export const giveCommand = linkRequest({
   name: 'operations.operate',
-  servedBy: 'site',
+  servedBy: ['site'],
   input: v.object({ name: text(64), input: fields, ...attributionOptions }),
   reply: v.object({ value: v.optional(v.unknown()), error: v.optional(v.unknown()) }),
 });

@@ -12,14 +12,14 @@ import { hubName } from '../../../../base/links/links.ts';
 import { Backoff } from '../../../../base/runtime/backoff.ts';
 import { delay, pause, type Rng } from '../../../../base/runtime/clock.ts';
 import { Condition } from '../../../../base/runtime/condition.ts';
-import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { LinkTransport } from '../../../../p2p/link/transport.ts';
 import type { Home } from '../../../../work/homes/homes.ts';
 import type { Replies } from '../../session/responder.ts';
 import type { LinkSession } from '../../session/session.ts';
 import type { Invitation } from '../../wire/invitation.ts';
-import { randomWord } from '../keys.ts';
-import { serve } from '../serving.ts';
+import { randomWord } from '../../wire/keys.ts';
+import type { LinkPeer } from '../../wire/links.ts';
+import { serve, serveLater } from '../serving.ts';
 import { type SideParts, uplinkEntry } from '../side.ts';
 import { openTransport } from '../transport.ts';
 import { connect, credentialsOf, type HandshakeParts, sparesOf } from './handshake.ts';
@@ -43,7 +43,7 @@ type Lineage = v.InferOutput<typeof lineageSchema>;
 
 export const dialBackoff = (rng: Rng): Backoff => new Backoff(rng, firstPauseMs, maxPauseMs);
 
-interface DialerParts extends SideParts, Pick<HandshakeParts, 'name' | 'offer' | 'describe' | 'chunksOf'> {
+interface DialerParts extends SideParts, Pick<HandshakeParts, 'name' | 'offer' | 'describe' | 'chunksOf' | 'crew'> {
   readonly invitation: Invitation;
   readonly stored: StoredUplink;
   readonly onConnected: (session: LinkSession) => void;
@@ -174,14 +174,14 @@ export class Dialer {
     let first: LinkProblem | undefined;
     for (const credential of [...credentialsOf(invitation, stored.row), ...sparesOf(invitation, stored.row)]) {
       if (credential.spare !== undefined && first?.isLasting !== true) break;
-      const ready = Promise.withResolvers<void>();
+      const ready = Promise.withResolvers<{ readonly peer: LinkPeer | undefined }>();
       const handle: HandshakeParts['handle'] = (...request) =>
-        this.session === undefined ? this.#serveLater(ready.promise, ...request) : this.#serve(...request);
+        this.session === undefined ? serveLater(this.#parts, ready.promise, ...request) : this.#serve(...request);
       try {
         this.session = await connect({ ...this.#parts, transport, handle, pace: options.link }, credential, signal);
         this.problem = credential.spare === undefined ? first : undefined;
         this.#parts.onConnected(this.session);
-        ready.resolve();
+        ready.resolve({ peer: this.#parts.links.peer(hubName) });
         return;
       } catch (error) {
         if (!(error instanceof LinkProblem)) throw error;
@@ -220,17 +220,5 @@ export class Dialer {
   #serve(name: string, input: unknown, signal: AbortSignal): Replies | undefined {
     const peer = this.#parts.links.peer(hubName);
     return peer && serve(this.#parts, peer, name, input, signal);
-  }
-
-  /** Holds a request until the site has stored its admission. The hub may send one before that. */
-  #serveLater(ready: Promise<void>, name: string, input: unknown, signal: AbortSignal): Replies | undefined {
-    const start = (): Replies | undefined => this.#serve(name, input, signal);
-    async function* later(): AsyncIterable<unknown> {
-      await untilAborted(ready, signal);
-      const replies = start();
-      if (replies !== undefined && Symbol.asyncIterator in replies) yield* replies;
-      else yield replies;
-    }
-    return this.#parts.served.has(name) ? later() : undefined;
   }
 }

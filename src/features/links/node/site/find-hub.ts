@@ -10,7 +10,7 @@ import { raceStaggered } from '../../../../base/runtime/staggered.ts';
 import type { LinkTransport } from '../../../../p2p/link/transport.ts';
 import type { RequestHandler } from '../../session/responder.ts';
 import { LinkSession } from '../../session/session.ts';
-import * as keys from '../keys.ts';
+import * as keys from '../../wire/keys.ts';
 import { challenge, checkReply } from '../requests.ts';
 import { failedAt, LinkProblem, mostTelling, unreachable, wrongHub } from './problems.ts';
 

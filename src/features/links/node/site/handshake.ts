@@ -7,13 +7,15 @@ import type { LinkSession } from '../../session/session.ts';
 import { confirmed, lastMark, withMark } from '../../validator/ratchet.ts';
 import type { Enrolment, SiteIdentity, Uplink } from '../../validator/rows.ts';
 import type { Invitation } from '../../wire/invitation.ts';
+import * as keys from '../../wire/keys.ts';
+import { digestOfRoster } from '../../wire/roster.ts';
 import { maxAddresses, secretBytes } from '../../wire/shapes.ts';
 import { encodeGrant } from '../grants.ts';
-import * as keys from '../keys.ts';
 import type { WithChunks } from '../link-chunks.ts';
 import { limitsOf } from '../peer.ts';
 import { checkReply, type Hello, type HelloReply, hello, type Report, type Terms } from '../requests.ts';
 import { sessionLimits } from '../serving.ts';
+import type { Crew } from './crew/crew.ts';
 import { type FailedRoute, findHub, type Proven, type SearchParts } from './find-hub.ts';
 import { identitiesIn, isSameSecret, withIdentity } from './identities.ts';
 import { BrokenHandshake, connecting, failedAt, refusedBy, wrongHub } from './problems.ts';
@@ -27,6 +29,8 @@ export interface HandshakeParts extends SearchParts, Partial<WithChunks> {
   readonly version: string;
   readonly stored: Pick<StoredUplink, 'update'>;
   readonly describe: () => Promise<Report>;
+  /** Undefined for a linked cluster, which cannot be in a crew. */
+  readonly crew?: Pick<Crew, 'roster' | 'takeFromHub'> | undefined;
 }
 
 /** What a site can present: an invitation that it has not redeemed, or what it has from an earlier one. */
@@ -93,7 +97,7 @@ function identityWith(secret: Uint8Array, row: Uplink | undefined): SiteIdentity
 }
 
 async function greet(parts: HandshakeParts, credential: Credential, hub: Proven, signal: AbortSignal): Promise<void> {
-  const { name, offer, version, stored, rng } = parts;
+  const { name, offer, version, stored, crew, rng } = parts;
   const mark = keys.randomWord(rng);
   const blank = { revision: 0, secret: rng.bytes(secretBytes), redeemed: [] };
   const withNewMark = (row: Uplink = { ...blank, ratchet: withMark(undefined, mark) }): Uplink => {
@@ -115,12 +119,15 @@ async function greet(parts: HandshakeParts, credential: Credential, hub: Proven,
     generation: hub.trust.generation,
     offer,
     version,
+    ...(crew && { roster: crew.roster === undefined ? null : digestOfRoster(crew.roster.signed) }),
     ...(await parts.describe()),
   };
-  const { terms, voucher } = await sayHello(parts, hub, said, signal);
+  const { terms, voucher, roster } = await sayHello(parts, hub, said, signal);
 
   const enrolment = withTerms({ origin: terms.origin, ...credential, ...hub.trust, seed }, terms);
   if (enrolment === undefined) throw wrongHub(hub.address, name);
+  // The roster comes first, so that a site never routes its crew's messages to the hub.
+  if (roster !== undefined) await crew?.takeFromHub(roster);
   const digests = isInvitation ? [keys.digestOf('invitation', credential.secret)] : [];
   const enrolled = (now: Uplink | undefined): Uplink => {
     const admitted = identityWith(marked.secret, now);

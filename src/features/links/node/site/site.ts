@@ -1,4 +1,4 @@
-/** The link of a site, on any of its devices. */
+/** The links of a site, to its hub and to its neighbours, on any of its devices. */
 
 import type { AccessGrant } from '../../../../base/access/access.ts';
 import { checkCall } from '../../../../base/checks/arguments.ts';
@@ -9,14 +9,18 @@ import { type Finding, fail, warn } from '../../../../base/reporting/finding.ts'
 import { orderingArguments } from '../../../../protocols/store/store.ts';
 import type { Home } from '../../../../work/homes/homes.ts';
 import type { LinkStatus } from '../../api/mesh-links.ts';
+import type { LinkSession } from '../../session/session.ts';
 import type { Uplink } from '../../validator/rows.ts';
 import { decodeInvitation } from '../../wire/invitation.ts';
 import { pendingErasures } from '../calls/notices.ts';
 import { decodeGrant, encodeGrant } from '../grants.ts';
+import type { WithChunks } from '../link-chunks.ts';
 import { offerOf, Peer } from '../peer.ts';
-import { newTerms, probe, type Terms } from '../requests.ts';
+import { newRoster, newTerms, probe, type Terms } from '../requests.ts';
 import { LinkRouter } from '../router.ts';
 import { onlyAtHub, type Side, type SideParts } from '../side.ts';
+import { Crew } from './crew/crew.ts';
+import { Neighbours } from './crew/neighbours.ts';
 import { Dialer } from './dialer.ts';
 import { withTerms } from './handshake.ts';
 import { Reporter } from './reporter.ts';
@@ -35,6 +39,9 @@ export class SiteSide implements Side {
   readonly #stored: StoredUplink;
   readonly #reporter: Reporter;
   readonly #dialer: Dialer;
+  readonly #crew: Crew;
+  readonly #neighbours: Neighbours | undefined;
+  readonly #expectsCrew: boolean;
   #peer: Peer | undefined;
   #grant: AccessGrant | undefined;
   /** The highest revision of the hub's terms on this connection. Older terms that arrive late are ignored. */
@@ -51,13 +58,22 @@ export class SiteSide implements Side {
     this.#link = link;
     this.#reporter = new Reporter(parts);
     this.#stored = new StoredUplink((parts.homes.own as Home).store, () => this.#onStored());
+    const { invitation: line, neighbours } = link;
+    const invitation = decodeInvitation(line);
+    const chunksOf: WithChunks['chunksOf'] = (...peer) => this.router.chunks.of(...peer);
+    const crew = new Crew(parts, name, this.#stored, () => this.#neighbours?.review());
+    this.#crew = crew;
+    this.#expectsCrew = (neighbours ?? invitation.crew) !== undefined;
+    this.#neighbours =
+      neighbours && new Neighbours({ ...parts, site: name, crew, stored: this.#stored, chunksOf }, neighbours);
     this.#dialer = new Dialer({
       ...parts,
       name,
       offer,
-      invitation: decodeInvitation(link.invitation),
+      invitation,
       stored: this.#stored,
-      chunksOf: (...peer) => this.router.chunks.of(...peer),
+      crew: parts.homes.hasRoot ? undefined : crew,
+      chunksOf,
       describe: () => this.#reporter.forHello(),
       onConnected: (session) => {
         this.#revision = 0;
@@ -67,33 +83,47 @@ export class SiteSide implements Side {
       onChange: () => this.#onChange(),
     });
     this.router = new LinkRouter(parts, {
-      sessionOf: (peer) => (this.has(peer) ? this.#dialer.session : undefined),
-      holderOf: (peer) => (this.has(peer) ? this.#dialer.holder : undefined),
+      sessionOf: (peer) => this.#sessionOf(peer),
+      holderOf: (peer) => (peer === hubName ? this.#dialer.holder : undefined),
       possibleHolders: () => parts.entries.nodes(),
-      isGone: () => this.#stored.isBanned,
-      whyDown: () => `This site has no link: ${this.#dialer.problem?.message}.`,
+      isGone: (peer) => (peer === hubName ? this.#stored.isBanned : crew.peer(peer) === undefined),
+      whyDown: (peer) =>
+        peer === hubName ? `This site has no link: ${this.#dialer.problem?.message}.` : this.#whyApart(peer),
     });
     parts.links.serve(newTerms, (terms, { signal }) => this.#takeTerms(terms, signal));
+    if (!parts.homes.hasRoot) parts.links.serve(newRoster, async ({ roster }) => crew.takeFromHub(roster));
     parts.links.serve(probe, async ({ mark }, { signal }) => ({
       isOwn: (await this.#stored.read({ signal }))?.ratchet.marks.includes(mark) === true,
     }));
   }
 
-  start(): Promise<void> {
-    return this.#dialer.start();
+  async start(): Promise<void> {
+    await this.#neighbours?.start();
+    await this.#dialer.start();
   }
 
   async stop(): Promise<void> {
     this.#stored.stop();
-    await Promise.all([this.router.stop(), this.#dialer.stop()]);
+    this.#crew.stop();
+    await Promise.all([this.router.stop(), this.#neighbours?.stop(), this.#dialer.stop()]);
   }
 
   get origin(): string | undefined {
     return this.#peer?.origin;
   }
 
-  get transport(): Side['transport'] {
-    return this.#dialer.transport;
+  get transports(): Side['transports'] {
+    // A simulated node has one for both.
+    return [...new Set([this.#dialer.transport, this.#neighbours?.transport])].filter((one) => one !== undefined);
+  }
+
+  get crew(): Side['crew'] {
+    const { roster, ownGrant: grant } = this.#crew;
+    return roster && grant && { name: roster.crew, grant };
+  }
+
+  get isInCrew(): boolean {
+    return this.#expectsCrew || this.#crew.roster !== undefined;
   }
 
   get isStarting(): boolean {
@@ -109,15 +139,15 @@ export class SiteSide implements Side {
   readonly forget = onlyAtHub;
 
   names(): Iterable<string> {
-    return [hubName];
+    return [hubName, ...this.#crew.names()];
   }
 
   has(peer: string): boolean {
-    return peer === hubName;
+    return peer === hubName || this.#crew.has(peer);
   }
 
-  isForgotten(): boolean {
-    return false;
+  isForgotten(peer: string): boolean {
+    return this.#crew.isForgotten(peer);
   }
 
   sitesWithoutBrakes(): readonly string[] {
@@ -125,23 +155,39 @@ export class SiteSide implements Side {
   }
 
   peer(name: string): Peer | undefined {
-    return this.has(name) ? this.#peer : undefined;
+    return name === hubName ? this.#peer : this.#crew.peer(name);
   }
 
   holds(peer: string): boolean {
-    return this.has(peer) && this.#dialer.session !== undefined;
+    return this.#sessionOf(peer) !== undefined;
   }
 
   isUp(peer: string): boolean {
-    return this.holds(peer) || (this.peer(peer) !== undefined && this.#dialer.holder !== undefined);
+    return this.holds(peer) || (peer === hubName && this.#peer !== undefined && this.#dialer.holder !== undefined);
   }
 
   grantAt(peer: string): AccessGrant | undefined {
-    return this.has(peer) ? this.#grant : undefined;
+    if (peer === hubName) return this.#grant;
+    return this.#crew.has(peer) ? this.#crew.ownGrant : undefined;
+  }
+
+  findings(): readonly Finding[] {
+    return [...this.#uplinkFindings(), ...this.#crew.findings(), ...(this.#neighbours?.findings() ?? [])];
+  }
+
+  #sessionOf(peer: string): LinkSession | undefined {
+    return peer === hubName ? this.#dialer.session : this.#neighbours?.sessionOf(peer);
+  }
+
+  #whyApart(neighbour: string): string {
+    if (this.#crew.peer(neighbour) === undefined)
+      return `The site '${neighbour}' or this one is banned, has no device, or is not in the crew.`;
+    if (this.#neighbours === undefined) return 'This device connects to no neighbour, as it lacks link.neighbours.';
+    return `The site '${neighbour}' is off, or on another network.`;
   }
 
   /** A site without its link stays ready, because it is meant to work alone. */
-  findings(): readonly Finding[] {
+  #uplinkFindings(): readonly Finding[] {
     const { problem, session } = this.#dialer;
     if (problem === undefined) return session?.pace.isHurried ? [hurriedByHub()] : [];
     const { message, advice, isLasting } = problem;
@@ -190,8 +236,9 @@ export class SiteSide implements Side {
     const { name, offer } = this.#link;
     const enrolment = this.#stored.row?.enrolment;
     const facts = enrolment && { name: hubName, origin: enrolment.origin, key: enrolment.hubKey, grant: offer };
-    this.#peer = facts && new Peer(facts, this.#parts);
+    this.#peer = facts && new Peer({ role: 'hub', ...facts }, this.#parts);
     this.#grant = enrolment && { ...decodeGrant(enrolment.grant), subject: subjectOfLink(name) };
+    this.#crew.review();
     this.#dialer.review();
   }
 

@@ -1,7 +1,8 @@
-/** The row in which a site keeps its link, and this node's copy of it. All devices of the site share it. */
+/** The rows in which a site keeps its link and its roster, and this node's copy of them. All its devices share them. */
 import type * as v from 'valibot';
 import { reportUnless } from '../../../../base/catching.ts';
 import { encodeValue } from '../../../../base/encoding/codec.ts';
+import { QuorateError } from '../../../../base/errors.ts';
 import type { OrderingOptions } from '../../../../protocols/store/options.ts';
 import {
   type CommandClient,
@@ -11,22 +12,27 @@ import {
   type Store,
   unwrap,
 } from '../../../../protocols/store/store.ts';
-import { linksTopic, uplinkAnswer } from '../../validator/commands.ts';
+import { linksTopic, rememberedAnswer, rosterAnswer, uplinkAnswer } from '../../validator/commands.ts';
 import type { Enrolment, Uplink } from '../../validator/rows.ts';
+import { digestOfRoster, type Roster, readRoster } from '../../wire/roster.ts';
 
 /** This interval only makes up for a lost event. */
 const rereadMs = 600_000;
 
-type Stored = v.InferOutput<typeof uplinkAnswer>;
+type Stored = v.InferOutput<typeof uplinkAnswer> & { readonly roster: Roster | undefined };
 
 export class StoredUplink {
   row: Uplink | undefined;
   /** The site has banned its hub. */
   isBanned = false;
+  roster: Roster | undefined;
+  /** The neighbours that the site has banned. */
+  banned: readonly string[] = [];
   isRead = false;
   readonly #store: Store;
   readonly #onChange: () => void;
   readonly #following: Following;
+  #rosterDigest: string | undefined;
   #reads = 0;
   #applied = 0;
 
@@ -51,19 +57,31 @@ export class StoredUplink {
   /** Reads the row from a quorum. */
   async read(options?: OrderingOptions): Promise<Uplink | undefined> {
     const number = ++this.#reads;
-    const stored = await readWith(this.#store.client, options);
+    const stored = await this.#readWith(this.#store.client, options);
     this.#apply(number, stored);
     return stored.uplink;
   }
 
   /** Reads the row from this device's replica, without a quorum. That may be behind, so any `read` prevails. */
   async readOwn(options?: OrderingOptions): Promise<void> {
-    if (this.#applied === 0) this.#apply(0, await readWith(this.#store.client.replica, options));
+    if (this.#applied === 0) this.#apply(0, await this.#readWith(this.#store.client.replica, options));
   }
 
-  #apply(number: number, { uplink, isBanned }: Stored): void {
+  async #readWith(client: CommandClient, options: OrderingOptions | undefined): Promise<Stored> {
+    const stored = parseReply(uplinkAnswer, unwrap(await client.query({ kind: 'links.uplink' }, options)));
+    if (stored.rosterDigest === undefined) return { ...stored, roster: undefined };
+    if (stored.rosterDigest === this.#rosterDigest) return { ...stored, roster: this.roster };
+    const signed = parseReply(rosterAnswer, unwrap(await client.query({ kind: 'links.roster' }, options)));
+    return { ...stored, rosterDigest: signed && digestOfRoster(signed), roster: signed && readRoster(signed) };
+  }
+
+  #apply(number: number, { uplink, isBanned, banned, roster, rosterDigest }: Stored): void {
     if (number < this.#applied) return;
-    const hasChanged = isBanned !== this.isBanned || !isSame(uplink?.enrolment, this.row?.enrolment);
+    const before = [this.isBanned, this.banned, this.#rosterDigest, this.row?.enrolment];
+    const hasChanged = !isSame(before, [isBanned, banned, rosterDigest, uplink?.enrolment]);
+    this.roster = roster;
+    this.#rosterDigest = rosterDigest;
+    this.banned = banned;
     this.#applied = number;
     this.row = uplink;
     this.isBanned = isBanned;
@@ -95,9 +113,29 @@ export class StoredUplink {
       return uplink;
     }
   }
-}
 
-const readWith = async (client: CommandClient, options: OrderingOptions | undefined): Promise<Stored> =>
-  parseReply(uplinkAnswer, unwrap(await client.query({ kind: 'links.uplink' }, options)));
+  /** Like `update`, for the roster. */
+  async updateRoster(revise: (held: Roster | undefined) => Roster | undefined): Promise<void> {
+    const { client } = this.#store;
+    if (!(await client.supports('crews'))) throw new QuorateError('WRONG_VERSION', 'Upgrade all devices of this site.');
+    for (;;) {
+      await this.read();
+      const roster = revise(this.roster)?.signed;
+      if ((roster && digestOfRoster(roster)) === this.#rosterDigest) return;
+      unwrap(await client.repeat({ kind: 'links.keepRoster', former: this.#rosterDigest, roster }));
+    }
+  }
+
+  /** Resolves with the addresses at which the site has met its neighbours, by their names. It needs no quorum. */
+  async remembered(options: OrderingOptions): Promise<Map<string, readonly string[]>> {
+    if (this.roster === undefined) return new Map();
+    const answer = await this.#store.client.replica.query({ kind: 'links.remembered' }, options);
+    return new Map(parseReply(rememberedAnswer, unwrap(answer)));
+  }
+
+  async remember(name: string, addresses: readonly string[]): Promise<void> {
+    unwrap(await this.#store.client.repeat({ kind: 'links.remember', name, addresses }));
+  }
+}
 
 const isSame = (one: unknown, other: unknown): boolean => Buffer.compare(encodeValue(one), encodeValue(other)) === 0;

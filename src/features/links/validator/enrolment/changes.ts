@@ -6,8 +6,9 @@
 import { type Answer, done, type RowContext } from '../../../../protocols/store/declare.ts';
 import { defineRefusals } from '../../../../protocols/store/store.ts';
 import type { CommandOf } from '../commands.ts';
-import { emptyGrant, type Hub, hubRow, maxInvitationMs, sites } from '../rows.ts';
-import { addApplicant, dropApplicant, payer, saveInvited, saveSummary, summaryOf, withGrant } from '../saving.ts';
+import { keysOfCrews, refuseCrew } from '../crews.ts';
+import { emptyGrant, type Hub, hubRow, maxInvitationMs, payer, type Site, sites } from '../rows.ts';
+import { addApplicant, dropApplicant, saveInvited, saveSummary, summaryOf, withCrew, withGrant } from '../saving.ts';
 import {
   type Applicant,
   applicants,
@@ -61,7 +62,7 @@ export function onUndefine({ name }: CommandOf<'undefine'>, context: RowContext)
 
 export function onCreateKey(command: CommandOf<'createKey'>, context: RowContext): Answer {
   const { kind: _, name, digest, expiresInMs, grant, ...terms } = command;
-  const { grantName } = terms;
+  const { grantName, crew } = terms;
   const { rows, date } = context;
   const hub = rows.get(hubRow, []);
   if (hub === undefined) return refused('CONFLICT');
@@ -69,6 +70,8 @@ export function onCreateKey(command: CommandOf<'createKey'>, context: RowContext
   if (rows.has(enrolmentKeys, [name])) return refused('ALREADY_EXISTS', { reason: 'key-exists', name });
   if (grant !== undefined && rows.has(namedGrants, [grantName]))
     return refused('ALREADY_EXISTS', { reason: 'grant-exists', name: grantName });
+  const ofCrew = refuseCrew(rows, crew);
+  if (ofCrew !== undefined) return ofCrew;
   const granted = grant ? onDefine({ name: grantName, grant }, context) : refuseUnknownGrant(grantName, context);
   if (granted?.ok === false) return granted;
 
@@ -81,6 +84,7 @@ export function onCreateKey(command: CommandOf<'createKey'>, context: RowContext
   );
   rows.put(keysByDigest, [digest], name, payer);
   rows.put(grantUsers, [grantName, 'key', name], true, payer);
+  if (crew !== undefined) rows.put(keysOfCrews, [crew, name], true, payer);
   return done();
 }
 
@@ -90,6 +94,7 @@ export function onRevoke({ name }: CommandOf<'revoke'>, context: RowContext): An
   if (key === undefined) return refused('NOT_FOUND', { reason: 'no-key', name });
   rows.put(enrolmentKeys, [name], { ...key, isRevoked: true }, payer);
   rows.delete(grantUsers, [key.grantName, 'key', name]);
+  if (key.crew !== undefined) rows.delete(keysOfCrews, [key.crew, name]);
   for (const [[, site]] of rows.range(applicantsByKey, [name])) dropApplicant(site, context);
   return done();
 }
@@ -97,12 +102,13 @@ export function onRevoke({ name }: CommandOf<'revoke'>, context: RowContext): An
 export function onEnrol(command: CommandOf<'enrol'>, context: RowContext): Answer {
   const { verdict, applicant } = decide(command, context.rows, context.date);
   if (applicant === undefined) return done(verdict);
-  if (verdict === 'invited') return invite(command.name, applicant, undefined, context) ?? done(verdict);
+  if (verdict === 'invited') return invite(command.name, applicant, {}, context) ?? done(verdict);
   addApplicant(command.name, applicant, context);
   return done(verdict);
 }
 
-export function onApprove({ devices, grantName, replace }: CommandOf<'approve'>, context: RowContext): Answer {
+export function onApprove(command: CommandOf<'approve'>, context: RowContext): Answer {
+  const { devices, replace } = command;
   const { rows } = context;
   for (const { name, key } of devices) {
     const applicant = rows.get(applicants, [name]);
@@ -113,7 +119,7 @@ export function onApprove({ devices, grantName, replace }: CommandOf<'approve'>,
     }
     const conflict = conflictOf(name, applicant, rows);
     if (conflict !== undefined && !replace) return refused('ALREADY_EXISTS', { reason: 'name-in-use', name, conflict });
-    const refusal = invite(name, applicant, grantName, context);
+    const refusal = invite(name, applicant, command, context);
     if (refusal !== undefined) return refusal;
     dropApplicant(name, context);
   }
@@ -130,20 +136,21 @@ export function onReject({ devices }: CommandOf<'reject'>, context: RowContext):
   return done();
 }
 
-/** Returns a refusal, if any. A successor keeps the grant of its site, and does not count towards the key's maximum. */
+/** Returns a refusal, if any. A successor keeps the grant and crew of its site, and does not count towards the key's maximum. */
 function invite(
   name: string,
   applicant: Applicant,
-  chosenGrant: string | undefined,
+  chosen: Pick<Site, 'grantName' | 'crew'>,
   context: RowContext,
 ): Answer | undefined {
   const { rows, date } = context;
   const { key, serial, enrolmentKey } = applicant;
   const site = rows.get(sites, [name]);
   const isNew = !hasGrant(site);
-  const grantName = chosenGrant ?? (isNew ? applicant.grantName : undefined);
+  const grantName = chosen.grantName ?? (isNew ? applicant.grantName : undefined);
+  const crew = chosen.crew ?? (isNew ? applicant.crew : site?.crew);
   if (isNew && grantName === undefined) return refused('NOT_FOUND', { reason: 'grant-lost', name });
-  const refusal = refuseUnknownGrant(grantName, context);
+  const refusal = refuseUnknownGrant(grantName, context) ?? refuseCrew(rows, crew, name);
   if (refusal !== undefined) return refusal;
   if (isNew && serial === undefined && enrolmentKey !== undefined) {
     const terms = rows.get(enrolmentKeys, [enrolmentKey]) as KeyRow;
@@ -156,6 +163,6 @@ function invite(
   const kept = serial !== undefined && serial > (site?.serial ?? -1) ? serial : undefined;
   const invitation = { digest: key, expiresAt: date + maxInvitationMs, restores, serial: kept };
   const granted = grantName === undefined ? site : withGrant(site, { grant: emptyGrant, grantName });
-  saveInvited(name, { ...granted, enrolmentKey, invitation }, context);
+  saveInvited(name, withCrew({ ...granted, enrolmentKey, invitation }, crew), context);
   return undefined;
 }

@@ -9,6 +9,7 @@ import type { RowReader, Table } from '../../../../protocols/store/declare.ts';
 import { kindAbove } from '../../../../work/host-lists.ts';
 import { held } from '../../../messages/channels/rows.ts';
 import { type Place, pageBytes, type QueryOf } from '../commands.ts';
+import { crews } from '../crews.ts';
 import { applicants, enrolmentKeys, namedGrants } from './rows.ts';
 import { conflictOf, needsApproval } from './verdict.ts';
 
@@ -27,6 +28,7 @@ export function listPage({ of, after }: QueryOf<'page'>, rows: RowReader): Value
     return { items };
   }
   if (of === 'grants') return pageOf(namedGrants, (grant) => ({ grant }));
+  if (of === 'crews') return pageOf(crews, ({ grant }) => ({ grant }));
   if (of === 'keys') return pageOf(enrolmentKeys, (key) => ({ ...key, approval: needsApproval(key, rows) }));
   return pageOf(applicants, (applicant, name) => ({ ...applicant, conflict: conflictOf(name, applicant, rows) }));
 }

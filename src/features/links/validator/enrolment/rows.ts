@@ -22,6 +22,7 @@ export const maxPendingPerKey = 1_000;
 
 export const enrolmentKeySchema = v.object({
   grantName: label,
+  crew: v.optional(label),
   prefix: namePrefix,
   approval: v.boolean(),
   maxSites: count,
@@ -41,6 +42,7 @@ export const applicantSchema = v.object({
   since: v.number(),
   enrolmentKey: v.optional(label),
   grantName: v.optional(label),
+  crew: v.optional(label),
   serial: v.optional(count),
   /** When it first asked, its name led to agents or data of the hub. */
   hasData: v.boolean(),

@@ -11,6 +11,7 @@ import type { RowReader } from '../../../../protocols/store/declare.ts';
 import { isChoosable, type Voucher } from '../../wire/shapes.ts';
 import { stateOfInvitation, type Verdict } from '../admission.ts';
 import type { Application, Conflict } from '../commands.ts';
+import { isFull } from '../crews.ts';
 import { bannedPeers, hubRow, type Site, sites } from '../rows.ts';
 import { summaryOf } from '../saving.ts';
 import {
@@ -59,10 +60,11 @@ function byKey({ name, key, version, digest, usedBy }: Application, rows: RowRea
   if (terms.isRevoked) return { verdict: 'revoked' };
   if (terms.expiresAt <= date) return { verdict: 'expired' };
   if (!isChoosable(name, terms.prefix)) return { verdict: 'misnamed' };
-  if (isNew && terms.enrolled >= terms.maxSites) return { verdict: 'exhausted' };
+  if (isNew && (terms.enrolled >= terms.maxSites || isFull(rows, terms.crew))) return { verdict: 'exhausted' };
   if (usedBy === 'home' || rows.has(applicants, [name])) return { verdict: 'taken' };
 
-  const applicant = { key, version, since: date, enrolmentKey, grantName: terms.grantName, hasData: usedBy === 'data' };
+  const given = { enrolmentKey, grantName: terms.grantName, ...(terms.crew !== undefined && { crew: terms.crew }) };
+  const applicant = { key, version, since: date, ...given, hasData: usedBy === 'data' };
   if (!needsApproval(terms, rows) && conflictOf(name, applicant, rows) === undefined)
     return { verdict: 'invited', applicant };
   return terms.pending < maxPendingPerKey ? { verdict: 'pending', applicant } : { verdict: 'crowded' };

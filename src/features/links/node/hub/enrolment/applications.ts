@@ -6,13 +6,13 @@ import { agreementsMap } from '../../../../../protocols/variables/agreed/map-agr
 import { definitionKey } from '../../../../../protocols/variables/entries.ts';
 import type { Verdict } from '../../../validator/admission.ts';
 import { type Application, decisionAnswer, enrolAnswer, type Place } from '../../../validator/commands.ts';
+import { voucherStatement } from '../../../wire/keys.ts';
 import type { Voucher } from '../../../wire/shapes.ts';
 import { decodeGrant } from '../../grants.ts';
-import { voucherStatement } from '../../keys.ts';
 import type { Hello } from '../../requests.ts';
 import type { SideParts } from '../../side.ts';
+import { isSpelledOut, placesOf } from '../../template.ts';
 import type { Directory } from '../directory.ts';
-import { isSpelledOut, placesOf } from './template.ts';
 
 /** The root still lists a site that was once a member, so that one counts only while it runs as a member. */
 export function isHomeOfHub({ policies, homes, networking }: SideParts, name: string): boolean {

@@ -19,11 +19,11 @@ import type { LinkStatus } from '../../../api/mesh-links.ts';
 import { type CommandOf, listedApplicant, listedKey, maxDevicesPerCommand } from '../../../validator/commands.ts';
 import type { KeyRow, Summary } from '../../../validator/enrolment/rows.ts';
 import { label, namePrefix, siteName } from '../../../wire/shapes.ts';
-import { change, type HubParts, issueLine } from '../changes.ts';
+import { encodeTemplate } from '../../template.ts';
+import { change, crewField, type HubParts, issueLine } from '../changes.ts';
 import { notFound } from '../refusals.ts';
 import { isHomeOfHub } from './applications.ts';
 import { grantOrName, nameArguments } from './named-grants.ts';
-import { encodeTemplate } from './template.ts';
 
 const dayMs = 86_400_000;
 const flag = v.optional(v.boolean('must be true or false'), false);
@@ -35,6 +35,7 @@ const keyArguments = v.object({
   expiresInMs: v.optional(wholeFrom(1, 3_660 * dayMs), 90 * dayMs),
   prefix: v.optional(namePrefix, ''),
   approval: flag,
+  crew: v.optional(label),
   ...orderingOptions,
 });
 const rejectArguments = v.object({
@@ -44,7 +45,12 @@ const rejectArguments = v.object({
   ),
   ...orderingOptions,
 });
-const approveArguments = v.object({ ...rejectArguments.entries, replace: flag, grant: v.optional(label) });
+const approveArguments = v.object({
+  ...rejectArguments.entries,
+  replace: flag,
+  grant: v.optional(label),
+  crew: v.optional(label),
+});
 
 type Decision = Omit<CommandOf<'approve'>, 'devices'> | Omit<CommandOf<'reject'>, 'devices'>;
 
@@ -65,12 +71,17 @@ export class HubEnrolment implements FleetEnrolment {
   }
 
   async createKey(name: string, options: EnrolmentKeyOptions): Promise<string> {
-    const { grant, signal, timeoutMs, ...terms } = checkCall('createKey', keyArguments, options, { name });
+    const { grant, crew, signal, timeoutMs, ...terms } = checkCall('createKey', keyArguments, options, { name });
     const within = { signal, timeoutMs };
     const granted =
       typeof grant === 'string' ? { grantName: grant } : { grantName: name, grant: encodeTemplate(grant) };
-    const command = { kind: 'links.createKey', ...terms, ...granted } as const;
-    return issueLine(this.#parts, { prefix: terms.prefix }, (digest) => ({ ...command, digest }), within);
+    const command = { kind: 'links.createKey', ...terms, ...granted, ...crewField(crew) } as const;
+    return issueLine(
+      this.#parts,
+      { prefix: terms.prefix, ...crewField(crew) },
+      (digest) => ({ ...command, digest }),
+      within,
+    );
   }
 
   async keys(options?: OrderingOptions): Promise<EnrolmentKey[]> {
@@ -79,7 +90,18 @@ export class HubEnrolment implements FleetEnrolment {
     return (await directory.readAll('keys', listedKey, options)).map((key) => {
       const { name, grantName, prefix, approval, maxSites, enrolled, pending, expiresAt } = key;
       const state = stateOf(key, clock.wallNow());
-      return { name, state, grantName, prefix, approval, maxSites, enrolled, pending, expiresAt };
+      return {
+        name,
+        state,
+        grantName,
+        prefix,
+        approval,
+        maxSites,
+        enrolled,
+        pending,
+        expiresAt,
+        ...crewField(key.crew),
+      };
     });
   }
 
@@ -96,12 +118,23 @@ export class HubEnrolment implements FleetEnrolment {
     if (directory.summary.pending === 0) return [];
     return (await directory.readAll('pending', listedApplicant, options)).map((applicant) => {
       const { name, key, version, since, enrolmentKey, grantName, serial, conflict } = applicant;
-      return { name, key, version, since, enrolmentKey, grantName, isReturning: serial !== undefined, conflict };
+      const isReturning = serial !== undefined;
+      return {
+        name,
+        key,
+        version,
+        since,
+        enrolmentKey,
+        grantName,
+        ...crewField(applicant.crew),
+        isReturning,
+        conflict,
+      };
     });
   }
 
   async approve(devices: PendingDevices, options?: ApproveDevicesOptions): Promise<string[]> {
-    const { replace, grant, signal, timeoutMs } = checkCall('approve', approveArguments, options, { devices });
+    const { replace, grant, crew, signal, timeoutMs } = checkCall('approve', approveArguments, options, { devices });
     const within = { signal, timeoutMs };
     if (replace && !areNamed(devices))
       throw invalid('Nobody was approved', { replace: 'needs the names of the devices' });
@@ -111,7 +144,7 @@ export class HubEnrolment implements FleetEnrolment {
       throw invalid('Nobody was approved', {
         devices: `include '${home.name}', which is now a home of the hub's own nodes; reject it`,
       });
-    return this.#decide({ kind: 'links.approve', replace, grantName: grant }, chosen, within);
+    return this.#decide({ kind: 'links.approve', replace, grantName: grant, ...crewField(crew) }, chosen, within);
   }
 
   async reject(devices: PendingDevices, options?: OrderingOptions): Promise<string[]> {

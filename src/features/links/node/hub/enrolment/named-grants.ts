@@ -7,9 +7,9 @@ import type { LinkGrant } from '../../../api/mesh-links.ts';
 import { emptyGrant } from '../../../validator/rows.ts';
 import { label } from '../../../wire/shapes.ts';
 import { decodeGrant, encodeGrant, givenGrant } from '../../grants.ts';
+import { encodeTemplate, placeholder } from '../../template.ts';
 import { change, found, type HubParts } from '../changes.ts';
 import { notFound } from '../refusals.ts';
-import { encodeTemplate, placeholder } from './template.ts';
 
 export const grantOrName = v.lazy((given) => (typeof given === 'string' ? label : givenGrant));
 export const nameArguments = v.object({ name: label, ...orderingOptions });

@@ -7,11 +7,10 @@ import type { Identity } from '../../../base/identity/identity.ts';
 import { type NodeId, publicKeyFromNodeId } from '../../../base/identity/node-id.ts';
 import type { Rng } from '../../../base/runtime/clock.ts';
 import type { Value } from '../../../base/value.ts';
-import type { Hub, Succession } from '../validator/rows.ts';
-import type { Voucher } from '../wire/shapes.ts';
+import type { Succession, Voucher } from './shapes.ts';
 
 /** The purpose keeps a signature or a digest from being used for anything else. */
-const statement = (purpose: string, ...parts: readonly Value[]): Uint8Array =>
+export const statement = (purpose: string, ...parts: readonly Value[]): Uint8Array =>
   encodeValue([`quorate link ${purpose}`, ...parts]);
 
 export const hubStatement = (binding: Uint8Array): Uint8Array => statement('hub', binding);
@@ -38,7 +37,10 @@ export const successionOf = (former: Identity, key: NodeId, generation: number):
   signature: former.sign(statement('succession', generation, key)),
 });
 
-export type Lineage = Pick<Hub, 'generation' | 'successions'>;
+export interface Lineage {
+  readonly generation: number;
+  readonly successions: Succession[];
+}
 
 /** Returns the successions that came after a generation. */
 export const lineageSince = ({ generation, successions }: Lineage, known: number): Lineage => ({

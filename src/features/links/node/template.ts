@@ -1,10 +1,10 @@
 /** The placeholder `{site}` in a named grant. Pure. A site's own grant has none: its braces are literal. */
-import type { Permission, Resource } from '../../../../../base/access/access.ts';
-import { resources } from '../../../../../base/access/grant.ts';
-import { invalid } from '../../../../../base/checks/arguments.ts';
-import type { LinkGrant } from '../../../api/mesh-links.ts';
-import type { Place } from '../../../validator/commands.ts';
-import { encodeGrant } from '../../grants.ts';
+import type { Permission, Resource } from '../../../base/access/access.ts';
+import { resources } from '../../../base/access/grant.ts';
+import { invalid } from '../../../base/checks/arguments.ts';
+import type { LinkGrant } from '../api/mesh-links.ts';
+import type { Place } from '../validator/commands.ts';
+import { encodeGrant } from './grants.ts';
 
 export const placeholder = '{site}';
 const longestName = 'x'.repeat(64);
