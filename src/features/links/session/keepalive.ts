@@ -10,7 +10,7 @@
 import { type Pace, paceRanges } from '../../../base/links/pace.ts';
 
 /** Below the 30 s after which the strictest NATs and proxies forget a connection. */
-export const defaultPingMs = 25_000;
+const defaultPingMs = 25_000;
 /** The listener waits this much longer, so that only the dialler pings an idle link. */
 const listenerLagMs = 10_000;
 const minSilenceMs = 2_000;
@@ -26,6 +26,8 @@ const stallMs = 1_000;
 export type StatedPace = Readonly<Record<keyof Pace, number>>;
 
 export class Keepalive {
+  /** Multiplies the default pause between pings. It is not sent, so both sides must come to the same value. */
+  stretch = 1;
   readonly #isDialler: boolean;
   readonly #own: Pace;
   #peers: StatedPace | undefined;
@@ -75,7 +77,7 @@ export class Keepalive {
   get #idleMs(): number {
     const pingMs = this.#agreed('pingMs');
     const isLeading = this.#isDialler || (pingMs !== undefined && this.#peers === undefined);
-    return (pingMs ?? defaultPingMs) + (isLeading ? 0 : listenerLagMs);
+    return (pingMs ?? defaultPingMs * this.stretch) + (isLeading ? 0 : listenerLagMs);
   }
 
   #agreed(setting: keyof Pace): number | undefined {

@@ -107,6 +107,12 @@ export class LinkSession {
     return this.#keepalive;
   }
 
+  /** Sets `Keepalive.stretch`. */
+  stretchPings(stretch: number): void {
+    this.#keepalive.stretch = stretch;
+    if (this.#isOpen) this.#alarm.set(this.#keepalive.dueAt);
+  }
+
   get isOpen(): boolean {
     return this.#isOpen;
   }

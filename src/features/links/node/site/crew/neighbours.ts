@@ -9,7 +9,6 @@ import { getOrInsert } from '../../../../../base/collections/maps.ts';
 import { QuorateError } from '../../../../../base/errors.ts';
 import { type Finding, warn } from '../../../../../base/reporting/finding.ts';
 import type { LinkConnection, LinkTransport } from '../../../../../p2p/link/transport.ts';
-import { defaultPingMs } from '../../../session/keepalive.ts';
 import type { RequestHandler } from '../../../session/responder.ts';
 import { ended, LinkSession } from '../../../session/session.ts';
 import { randomWord } from '../../../wire/keys.ts';
@@ -109,6 +108,7 @@ export class Neighbours {
       const peer = crew.peer(connection.name);
       if (peer?.origin !== connection.peer.origin) this.#close(connection, 'the roster no longer has both sides');
       else if (peer !== connection.peer) this.#admit(connection, peer);
+      connection.session.stretchPings(stretchOf(crew));
     }
     this.#finder?.review();
     if (crew.roster === undefined || (this.#told !== undefined && !isNewer(crew.roster, this.#told))) return;
@@ -151,7 +151,7 @@ export class Neighbours {
   }
 
   async #dial(transport: LinkTransport, address: string): Promise<string | undefined> {
-    const { site, crew, options, onError } = this.#parts;
+    const { site, options, onError } = this.#parts;
     const adopted = Promise.withResolvers<Connection>();
     let session: LinkSession | undefined;
     let connection: Connection | undefined;
@@ -167,7 +167,7 @@ export class Neighbours {
     };
     try {
       const dialled = await transport.dial(address);
-      session = new LinkSession(dialled, this.#parts, handle, { pingMs: Math.round(defaultPingMs * stretchOf(crew)) });
+      session = new LinkSession(dialled, this.#parts, handle);
       const greeted = await this.#handshakeOn(dialled).greet(session, isWanted);
       connection = greeted && this.#adopt({ ...greeted, session, isOutbound: true });
     } catch (error) {
@@ -188,6 +188,7 @@ export class Neighbours {
     const earlier = [...(this.#connections.get(name) ?? [])];
     getOrInsert(this.#connections, name, () => []).push(connection);
     this.#admit(connection, peer);
+    session.stretchPings(stretchOf(this.#parts.crew));
     void session.closed.then(() => this.#remove(connection));
     for (const [at, other] of earlier.entries()) {
       const isReplaced = other.device === device && other.isOutbound === isOutbound;
