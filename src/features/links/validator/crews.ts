@@ -7,7 +7,14 @@ import { encodeValue } from '../../../base/encoding/codec.ts';
 import type { Value } from '../../../base/value.ts';
 import { type Answer, done, type RowContext, type RowReader, table } from '../../../protocols/store/declare.ts';
 import { defineRefusals } from '../../../protocols/store/store.ts';
-import { digestOfRoster, maxCrewSize, maxForgotten, type RosterContent, readRoster } from '../wire/roster.ts';
+import {
+  bannedMember,
+  digestOfRoster,
+  maxCrewSize,
+  maxForgotten,
+  type RosterContent,
+  readRoster,
+} from '../wire/roster.ts';
 import { type CommandOf, linksTopic, pageBytes } from './commands.ts';
 import { bannedPeers, knownNeighbours, payer, type Site } from './rows.ts';
 
@@ -20,7 +27,7 @@ export interface CrewRow {
 }
 
 export const crews = table<[name: string], CrewRow>('links.crew');
-/** The key of each member. It is empty while the site is banned or has no device. */
+/** The key of each member. It is `bannedMember` during a ban, and empty while the site has no device. */
 const members = table<[crew: string, site: string], string>('links.crewMember');
 export const keysOfCrews = table<[crew: string, enrolmentKey: string]>('links.crewKey');
 /** The token of the last confirmed restore. Rosters that the restore has lost have lower revisions. */
@@ -61,7 +68,7 @@ export function enlist(name: string, former: string | undefined, site: Partial<S
     revise(former, -1, grant === undefined ? [name] : []);
   }
   if (crew === undefined) return hasLeft;
-  const key = device === undefined || rows.has(bannedPeers, [name]) ? '' : device.key;
+  const key = rows.has(bannedPeers, [name]) ? bannedMember : (device?.key ?? '');
   if (rows.get(members, [crew, name]) === key) return false;
   rows.put(members, [crew, name], key, payer);
   revise(crew, former === crew ? 0 : 1, []);

@@ -30,7 +30,10 @@ export const signedRoster = v.pipe(
 
 const terms = { crew: label, revision: count, grant: bytes, forgotten: listOf(siteName, maxForgotten) };
 
-/** What the hub's validators say of a crew. A site without a key has an empty text. */
+/** Stands in place of the key of a member that the hub has banned. */
+export const bannedMember = 'banned';
+
+/** What the hub's validators say of a crew. A site without a device has an empty text as its key. */
 export const rosterContent = v.object({ ...terms, sites: v.array(v.tuple([siteName, v.string()])) });
 export type RosterContent = v.InferOutput<typeof rosterContent> & { readonly hub: NodeId };
 
@@ -44,12 +47,13 @@ const envelopeSchema = v.object({
 const bodySchema = v.object({
   ...terms,
   hub: key,
-  sites: listOf(v.tuple([siteName, v.nullable(secret)]), maxCrewSize),
+  sites: listOf(v.tuple([siteName, v.nullable(v.union([secret, v.literal(bannedMember)]))]), maxCrewSize),
 });
 
 export interface Roster extends Omit<RosterContent, 'sites'>, Readonly<v.InferOutput<typeof envelopeSchema>> {
   /** All members. One that is banned, or has no device yet, has no key. */
   readonly keys: ReadonlyMap<string, NodeId | undefined>;
+  readonly banned: ReadonlySet<string>;
   readonly signed: Uint8Array;
 }
 
@@ -59,7 +63,7 @@ export type Edition = Pick<Roster, 'revision' | 'generation'>;
 export const digestOfRoster = (signed: Uint8Array): string => hash('sha256', signed, 'base64url');
 
 export function signRoster(content: RosterContent, hub: Lineage & { readonly identity: Identity }): Uint8Array {
-  const sites = content.sites.map(([name, id]) => [name, publicKeyFromNodeId(id) ?? null]);
+  const sites = content.sites.map(([name, id]) => [name, id === bannedMember ? id : (publicKeyFromNodeId(id) ?? null)]);
   const body = encodeValue({ ...content, sites });
   return encodeValue({
     body,
@@ -81,8 +85,11 @@ export function readRoster(signed: Uint8Array): Roster | undefined {
   const body = envelope && parsed(bodySchema, envelope.body);
   if (envelope === undefined || body === undefined) return undefined;
   const { sites, ...rest } = body;
-  const keys = new Map(sites.map(([name, own]) => [name, own === null ? undefined : nodeIdFromPublicKey(own)]));
-  return { ...envelope, ...rest, keys, signed };
+  const keys = new Map(
+    sites.map(([name, own]) => [name, own instanceof Uint8Array ? nodeIdFromPublicKey(own) : undefined]),
+  );
+  const banned = new Set(sites.flatMap(([name, own]) => (own === bannedMember ? [name] : [])));
+  return { ...envelope, ...rest, keys, banned, signed };
 }
 
 /** Returns the hub's key that has signed a roster, if that is the trusted one or a later one. */
