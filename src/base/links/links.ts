@@ -11,6 +11,9 @@ export const homeOfNeighbour = (peer: string): string => `${peer}:${peer}`;
 /** The inverse of `homeOfNeighbour`. */
 export const neighbourIn = (home: string): string | undefined => /^([^:]+):\1$/.exec(home)?.[1];
 
+/** Returns the name of a home as users see it. That of a neighbour is the name of its site. */
+export const plainNameOf = (home: string): string => neighbourIn(home) ?? home;
+
 interface StoreOptions {
   readonly signal?: AbortSignal | undefined;
   readonly timeoutMs?: number | undefined;

@@ -10,7 +10,7 @@ import { getOrInsert } from '../../base/collections/maps.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { latest } from '../../base/forwarding.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { KnownLinks } from '../../base/links/links.ts';
+import { type KnownLinks, plainNameOf } from '../../base/links/links.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { summaryOfUsage } from '../../base/reporting/storage-summary.ts';
@@ -121,7 +121,7 @@ export class HomeDirectory implements MeshHomes {
     checkCall('of', ofArguments, given, { id });
     const { settle, ...options } = given ?? {};
     await this.#parts.homes.whenRouted(options);
-    return (await this.#parts.homes[settle ? 'settle' : 'find'](id, options)).name;
+    return plainNameOf((await this.#parts.homes[settle ? 'settle' : 'find'](id, options)).name);
   }
 
   async close(name: string, options?: OrderingOptions): Promise<void> {

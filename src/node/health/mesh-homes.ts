@@ -75,6 +75,9 @@ export interface HomeChannels {
    * covers the agents of the kind whose keys have the same first segment. Callers fail with `UNKNOWN_OUTCOME`.
    * Resolves with the number of messages.
    *
+   * The name of a neighbour that is out of reach gives up all that wait for it. Call that on a validator. The one-way
+   * messages then count as `losses`, as if the neighbour were forgotten.
+   *
    * With `sentBy`, the name is that of a sender: an agent, an action such as `sensor.read`, or a workflow. All its
    * waiting messages are given up, except delayed ones. Those that are on their way may still arrive.
    */

@@ -1,5 +1,6 @@
 /** Reads all channels of a group, and sums them up for operators. */
 import * as v from 'valibot';
+import { plainNameOf } from '../../../base/links/links.ts';
 import type { ChannelStatus, DroppedMessages } from '../../../base/reporting/channel-status.ts';
 import type { Value } from '../../../base/value.ts';
 import type { ReadOptions } from '../../../protocols/store/options.ts';
@@ -60,7 +61,7 @@ export function statusesOf({ home: from, clock }: Store, found: Survey, reasons:
     const link = reasons?.linkTo(to);
     return {
       from,
-      to,
+      to: plainNameOf(to),
       ...(link && { link: { name: link.peer, isUp: link.isUp } }),
       ...(refused && { refused }),
       ...(dropped && { dropped }),

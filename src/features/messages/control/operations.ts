@@ -32,7 +32,7 @@ const operations: readonly Operation[] = [
     name: 'channels acknowledge',
     access: 'administration',
     summary: 'end the warning about lost or forgotten messages to a home',
-    input: { to: argument('<to>', "the name of the receiving home, or '' for the root", text), ...ofSender },
+    input: { to: argument('<to>', "the name of the receiving home or site, or '' for the root", text), ...ofSender },
     async run(mesh, { to, home = defaultHome(mesh), ...options }, { signal }) {
       return { to, acknowledged: await mesh.homes.at(home).channels.acknowledge(to, { ...options, signal }) };
     },
@@ -43,9 +43,9 @@ const operations: readonly Operation[] = [
     name: 'channels discard',
     access: 'administration',
     summary: 'give up a blocking message, those without a home, or the backlog of a sender',
-    help: '\nAn unknown home covers all agents of the kind whose keys have the same first segment. Callers fail.',
+    help: '\nAn unknown home covers all agents of the kind whose keys have the same first segment. The name of a neighbour covers all that wait for it. Callers fail.',
     input: {
-      receiver: argument('<receiver>', "the agent or run that 'quorate channels' names", text),
+      receiver: argument('<receiver>', "the agent, run or neighbour that 'quorate channels' names", text),
       sentBy: option(
         '--sent-by',
         'take the name as a sending agent, action or workflow, and give up all that it has waiting',

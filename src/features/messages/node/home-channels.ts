@@ -1,6 +1,8 @@
 /** `mesh.homes.at(name).channels`. */
 import * as v from 'valibot';
 import { checkCall } from '../../../base/checks/arguments.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import { homeOfNeighbour } from '../../../base/links/links.ts';
 import type { HomeChannels } from '../../../node/health/mesh-homes.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import {
@@ -11,7 +13,8 @@ import {
   type Sent,
 } from '../../../protocols/store/store.ts';
 import type { Home } from '../../../work/homes/homes.ts';
-import { accepted, batchSize } from '../channels/commands.ts';
+import { accepted, batchSize, type ChannelState, channelState } from '../channels/commands.ts';
+import { endsOf } from '../channels/former-names.ts';
 import { unitOfReceiver } from '../channels/rows.ts';
 import { type Reasons, statusesOf, survey } from '../channels/survey.ts';
 
@@ -32,7 +35,11 @@ export const channelsOf = (home: Home, drivers: ReadonlyMap<string, Reasons>): H
 
   async acknowledge(to, options) {
     checkCall('acknowledge', acknowledgeArguments, options, { to });
-    return accepted(await home.store.client.submit({ kind: 'channels.dismiss', to }, options)) === true;
+    const dismiss = async (name: string): Promise<boolean> =>
+      accepted(await home.store.client.submit({ kind: 'channels.dismiss', to: name }, options)) === true;
+    if (await dismiss(to)) return true;
+    const { losses } = await survey(home.store, options);
+    return losses.some((loss) => loss.to === homeOfNeighbour(to)) && dismiss(homeOfNeighbour(to));
   },
 
   async discard(receiver, options) {
@@ -46,6 +53,15 @@ export const channelsOf = (home: Home, drivers: ReadonlyMap<string, Reasons>): H
       return count < batchSize ? count : count + (await discardAll(to));
     };
     const { states } = await survey(store, options);
+    const toNeighbour = states.filter(
+      ({ channel, backlog, refused }) =>
+        endsOf(channel[0]).home === homeOfNeighbour(receiver) && (backlog > 0 || refused),
+    );
+    if (toNeighbour.length > 0) {
+      const reasons = drivers.get(from);
+      if (reasons === undefined || reasons.linkTo(homeOfNeighbour(receiver))?.isUp) throw notAbandoned(receiver);
+      return abandon(home, toNeighbour, options);
+    }
     let total = 0;
     for (const { channel } of states.filter(({ refused }) => refused)) total += await discardAll(channel[0]);
     if (total > 0) return total;
@@ -55,6 +71,26 @@ export const channelsOf = (home: Home, drivers: ReadonlyMap<string, Reasons>): H
     return total > 0 ? total : discardAll();
   },
 });
+
+function notAbandoned(site: string): QuorateError {
+  const text = `Nothing was discarded. Only a validator of this site can give up all messages for the neighbour '${site}', and only while that is out of reach.`;
+  return new QuorateError('CONFLICT', text, { link: site });
+}
+
+/** Ends channels as if their receiver were forgotten. Resolves with the number of messages that they had. */
+async function abandon(home: Home, states: readonly ChannelState[], options?: OrderingOptions): Promise<number> {
+  const { store, name: from } = home;
+  for (const { channel } of states) {
+    const read = async (): Promise<ChannelState | undefined> =>
+      parseReply(
+        v.optional(channelState),
+        accepted(await store.client.query({ kind: 'channels.get', channel }, options)),
+      );
+    for (let state = await read(); state !== undefined; state = await read())
+      accepted(await store.client.submit({ kind: 'channels.abandon', channel, version: state.version, from }, options));
+  }
+  return states.reduce((sum, { backlog, refused }) => sum + backlog + (refused?.count ?? 0), 0);
+}
 
 async function discardSent({ store, name: from }: Home, sender: string, options: OrderingOptions): Promise<number> {
   const submit = async (command: Sent): Promise<unknown> => accepted(await store.client.submit(command, options));
