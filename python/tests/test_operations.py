@@ -23,6 +23,7 @@ LEFT_OUT = {
         links/define-grant links/grants links/delete-grant
         enrolment/create enrolment/keys enrolment/revoke enrolment/pending
         enrolment/approve enrolment/reject enrolment/confirm-restore
+        crews/list crews/set crews/add crews/remove crews/delete
         watch storage monitors limits/resume export agents/export import
         agents/pause agents/unpause agents/call-each agents/delete-each
         workflows/cancel-each workflows/rerun-each workflows/pause-each workflows/resume-each workflows/delete-each

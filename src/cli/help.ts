@@ -28,6 +28,7 @@ export const topics = {
       '`QUORATE_LINK`: The line from `quorate invite` or `quorate enrolment create`, which makes a node a site of that hub.',
       '`QUORATE_SITE`: The name under which a device enrols, if its line is an enrolment key.',
       '`QUORATE_LINK_PROXY`: The HTTP proxy through which a site dials its hub, as `http://USER:PASSWORD@HOST:PORT`.',
+      '`QUORATE_NEIGHBOURS`: `true` connects a site to its crew, and opens a port for that. So does a list of their addresses, with commas.',
       '`QUORATE_RELEASE`: The version of your application, which labels a node and its runs. Python reads it too.',
       '`QUORATE_ARCHIVE`: The bucket (`s3://bucket/prefix`) or folder for continuous backups.',
       '`QUORATE_S3_PATH_STYLE`: `true` puts the bucket in the path, and `false` in the host name. The default is `true` if `AWS_ENDPOINT_URL` is set.',

@@ -63,7 +63,8 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
         /**
          * Connects this device to the other sites of its crew that it can reach, so that they work together without the
          * hub. It opens a port, which serves only members of the crew. It needs `mode: 'hybrid'`.
-         * @defaultValue `false`: the device opens no port, and its messages for the crew go through the hub
+         * @defaultValue the value of `QUORATE_NEIGHBOURS`, which is `true` or `addresses` with commas. Without either, the
+         * device opens no port, and its messages for the crew go through the hub
          */
         readonly neighbours?:
           | boolean

@@ -52,6 +52,13 @@ export const input = {
     "what the hub may do at this site, as JSON (default: use its home's agents)",
     linkGrant,
   ),
+  neighbours: option(
+    '--neighbours [addresses]',
+    "connect to the site's crew, found by multicast or at these addresses, with commas (or in QUORATE_NEIGHBOURS)",
+    flagOrText,
+  ),
+  acceptNeighbours: option('--accept-neighbours <address...>', 'listen for them here (default: 0.0.0.0:4712)', words),
+  multicast: option('--no-multicast', 'do not look for neighbours by multicast', flag),
   partner: option('--partner', "with a link: run in mode 'cluster', with locks and kinds of its own", flag),
   acceptLinks: option(
     '--accept-links <address...>',
@@ -207,9 +214,17 @@ export const input = {
 };
 export type Options = Input<typeof input>;
 
+function neighboursIn({ neighbours, acceptNeighbours: listen, multicast }: Options) {
+  const settings = given({ listen, multicast: multicast === false ? false : undefined });
+  if (neighbours) return { ...settings, addresses: neighbours === true ? [] : neighbours.split(',') };
+  if (Object.keys(settings).length === 0) return undefined;
+  throw new QuorateError('INVALID_ARGUMENT', '--accept-neighbours and --no-multicast need --neighbours.');
+}
+
 function modeAndLinks(options: Options): Pick<MeshOptions, 'mode' | 'link' | 'acceptLinks'> {
   const { hybrid, link, site, offer, partner, acceptLinks, announceLinks } = options;
-  const isSite = (link ?? site ?? offer ?? partner) !== undefined || Boolean(process.env['QUORATE_LINK']);
+  const neighbours = neighboursIn(options);
+  const isSite = (link ?? site ?? offer ?? partner ?? neighbours) !== undefined || Boolean(process.env['QUORATE_LINK']);
   const pace = given({ pingMs: options.linkPing, pingTimeoutMs: options.linkPingTimeout });
   if (!isSite && options.linkProxy !== undefined)
     throw new QuorateError('INVALID_ARGUMENT', '--link-proxy is for a site: add --link, or set QUORATE_LINK.');
@@ -217,7 +232,9 @@ function modeAndLinks(options: Options): Pick<MeshOptions, 'mode' | 'link' | 'ac
     throw new QuorateError('INVALID_ARGUMENT', 'The flags of the ping need a link: add --link or --accept-links.');
   return {
     mode: hybrid || (isSite && !partner) ? 'hybrid' : 'cluster',
-    ...(isSite && { link: given({ invitation: link, name: site, proxy: options.linkProxy, ...pace, offer }) }),
+    ...(isSite && {
+      link: given({ invitation: link, name: site, proxy: options.linkProxy, ...pace, offer, neighbours }),
+    }),
     ...(acceptLinks && { acceptLinks: { listen: acceptLinks, ...pace, ...given({ announce: announceLinks }) } }),
   };
 }

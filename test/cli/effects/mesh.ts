@@ -126,6 +126,27 @@ export const ofMesh: Checks = {
     expect(await n3.links.grants.list()).toEqual([{ name: 'closed', grant: {}, sites: 1 }]);
   },
 
+  async 'crews set, crews add, crews remove, crews delete'({ sim, n3, add, says }) {
+    await says('invite one --grant {} --crew shop', "'quorate crews set shop --grant FILE'", 4);
+    await says('crews set shop --grant {"agents":[{"prefix":"till/"}]}', 'has this grant');
+    await says('crews set bar --grant {}', 'has this grant');
+    await says('invite one --grant {} --crew shop', /^\S+\n$/);
+    const link = await says('enrolment create tills --grant {} --max-sites 5 --approval --crew shop', /^\S+\n$/);
+    for (const zone of ['two', 'three']) await add({ link, zone });
+    await says('enrolment pending', /^two +key tills +tills, crew shop /m);
+    await says('enrolment approve two', 'Approved');
+    await says('enrolment approve three --crew bar', 'Approved');
+    await sim.advance(40_000);
+    const members = async () => (await n3.links.crews.list()).map(({ name, sites }) => `${name}: ${sites}`);
+    expect(await members()).toEqual(['bar: three', 'shop: one,two']);
+    await says('crews add shop three', 'three is in the crew shop');
+    await says('crews remove shop one', 'one has left');
+    await says('crews delete bar', 'is deleted');
+    expect(await members()).toEqual(['shop: three,two']);
+    await says('log', /crews remove +shop one/);
+    await says('crews bar', "no crew 'bar'", 4);
+  },
+
   async 'invite, links grant, links rotate, homes forget, channels acknowledge'({ sim, n3, add, says, countOf }) {
     const grantOf = (name: string) => fileWith(JSON.stringify({ agents: [{ name, methods: ['add'] }] }));
     const shop = await add({ link: await says(`invite shop --grant ${await grantOf('order/b')}`, /^\S+\n$/) });

@@ -55,6 +55,7 @@ own name in QUORATE_SITE.
       name: keyName,
       grant: option('--grant <file>', "a new named grant, as JSON; it gets the key's name", linkGrant),
       namedGrant,
+      crew: option('--crew <name>', "let each new site join this crew from 'quorate crews'", text),
       maxSites: requiredOption('--max-sites <count>', 'how many sites the key can add', wholeFrom(1)),
       expiresInMs: option('--expires-in <time>', 'how long devices can enrol (default: 90 days)', period),
       prefix: option('--prefix <text>', 'admit only names that begin with this', text),
@@ -108,12 +109,13 @@ own name in QUORATE_SITE.
       ...devices,
       replace: option('--replace', 'let the named devices take over names that are in use', flag),
       namedGrant,
+      crew: option('--crew <name>', 'let the devices join this crew, in place of any other', text),
       timeoutMs: timeout(),
     },
     check: devicesIn,
     async run({ links }, input, { signal }) {
-      const { replace, namedGrant: grant, timeoutMs } = input;
-      const approved = await links.enrolment.approve(devicesIn(input), { replace, grant, timeoutMs, signal });
+      const { replace, namedGrant: grant, crew, timeoutMs } = input;
+      const approved = await links.enrolment.approve(devicesIn(input), { replace, grant, crew, timeoutMs, signal });
       return { approved, pending: (await links.enrolment.pending({ timeoutMs, signal })).length };
     },
     text: ({ approved, pending }) =>
@@ -153,6 +155,9 @@ export const enrolment: CommandGroup = {
 const inWords = (names: readonly string[]): string =>
   names.length === 0 ? 'no device' : `${plural(names.length, 'device')}: ${few(names, maxNamed)}`;
 
+const withCrew = (grant: string, crew: string | undefined): string =>
+  crew === undefined ? grant : `${grant}, crew ${crew}`;
+
 function describeKeys(keys: readonly EnrolmentKey[]): string {
   if (keys.length === 0) return "There are no enrolment keys. 'quorate enrolment create' makes one.\n";
   const rows = keys.map((key) => [
@@ -160,7 +165,7 @@ function describeKeys(keys: readonly EnrolmentKey[]): string {
     key.state,
     `${key.enrolled} of ${key.maxSites}`,
     String(key.pending),
-    key.grantName,
+    withCrew(key.grantName, key.crew),
     key.prefix || '–',
     key.approval ? 'needed' : '–',
     key.state === 'expired' || key.state === 'revoked' ? '–' : `in ${until(key.expiresAt)}`,
@@ -170,10 +175,10 @@ function describeKeys(keys: readonly EnrolmentKey[]): string {
 
 function describePending(all: readonly PendingDevice[]): string {
   if (all.length === 0) return 'No device waits for approval.\n';
-  const rows = all.map(({ name, isReturning, enrolmentKey, grantName = '–', since, key }) => [
+  const rows = all.map(({ name, isReturning, enrolmentKey, grantName = '–', crew, since, key }) => [
     name,
     isReturning ? 'returning' : `key ${enrolmentKey}`,
-    grantName,
+    withCrew(grantName, crew),
     duration(Math.max(0, Date.now() - since)),
     key,
   ]);

@@ -1,4 +1,4 @@
-/** The operations with which a hub runs its fleet of sites. A site can only list its link. */
+/** The operations with which a hub runs its fleet of sites. A site can only list its links. */
 
 import { QuorateError } from '../../../base/errors.ts';
 import type { CommandGroup } from '../../../control/command-group.ts';
@@ -28,6 +28,7 @@ keep it secret until it is used. Start the site with it in QUORATE_LINK.
       name: site,
       grant: option('--grant <file>', `${grantHelp}; a new name needs a grant`, linkGrant),
       namedGrant,
+      crew: option('--crew <name>', "let the site join this crew from 'quorate crews'", text),
       expiresInMs: option('--expires-in <time>', 'how long the invitation can be redeemed (default: 7 days)', period),
       replace: option('--replace', 'give a name that is in use to a new device, or to one refused as a copy', flag),
       timeoutMs: timeout(),

@@ -13,6 +13,7 @@ import { siteName } from '../wire/shapes.ts';
 
 const linkVariable = 'QUORATE_LINK';
 const proxyVariable = 'QUORATE_LINK_PROXY';
+const neighboursVariable = 'QUORATE_NEIGHBOURS';
 export const siteVariable = 'QUORATE_SITE';
 
 export const neighboursPort = 4712;
@@ -103,6 +104,15 @@ const neighboursSchema = v.pipe(
   v.optional(neighbourSettings),
 );
 
+const noNeighbours = 'must be true, false, or addresses such as 192.168.1.20,till-1.lan';
+const neighboursInText = v.pipe(
+  v.string(),
+  // A word such as `yes` or `1` would pass as a host or a port.
+  v.regex(/^(true|false)$|[.:/]/),
+  v.transform((text): unknown => text === 'true' || (text !== 'false' && { addresses: text.split(',') })),
+  neighboursSchema,
+);
+
 const linkSchema = v.strictObject({
   ...paceEntries,
   proxy: v.optional(v.custom<string | false>((given) => given === false || isProxy(given), noProxy)),
@@ -152,6 +162,13 @@ export function readLink(
   }
   const proxy = (parsed.output.proxy ?? env[proxyVariable]) || undefined;
   if (proxy !== undefined && !isProxy(proxy)) return refused({ [proxyVariable]: noProxy });
+  const inEnv =
+    (!('neighbours' in long && long.neighbours !== undefined) && env[neighboursVariable]?.trim()) || 'false';
+  const fromEnv = v.safeParse(neighboursInText, inEnv);
+  if (!fromEnv.success) return refused({ [neighboursVariable]: noNeighbours });
+  if (fromEnv.output !== undefined && mode === 'cluster')
+    return refused({ [neighboursVariable]: "is for the devices of a site; unset it, or use mode: 'hybrid'" });
+  const neighbours = parsed.output.neighbours ?? fromEnv.output;
   let invitation: ReturnType<ReadInvitation>;
   try {
     invitation = read(parsed.output.invitation);
@@ -173,7 +190,13 @@ export function readLink(
   const naming = invitation.name === undefined && { given: chosen, prefix: invitation.prefix ?? '' };
   const ofDevice = mode === 'hybrid' && { name: options.name ?? name, listen: options.listen ?? [] };
   return {
-    link: { ...parsed.output, proxy, name, ...(naming && { naming }) } as ResolvedOptions['link'],
+    link: {
+      ...parsed.output,
+      proxy,
+      name,
+      ...(neighbours && { neighbours }),
+      ...(naming && { naming }),
+    } as ResolvedOptions['link'],
     implied: { mode, home: name, ...ofDevice },
     problems: conflicts({ ...options, mode }, name, invitation),
   };

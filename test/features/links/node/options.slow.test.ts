@@ -47,6 +47,22 @@ it('takes a proxy from its option or its own variable, and quotes no invalid one
   expect(() => proxyOf({}, { QUORATE_LINK_PROXY: 'ada:sesame@a:1' })).toThrow(/^(?!.*sesame).*QUORATE_LINK_PROXY/s);
 });
 
+it('takes the neighbours from their option or their variable', () => {
+  const neighboursOf = (given: object, QUORATE_NEIGHBOURS: string, more = {}) =>
+    resolveOptions({ link: given, ...more }, { ...env, QUORATE_NEIGHBOURS }).link?.neighbours;
+  expect(neighboursOf({}, 'true')).toEqual({ addresses: [], multicast: true });
+  expect(neighboursOf({}, '127.0.0.2, 127.0.0.3:1')?.addresses).toEqual([
+    '/ip4/127.0.0.2/tcp/4712',
+    '/ip4/127.0.0.3/tcp/1',
+  ]);
+  expect(neighboursOf({ neighbours: true }, '127.0.0.2')?.addresses).toEqual([]);
+  for (const off of ['', 'false']) expect(neighboursOf({}, off)).toBeUndefined();
+  expect(neighboursOf({ neighbours: false }, 'true')).toBeUndefined();
+  for (const wrong of ['a b', '1', 'yes'])
+    expect(() => neighboursOf({}, wrong)).toThrow(/QUORATE_NEIGHBOURS.*true, false/);
+  expect(() => neighboursOf({}, 'true', { mode: 'cluster', mesh: 'acme' })).toThrow(/QUORATE_NEIGHBOURS.*hybrid/);
+});
+
 it.each<[string, object]>([
   ['link.proxy', { link: { invitation: link, proxy: `socks5://ada:${link}@proxy.example` } }],
   ['link.proxy', { link: { invitation: link, proxy: `http://ada:12#${link}@proxy.example` } }],

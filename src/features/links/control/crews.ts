@@ -1,0 +1,94 @@
+/** The operations on crews. */
+import { QuorateError } from '../../../base/errors.ts';
+import type { CommandGroup } from '../../../control/command-group.ts';
+import { argument, objectInFile, requiredOption, text, timeout } from '../../../control/field.ts';
+import { toJson } from '../../../control/json.ts';
+import { type Operation, operation } from '../../../control/operation.ts';
+import { table } from '../../../control/text.ts';
+import type { CrewGrant } from '../api/crews.ts';
+
+const crewGrant = objectInFile<CrewGrant>('{"agents": [{"prefix": "kitchen/", "methods": ["cook"], "can": ["call"]}]}');
+const crewName = argument('<name>', 'the name of the crew', text);
+const member = { name: crewName, site: argument('<site>', 'the name of the site', text), timeoutMs: timeout() };
+
+const operations: readonly Operation[] = [
+  operation({
+    name: 'crews list',
+    access: 'administration',
+    isReading: true,
+    isDefault: true,
+    summary: 'list the crews',
+    input: { name: argument('[name]', 'show only this crew', text), timeoutMs: timeout() },
+    async run(mesh, { name, ...options }, { signal }) {
+      const all = await mesh.links.crews.list({ ...options, signal });
+      const named = all.filter((crew) => name === undefined || crew.name === name);
+      if (name === undefined || named.length > 0) return named;
+      throw new QuorateError('NOT_FOUND', `There is no crew '${name}'. 'quorate crews' lists all.`, { name });
+    },
+    text: (all) =>
+      table(
+        ['CREW', 'SITES', 'GRANT'],
+        all.map(({ name, sites, grant }) => [name, sites.join(' '), toJson(grant)]),
+      ),
+  }),
+  operation({
+    name: 'crews set',
+    access: 'administration',
+    summary: 'create a crew, or replace its grant',
+    help: `
+Sites join with --crew on 'invite', 'enrolment create' and 'enrolment approve'.
+In a name or prefix, {site} stands for the name of the site that acts.`,
+    input: {
+      name: crewName,
+      grant: requiredOption('--grant <file>', 'what its sites may do at each other, as JSON', crewGrant),
+      timeoutMs: timeout(),
+    },
+    async run(mesh, { name, grant, ...options }, { signal }) {
+      await mesh.links.crews.set(name, grant, { ...options, signal });
+      return { set: name };
+    },
+    text: ({ set }) => `The crew ${set} has this grant. Each site gets it from the hub, or from a neighbour.\n`,
+  }),
+  operation({
+    name: 'crews add',
+    access: 'administration',
+    summary: 'move a site into a crew, out of any other',
+    input: member,
+    async run(mesh, { name, site, ...options }, { signal }) {
+      await mesh.links.crews.add(name, site, { ...options, signal });
+      return { crew: name, added: site };
+    },
+    text: ({ crew, added }) => `${added} is in the crew ${crew}.\n`,
+  }),
+  operation({
+    name: 'crews remove',
+    access: 'administration',
+    summary: 'take a site out of a crew; it keeps its link',
+    help: "\nFor a site that is gone for good, use 'quorate homes forget' instead.",
+    input: member,
+    async run(mesh, { name, site, ...options }, { signal }) {
+      await mesh.links.crews.remove(name, site, { ...options, signal });
+      return { crew: name, removed: site };
+    },
+    text: ({ crew, removed }) =>
+      `${removed} has left the crew ${crew}. Messages between them wait, in case it returns.\n`,
+  }),
+  operation({
+    name: 'crews delete',
+    access: 'administration',
+    summary: 'delete a crew that no site or key is in',
+    input: { name: crewName, timeoutMs: timeout() },
+    async run(mesh, { name, ...options }, { signal }) {
+      await mesh.links.crews.delete(name, { ...options, signal });
+      return { deleted: name };
+    },
+    text: ({ deleted }) => `The crew ${deleted} is deleted.\n`,
+  }),
+];
+
+export const crews: CommandGroup = {
+  name: 'crews',
+  summary: 'let sites work together without their hub, and show how they do',
+  section: 'mesh',
+  operations,
+};
