@@ -90,13 +90,16 @@ class StandIn {
     this.#session?.close();
   };
 
-  #connect(): Promise<LinkSession> {
+  async #connect(): Promise<LinkSession> {
     const parts: HandshakeParts = {
       ...runtime,
       name: this.#invitation.name,
       offer: offerOf(undefined, { hasRoot: false }),
       version,
-      transport: { dial: (_, signal) => transport.dial(this.#address, signal) },
+      transport: {
+        dial: (_, signal) => transport.dial(this.#address, signal),
+        dialThrough: () => assert.fail('A stand-in has no neighbours.'),
+      },
       stored: {
         update: async (change) => {
           this.#row = change(this.#row);
@@ -106,7 +109,8 @@ class StandIn {
       describe: async () => ({ backlog: 0, kinds: ['till'] }),
       handle: async (name, input) => this.#answer(name, input),
     };
-    return connect(parts, credentialsOf(this.#invitation, this.#row)[0] as Credential, new AbortController().signal);
+    const credential = credentialsOf(this.#invitation, this.#row)[0] as Credential;
+    return (await connect(parts, credential, new AbortController().signal)).session;
   }
 
   #answer(request: string, input: unknown): unknown {

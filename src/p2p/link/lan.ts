@@ -21,10 +21,20 @@ export interface Beacon {
   stop(): void;
 }
 
+/** Where a tunnel leads. `address` and `via` are those of `dial`. */
+export interface Destination {
+  readonly address: string;
+  readonly via?: string | undefined;
+  /** The URL of an HTTP proxy on the way there. */
+  readonly proxy?: string | undefined;
+}
+
 /** A way to one address through this transport's ports, which carries bytes that it cannot read. */
 export interface Tunnel {
   /** Opens the tunnel once, and only soon. */
   readonly ticket: string;
+  /** Its ticket has been used, and it has not ended. */
+  readonly isOpen: boolean;
   /** Aborts when the tunnel has ended, or its ticket has expired. */
   readonly ended: AbortSignal;
   close(): void;
@@ -43,8 +53,8 @@ export interface LanTransport {
    * it after `listen`. It ends with the transport.
    */
   beacon(parts: BeaconParts): Beacon;
-  /** `address` and `via` are those of `dial`. Returns undefined while too many tunnels are open. */
-  offerTunnel(address: string, via?: string): Tunnel | undefined;
+  /** Returns undefined while too many tunnels are open. */
+  offerTunnel(to: Destination): Tunnel | undefined;
   /** Like `dial`. `address` is where the tunnel leads, and decides on TLS and WebSockets, which are end to end. */
   dialThrough(entrance: Entrance, address: string, signal?: AbortSignal): Promise<LinkConnection>;
 }

@@ -18,7 +18,7 @@ import { refused, stopped, unanswered, undialable, unreachable } from '../networ
 import { authorityOf, endpointOf } from '../sockets/endpoint.ts';
 import { Obstacle } from '../sockets/obstacle.ts';
 import type { ListeningPlace } from './beacon-packets.ts';
-import type { Beacon, BeaconParts, Entrance, LanTransport, Tunnel } from './lan.ts';
+import type { Beacon, BeaconParts, Destination, Entrance, Tunnel } from './lan.ts';
 import { Libp2pLinkConnection } from './libp2p-connection.ts';
 import { MulticastBeacon } from './multicast-beacon.ts';
 import type { LinkPorts } from './port.ts';
@@ -37,7 +37,7 @@ export interface DialSettings {
   readonly pingTimeoutMs?: number | undefined;
 }
 
-export class Libp2pLinkTransport implements LinkTransport, LanTransport {
+export class Libp2pLinkTransport implements LinkTransport {
   readonly #runtime: Pick<Runtime, 'clock' | 'onError'>;
   readonly #proxy: URL | undefined;
   readonly #stepMs: number;
@@ -52,7 +52,7 @@ export class Libp2pLinkTransport implements LinkTransport, LanTransport {
 
   constructor(runtime: Pick<Runtime, 'clock' | 'onError'>, { proxy, pingTimeoutMs = 0 }: DialSettings = {}) {
     this.#runtime = runtime;
-    this.#proxy = proxy === undefined ? undefined : new URL(proxy);
+    this.#proxy = urlOf(proxy);
     this.#tunnels = new Tunnels(runtime.clock, randomBytes);
     this.#stepMs = Math.max(dialStepMs, pingTimeoutMs);
   }
@@ -111,13 +111,13 @@ export class Libp2pLinkTransport implements LinkTransport, LanTransport {
     });
   }
 
-  offerTunnel(address: string, via?: string): Tunnel | undefined {
-    return this.#tunnels.offer(address, via);
+  offerTunnel(to: Destination): Tunnel | undefined {
+    return this.#tunnels.offer(to);
   }
 
   /** The other end of the tunnel adds TLS and the WebSocket. */
-  readonly #reach = ({ address, via, ended }: OfferedTunnel): Promise<MultiaddrConnection> =>
-    this.#inSteps(address, this.#proxy, ended, (target, signal, onStep) =>
+  readonly #reach = ({ to: { address, via, proxy }, ended }: OfferedTunnel): Promise<MultiaddrConnection> =>
+    this.#inSteps(address, urlOf(proxy), ended, (target, signal, onStep) =>
       openConnection({ ...target, endpoint: { ...target.endpoint, scheme: 'tcp' }, via, signal, onStep }),
     );
 
@@ -203,6 +203,8 @@ export class Libp2pLinkTransport implements LinkTransport, LanTransport {
     await closing;
   }
 }
+
+const urlOf = (proxy: string | undefined): URL | undefined => (proxy === undefined ? undefined : new URL(proxy));
 
 const notForLinks = 'what listens there does not accept links; use the address in acceptLinks of the hub';
 

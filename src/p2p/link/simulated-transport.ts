@@ -5,7 +5,7 @@ import { refused, stopped, unanswered, undialable, unreachable } from '../networ
 import { connectEndpoints, type Endpoint } from '../simulated/connection.ts';
 import type { NodeEnvironment } from '../simulated/medium.ts';
 import type { SimulatedNetwork } from '../simulated/network.ts';
-import type { Beacon, BeaconParts, Entrance, LanTransport, Tunnel } from './lan.ts';
+import type { Beacon, BeaconParts, Destination, Entrance, Tunnel } from './lan.ts';
 import { SimulatedBeacon } from './simulated-beacon.ts';
 import { type LineLimits, SimulatedLine } from './simulated-line.ts';
 import type { LinkConnection, LinkTransport } from './transport.ts';
@@ -13,7 +13,7 @@ import { Tunnels } from './tunnels.ts';
 
 const listeners = new WeakMap<SimulatedNetwork, SimulatedLinkTransport>();
 
-export class SimulatedLinkTransport implements LinkTransport, LanTransport {
+export class SimulatedLinkTransport implements LinkTransport {
   readonly counters: NetworkCounters = { bytesSent: 0, bytesReceived: 0 };
   readonly #world: NodeEnvironment<SimulatedNetwork>;
   readonly #node: SimulatedNetwork;
@@ -55,8 +55,8 @@ export class SimulatedLinkTransport implements LinkTransport, LanTransport {
     return ours;
   }
 
-  offerTunnel(address: string, via?: string): Tunnel | undefined {
-    return this.#tunnels.offer(address, via);
+  offerTunnel(to: Destination): Tunnel | undefined {
+    return this.#tunnels.offer(to);
   }
 
   /** Joins two connections at the sharer, so each hop has its own faults. */
@@ -66,7 +66,7 @@ export class SimulatedLinkTransport implements LinkTransport, LanTransport {
     const sharer = listenerAt(entrance.address, await this.#reach(entrance.address, over));
     const tunnel = sharer.#tunnels.redeem(entrance.ticket);
     if (tunnel === undefined) throw unreachable(address, `${entrance.address} does not accept the ticket`);
-    const far = await sharer.dial(tunnel.address, firstOf(over, tunnel.ended)).catch((error: unknown) => {
+    const far = await sharer.dial(tunnel.to.address, firstOf(over, tunnel.ended)).catch((error: unknown) => {
       tunnel.close();
       over.throwIfAborted();
       throw unreachable(address, `${entrance.address} could not connect to it`, error);

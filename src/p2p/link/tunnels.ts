@@ -1,6 +1,6 @@
 /** The tunnels that a transport has offered. Each leads to one address, and its ticket opens it once. */
 import type { Clock } from '../../base/runtime/clock.ts';
-import type { Tunnel } from './lan.ts';
+import type { Destination, Tunnel } from './lan.ts';
 
 /**
  * The time within which a neighbour must use its ticket for a tunnel to the hub.
@@ -14,8 +14,8 @@ const ticketMs = 10_000;
 const maxTunnels = 256;
 
 export interface OfferedTunnel extends Tunnel {
-  readonly address: string;
-  readonly via: string | undefined;
+  readonly to: Destination;
+  isOpen: boolean;
 }
 
 export class Tunnels {
@@ -33,18 +33,19 @@ export class Tunnels {
     return this.#unused.size > 0;
   }
 
-  offer(address: string, via: string | undefined): Tunnel | undefined {
+  offer(to: Destination): Tunnel | undefined {
     if (this.#all.size >= maxTunnels) return undefined;
     const ticket = Buffer.from(this.#randomBytes(16)).toString('hex');
     const ending = new AbortController();
     const expiry = this.#clock.after(ticketMs, () => this.#unused.get(ticket)?.close());
     const close = (): void => {
+      tunnel.isOpen = false;
       expiry.cancel();
       this.#all.delete(tunnel);
       this.#unused.delete(ticket);
       ending.abort(new Error('the tunnel was closed'));
     };
-    const tunnel: OfferedTunnel = { address, via, ticket, ended: ending.signal, close };
+    const tunnel: OfferedTunnel = { to, ticket, isOpen: false, ended: ending.signal, close };
     this.#all.add(tunnel);
     this.#unused.set(ticket, tunnel);
     return tunnel;
@@ -53,6 +54,7 @@ export class Tunnels {
   redeem(ticket: string): OfferedTunnel | undefined {
     const tunnel = this.#unused.get(ticket);
     this.#unused.delete(ticket);
+    if (tunnel !== undefined) tunnel.isOpen = true;
     return tunnel;
   }
 

@@ -7,7 +7,7 @@ import { QuorateError } from '../../../src/base/errors.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { type Clock, realClock, seededRng } from '../../../src/base/runtime/clock.ts';
 import { LinkSession } from '../../../src/features/links/session/session.ts';
-import type { LanTransport, Tunnel } from '../../../src/p2p/link/lan.ts';
+import type { Tunnel } from '../../../src/p2p/link/lan.ts';
 import { Libp2pLinkTransport } from '../../../src/p2p/link/libp2p-transport.ts';
 import { SimulatedLinkTransport } from '../../../src/p2p/link/simulated-transport.ts';
 import type { LinkConnection, LinkTransport } from '../../../src/p2p/link/transport.ts';
@@ -18,19 +18,20 @@ const onError = (error: unknown): never => {
   throw error;
 };
 
-interface Setting extends Record<'hub' | 'sharer' | 'site', LinkTransport & LanTransport> {
+interface Setting extends Record<'hub' | 'sharer' | 'site', LinkTransport> {
   readonly clock: Clock;
+  readonly proxy?: string | undefined;
   settled<T>(promise: Promise<T>): Promise<T>;
 }
 
-function transport(proxy?: string): Libp2pLinkTransport {
-  const made = new Libp2pLinkTransport({ clock: realClock, onError }, { proxy });
+function transport(): Libp2pLinkTransport {
+  const made = new Libp2pLinkTransport({ clock: realClock, onError });
   onTestFinished(() => made.stop());
   return made;
 }
 
 function real(proxy?: string): Setting {
-  return { hub: transport(), sharer: transport(proxy), site: transport(), clock: realClock, settled: (done) => done };
+  return { hub: transport(), proxy, sharer: transport(), site: transport(), clock: realClock, settled: (done) => done };
 }
 
 function simulated() {
@@ -57,7 +58,7 @@ async function offered(setting: Setting, listen = '127.0.0.1:0', front = async (
   await hub.listen([listen], (connection) => accepted.resolve(echoing(connection, clock)));
   await sharer.listen(['127.0.0.1:0'], () => expect.unreachable());
   const address = await front(hub.addresses()[0] as string);
-  const tunnel = sharer.offerTunnel(address) as Tunnel;
+  const tunnel = sharer.offerTunnel({ address, proxy: setting.proxy }) as Tunnel;
   const dial = (ticket = tunnel.ticket, to = address) =>
     settled(site.dialThrough({ address: sharer.addresses()[0] as string, ticket }, to));
   const link = async () => {
@@ -89,9 +90,10 @@ describe.each([
   it('opens only for its ticket, and only once', async () => {
     const { tunnel, dial, link } = await offered(create(), listen);
     await expect(dial('0'.repeat(32))).rejects.toMatchObject(unreachable);
+    expect(tunnel.isOpen).toBe(false);
     await link();
     await expect(dial()).rejects.toMatchObject(unreachable);
-    expect(tunnel.ended.aborted).toBe(false);
+    expect(tunnel.isOpen).toBe(true);
   });
 
   it('passes on the last words of the hub, and then ends', async () => {
@@ -139,11 +141,11 @@ describe('a simulated tunnel', () => {
   it('is one of at most 256, and makes room when its ticket expires', async () => {
     const setting = simulated();
     const { address, tunnel, dial } = await offered(setting);
-    const further = Array.from({ length: 300 }, () => setting.sharer.offerTunnel(address));
+    const further = Array.from({ length: 300 }, () => setting.sharer.offerTunnel({ address }));
     expect(further.filter(Boolean)).toHaveLength(255);
     await setting.settled(endOf(tunnel));
     await expect(dial()).rejects.toMatchObject(unreachable);
-    expect(setting.sharer.offerTunnel(address)).toBeDefined();
+    expect(setting.sharer.offerTunnel({ address })).toBeDefined();
   });
 });
 
@@ -179,7 +181,7 @@ describe('a real tunnel', () => {
     const sharer = transport();
     await sharer.listen(['127.0.0.1:0'], () => expect.unreachable());
     const hub = createServer({ pauseOnConnect: true });
-    const { ticket } = sharer.offerTunnel(`127.0.0.1:${await listening(hub)}`) as Tunnel;
+    const { ticket } = sharer.offerTunnel({ address: `127.0.0.1:${await listening(hub)}` }) as Tunnel;
     const socket = connect(portOf(sharer.addresses()[0]), '127.0.0.1').resume();
     socket.write(`CONNECT a:1 HTTP/1.1\r\nProxy-Authorization: Basic ${btoa(`${ticket}:`)}\r\n\r\n`);
     const total = 64 << 20;

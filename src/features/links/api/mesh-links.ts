@@ -32,6 +32,8 @@ export interface LinkStatus {
   readonly state: 'online' | 'offline' | 'invited' | 'expired' | 'banned' | 'pending';
   /** Now, while it is online. Undefined if it has never connected, or if a site has not seen its hub since its start. */
   readonly lastSeenAt: number | undefined;
+  /** At a site, for its hub: the neighbour through whose uplink the link goes, if any. */
+  readonly via?: string | undefined;
   /** Its release of Quorate. */
   readonly version: string | undefined;
   /** Its public key, written like the id of a node. */

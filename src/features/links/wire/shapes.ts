@@ -26,7 +26,8 @@ export const secret = v.custom<Uint8Array>((given) => given instanceof Uint8Arra
 export const signature = v.custom<Uint8Array>((given) => given instanceof Uint8Array && given.length === 64);
 /** A digest, a random id or a version. Its characters are safe to print. */
 export const word = v.pipe(v.string(), v.regex(/^[\w.+-]{1,64}$/));
-export const addresses = listOf(v.pipe(v.string(), v.regex(/^\/[!-~]{1,320}$/)), maxAddresses);
+export const address = v.pipe(v.string(), v.regex(/^\/[!-~]{1,320}$/));
+export const addresses = listOf(address, maxAddresses);
 
 export const maxNearbyAddresses = 4;
 /** Where a neighbour listens. It has no name in it, so that a neighbour cannot have others look one up. */

@@ -3,7 +3,6 @@ import { createIdentity } from '../../../../base/identity/identity.ts';
 import { hubName } from '../../../../base/links/links.ts';
 import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
 import type { LinkGrant } from '../../api/mesh-links.ts';
-import type { LinkSession } from '../../session/session.ts';
 import { confirmed, lastMark, withMark } from '../../validator/ratchet.ts';
 import type { Enrolment, SiteIdentity, Uplink } from '../../validator/rows.ts';
 import type { Invitation } from '../../wire/invitation.ts';
@@ -62,22 +61,18 @@ export function withTerms(
 }
 
 /** Rejects with a `LinkProblem`, or with an error of the site's store. Nothing is written before a hub has answered. */
-export async function connect(
-  parts: HandshakeParts,
-  credential: Credential,
-  signal: AbortSignal,
-): Promise<LinkSession> {
+export async function connect(parts: HandshakeParts, credential: Credential, signal: AbortSignal): Promise<Proven> {
   // Only one hello is open at a time. A route on which it fails would win each race again, so the others get their turn.
   const failed: FailedRoute[] = [];
   for (;;) {
     const hub = await findHub(parts, credential, failed, signal);
     try {
       await greet(parts, credential, hub, signal);
-      return hub.session;
+      return hub;
     } catch (problem) {
       hub.session.close();
       if (!(problem instanceof BrokenHandshake) || failed.length === maxAddresses) throw problem;
-      failed.push({ address: hub.address, via: hub.via, problem });
+      failed.push({ address: hub.address, via: hub.via, detour: hub.detour, problem });
     }
   }
 }

@@ -81,6 +81,9 @@ export function unreachable(address: string, error: unknown): LinkProblem {
   return new LinkProblem(found, `${keepsTrying} Check its network, and that a node of the hub accepts links there.`);
 }
 
+export const noDetour = (neighbour: string, error: unknown): LinkProblem =>
+  new LinkProblem(`the neighbour '${neighbour}' cannot lead to the hub (${whyOf(error)})`, keepsTrying);
+
 /** The hub has neither admitted nor refused the site, so another route may work. */
 export class BrokenHandshake extends LinkProblem {}
 

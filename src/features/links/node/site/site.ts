@@ -64,8 +64,10 @@ export class SiteSide implements Side {
     const crew = new Crew(parts, name, this.#stored, () => this.#neighbours?.review());
     this.#crew = crew;
     this.#expectsCrew = (neighbours ?? invitation.crew) !== undefined;
+    const onDetour = (): void => this.#dialer.hurry();
     this.#neighbours =
-      neighbours && new Neighbours({ ...parts, site: name, crew, stored: this.#stored, chunksOf }, neighbours);
+      neighbours &&
+      new Neighbours({ ...parts, site: name, crew, stored: this.#stored, chunksOf, onDetour }, neighbours);
     this.#dialer = new Dialer({
       ...parts,
       name,
@@ -74,6 +76,7 @@ export class SiteSide implements Side {
       stored: this.#stored,
       crew: parts.homes.hasRoot ? undefined : crew,
       chunksOf,
+      uplinks: this.#neighbours?.uplinks,
       describe: () => this.#reporter.forHello(),
       onConnected: (session) => {
         this.#revision = 0;
@@ -214,6 +217,7 @@ export class SiteSide implements Side {
       checkCall('list', orderingArguments, options);
       const [row, outgoing] = await Promise.all([this.#stored.read(options), this.#reporter.backlog(options)]);
       const isUp = this.isUp(hubName);
+      const { via } = this.#dialer;
       const whileDown = this.#stored.isBanned ? 'banned' : 'offline';
       const status: LinkStatus = {
         name: hubName,
@@ -226,6 +230,7 @@ export class SiteSide implements Side {
         grant: structuredClone(offerOf(this.#link.offer, this.#parts.homes)),
         invitationExpiresAt: undefined,
         problem: isUp ? undefined : this.#dialer.problem?.message,
+        ...(via !== undefined && { via }),
       };
       return [status];
     },

@@ -23,6 +23,7 @@ import { Finder, stretchOf } from './finder.ts';
 import { type Greeted, Handshake } from './handshake.ts';
 import { type NeighbourOptions, openPort, ownAddresses } from './port.ts';
 import { fetchRoster, rosterNews, whereAre } from './requests.ts';
+import { Uplinks } from './uplinks.ts';
 
 /** Connections with the devices of one neighbour. A further one ends the oldest. */
 const maxPerSite = 32;
@@ -30,6 +31,8 @@ const maxPerSite = 32;
 interface Connection extends Greeted {
   readonly session: LinkSession;
   readonly isOutbound: boolean;
+  /** Where this device has dialled it. */
+  readonly dialledAt?: string;
   peer: Peer;
 }
 
@@ -37,10 +40,13 @@ export interface NeighboursParts extends SideParts, WithChunks {
   readonly site: string;
   readonly crew: Crew;
   readonly stored: StoredUplink;
+  /** Called when a neighbour has begun to share its uplink. */
+  onDetour(): void;
 }
 
 export class Neighbours {
   transport: LinkTransport | undefined;
+  readonly uplinks: Uplinks;
   readonly #parts: NeighboursParts;
   readonly #options: NeighbourOptions;
   readonly #device: string;
@@ -57,6 +63,12 @@ export class Neighbours {
     this.#parts = parts;
     this.#options = options;
     this.#device = randomWord(rng);
+    this.uplinks = new Uplinks({
+      ...parts,
+      device: this.#device,
+      connectionsWith: (name) => this.#connections.get(name) ?? [],
+      offerTunnel: (to) => this.transport?.offerTunnel(to),
+    });
     links.serve(rosterNews, (edition, { peer, signal }) => this.#fetchRoster(peer.name, edition, signal));
     links.serve(fetchRoster, async () => crew.roster?.signed as Uint8Array);
     links.serve(whereAre, async ({ names }) =>
@@ -169,7 +181,7 @@ export class Neighbours {
       const dialled = await transport.dial(address);
       session = new LinkSession(dialled, this.#parts, handle);
       const greeted = await this.#handshakeOn(dialled).greet(session, isWanted);
-      connection = greeted && this.#adopt({ ...greeted, session, isOutbound: true });
+      connection = greeted && this.#adopt({ ...greeted, session, isOutbound: true, dialledAt: address });
     } catch (error) {
       if (!isOneOf(error, QuorateError)) onError(error, 'connecting to a neighbour');
       else options.logger.debug(`No neighbour at ${address}: ${(error as Error).message}`);
@@ -223,6 +235,7 @@ export class Neighbours {
   }
 
   #onChange(name: string): void {
+    this.uplinks.review(name);
     this.#finder?.hurry();
     this.#parts.onChange(name);
   }

@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { linkRequest } from '../../../wire/links.ts';
 import { maxCrewSize, signedRoster } from '../../../wire/roster.ts';
-import { count, listOf, nearbyAddresses, signature, siteName, word } from '../../../wire/shapes.ts';
+import { address, count, listOf, nearbyAddresses, signature, siteName, word } from '../../../wire/shapes.ts';
 
 const servedBy = ['neighbour'] as const;
 const edition = v.object({ revision: count, generation: count });
@@ -39,4 +39,20 @@ export const whereAre = linkRequest({
   servedBy,
   input: v.object({ names: listOf(siteName, maxCrewSize) }),
   reply: listOf(v.tuple([siteName, nearbyAddresses]), maxCrewSize),
+});
+
+/** Says whether a device has a route of its own to the hub, which it lends (docs/protocol/link-lan.md). */
+export const uplinkNews = linkRequest({
+  name: 'crew.uplink',
+  servedBy,
+  input: v.object({ device: word, shares: v.boolean() }),
+  reply: v.unknown(),
+});
+
+/** Asks for a tunnel to the hub. It ends the device's former one. */
+export const askTicket = linkRequest({
+  name: 'crew.ticket',
+  servedBy,
+  input: v.object({ device: word }),
+  reply: v.object({ ticket: word, address }),
 });
