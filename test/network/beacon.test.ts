@@ -41,6 +41,7 @@ it.skipIf(reason !== undefined)('beacons meet on each network that they listen o
   await expect.poll(() => ask(late)).toMatchObject({ heard: [], problem: expect.stringContaining('no network') });
   await heardBy(local).toEqual(['till /ip4/127.0.0.1/tcp/4001']);
 
+  await ask(local, 'send junk');
   cable('up');
   await heardBy(till).toEqual([`late /ip4/${there}/tcp/4003/ws`, 'local /ip4/127.0.0.1/tcp/4002']);
   await expect.poll(() => ask(late)).toMatchObject({ heard: [`till /ip4/${here}/tcp/4001`], problem: null });
@@ -57,6 +58,8 @@ it.skipIf(reason !== undefined)('beacons meet on each network that they listen o
   await heardBy(till).toContain(`late /ip4/${hosts.address(1)}/tcp/4003/ws`);
   expect((await ask(late)).heard).toEqual([`till /ip4/${here}/tcp/4001`]);
   expect((await ask(local)).heard).toEqual(['till /ip4/127.0.0.1/tcp/4001']);
+
+  expect(await ask(till)).toMatchObject({ problem: null, bytesReceived: expect.toSatisfy((bytes) => bytes < 60_000) });
 
   till.send('stop');
   expect(await once(till, 'exit')).toEqual([0, null]);
