@@ -1,5 +1,4 @@
 /** What the sites of a crew need from a transport, beyond connections. */
-import type { LinkConnection } from './transport.ts';
 
 export interface BeaconParts {
   /** A digest of 22 characters of base64url. Only beacons of one group hear each other. */
@@ -45,16 +44,4 @@ export interface Entrance {
   /** An address on which that transport listens. */
   readonly address: string;
   readonly ticket: string;
-}
-
-export interface LanTransport {
-  /**
-   * Announces the addresses of `listen` on the local network, and reports those of others with the same `group`. Call
-   * it after `listen`. It ends with the transport.
-   */
-  beacon(parts: BeaconParts): Beacon;
-  /** Returns undefined while too many tunnels are open. */
-  offerTunnel(to: Destination): Tunnel | undefined;
-  /** Like `dial`. `address` is where the tunnel leads, and decides on TLS and WebSockets, which are end to end. */
-  dialThrough(entrance: Entrance, address: string, signal?: AbortSignal): Promise<LinkConnection>;
 }

@@ -1,6 +1,6 @@
 /** What a link needs from a network: encrypted connections between strangers. It is separate from the mesh's `Network`. */
 import type { ChannelReceiver, NetworkCounters } from '../network.ts';
-import type { LanTransport } from './lan.ts';
+import type { Beacon, BeaconParts, Destination, Entrance, Tunnel } from './lan.ts';
 
 export const maxFrameBytes = 65_536;
 /** The most that a sender may have in flight: 80 Mbit/s at a round trip of 100 ms. */
@@ -21,7 +21,7 @@ export interface LinkConnection {
   close(): void;
 }
 
-export interface LinkTransport extends LanTransport {
+export interface LinkTransport {
   /** The bytes of all connections, open and closed. */
   readonly counters: Readonly<NetworkCounters>;
   /**
@@ -42,6 +42,15 @@ export interface LinkTransport extends LanTransport {
    * has `data.advice` if the failure lasts until an operator acts.
    */
   dial(address: string, signal?: AbortSignal, via?: string): Promise<LinkConnection>;
-  /** Ends all listeners, dials and connections. */
+  /**
+   * Announces the addresses of `listen` on the local network, and reports those of others with the same `group`. Call
+   * it after `listen`. It ends with the transport.
+   */
+  beacon(parts: BeaconParts): Beacon;
+  /** Returns undefined while too many tunnels are open. */
+  offerTunnel(to: Destination): Tunnel | undefined;
+  /** Like `dial`. `address` is where the tunnel leads, and decides on TLS and WebSockets, which are end to end. */
+  dialThrough(entrance: Entrance, address: string, signal?: AbortSignal): Promise<LinkConnection>;
+  /** Ends all listeners, dials, tunnels and connections. */
   stop(): Promise<void>;
 }

@@ -16,7 +16,7 @@ export const device = (zone: string, link: Link = {}): SimulatedNodeOptions => (
   link: { grant, crew: 'shop', neighbours: true, ...link },
 });
 
-export const notesOf = (mesh: Mesh, id: string): Promise<unknown[]> => agent(mesh, id).notes();
+export const notesOf = (mesh: Mesh, id: string): Promise<readonly unknown[]> => agent(mesh, id).notes();
 export const siteOf = (mesh: Mesh): string => mesh.links.site as string;
 /** Has the till of a device send a one-way message for each item. */
 export const tell = (mesh: Mesh, to: string, ...items: unknown[]) =>

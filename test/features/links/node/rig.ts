@@ -20,6 +20,10 @@ await loadLinks();
 export const grant = { agents: ['ledger/all'] };
 const identity = createIdentity(new Uint8Array(32));
 
+function unused(): never {
+  throw new Error('A rig has no neighbours.');
+}
+
 export class Rig {
   readonly clock: Clock;
   readonly rng: Rng;
@@ -115,6 +119,9 @@ export async function start(rig: Rig, disk: Disk, invitation?: string, onDial?: 
     counters: { bytesSent: 0, bytesReceived: 0 },
     listen: async (_, accept) => void Object.assign(rig, { accept }),
     addresses: () => ['/memory/hub'],
+    beacon: unused,
+    offerTunnel: unused,
+    dialThrough: unused,
     async dial() {
       onDial?.();
       return rig.connect();
