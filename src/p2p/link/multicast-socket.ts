@@ -3,6 +3,7 @@ import { createSocket, type RemoteInfo } from 'node:dgram';
 import { BlockList } from 'node:net';
 import multicastDns from 'multicast-dns';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import { systemOf } from '../../base/system.ts';
 import { Allowance, Allowances } from '../limits/allowance.ts';
 import type { NetworkCounters } from '../network.ts';
 import {
@@ -18,7 +19,7 @@ const maxPacketBytes = 1_500;
 /** RFC 6762, 6. */
 const answerEveryMs = 1_000;
 /** Bound to the group, a socket takes no unicast from the system's own responder. Only Linux can send from there. */
-const bind = process.platform === 'linux' ? '224.0.0.251' : '0.0.0.0';
+const bind = systemOf().name === 'linux' ? '224.0.0.251' : '0.0.0.0';
 
 export interface Attachment extends ListeningPlace {
   readonly prefixLength: number;
