@@ -91,6 +91,7 @@ export type { Arrived } from './base/arrived.ts';
 export type { ChainLimits } from './base/chain.ts';
 export { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from './base/errors.ts';
 export { isNodeId, type NodeId } from './base/identity/node-id.ts';
+export type { CarriedMessages, CrewReport, MessagesFor } from './base/links/crew-report.ts';
 export type { SiteLeftOut } from './base/links/left-out.ts';
 export type { MirrorAge } from './base/links/mirror-age.ts';
 export type { SiteReport, SiteTrouble } from './base/links/site-report.ts';

@@ -1,18 +1,22 @@
-/** The sites of a hub, or the hub of a site. */
+/** The sites of a hub, or the hub and the neighbours of a site. */
 import { useState } from 'preact/hooks';
+import { messagesIn } from '../base/links/crew-report.ts';
+import { hubName } from '../base/links/links.ts';
 import { reportsTrouble } from '../base/links/site-report.ts';
-import { linksInWords, storageInWords, toneOfLink, troubleInWords } from '../control/overview/fleet.ts';
+import { linksInWords, stateInWords, storageInWords, toneOfLink, troubleInWords } from '../control/overview/fleet.ts';
 import type { LinkRow } from '../control/overview/overview.ts';
 import { Ago, count, Dot, Few, Section, useMesh } from './pieces.tsx';
 
 const firstLinks = 8;
 
-/** Returns the links whose name, state, version, release or trouble has each word. */
+/** Returns the links whose name, state, version, release, crew or trouble has each word. */
 function linksMatching(links: readonly LinkRow[], sought: string): LinkRow[] {
   const words = sought.toLowerCase().split(/\s+/);
   return links.filter((link) => {
-    const { name, state, version, release, problem } = link;
-    const text = [name, state, version, release, troubleInWords(link), problem].join(' ').toLowerCase();
+    const { name, version, release, crew, problem } = link;
+    const text = [name, stateInWords(link), version, release, crew, troubleInWords(link), problem]
+      .join(' ')
+      .toLowerCase();
     return words.every((word) => text.includes(word));
   });
 }
@@ -52,20 +56,23 @@ function LinkList({ of }: { readonly of: readonly LinkRow[] }) {
 }
 
 function Link(link: LinkRow) {
-  const { name, state, lastSeenAt, version, release, backlog, problem } = link;
+  const { name, lastSeenAt, version, release, crew, backlog, carried, problem } = link;
   const { outgoing, incoming = 0 } = backlog;
   return (
     <li>
       <Dot tone={toneOfLink(link)} />
       <div>
-        <b>{name}</b> <small>{state}</small> {version !== undefined && <small class="tag">{version}</small>}{' '}
-        {release !== undefined && <small class="tag">release {release}</small>}
+        <b>{name}</b> <small>{stateInWords(link)}</small>{' '}
+        {version !== undefined && <small class="tag">{version}</small>}{' '}
+        {release !== undefined && <small class="tag">release {release}</small>}{' '}
+        {crew !== undefined && name !== hubName && <small class="tag">crew {crew}</small>}
         <Report {...link} />
         {outgoing + incoming > 0 && (
           <p>
             Messages waiting: {count(outgoing)} here{incoming > 0 && `, ${count(incoming)} there`}
           </p>
         )}
+        {carried !== undefined && <p>Messages of others, carried here for it: {count(messagesIn(carried))}</p>}
         {problem !== undefined && <p>{problem}</p>}
       </div>
       {lastSeenAt !== undefined && (

@@ -6,6 +6,7 @@ import type { Action } from '../control/overview/actions.ts';
 import { Application } from './application.tsx';
 import { ChangeDialog } from './change.tsx';
 import { Channels } from './channels.tsx';
+import { Crews } from './crews.tsx';
 import { Decisions } from './decisions.tsx';
 import { Fleet } from './fleet.tsx';
 import { Homes } from './homes.tsx';
@@ -103,6 +104,7 @@ function Sections({ isLost }: { readonly isLost: boolean }) {
         <Protection />
         <Nodes />
         <Fleet />
+        <Crews />
         <Homes />
         <Channels />
         <Unused />

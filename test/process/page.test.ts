@@ -78,6 +78,47 @@ describe.skipIf(chromiumProgram === undefined)('the page of a node', () => {
     await links.getByText('<img src=x>\\u{202e}').waitFor();
   });
 
+  it('sums up each of many crews in a line, and unfolds one into who reaches whom', async () => {
+    const blank = { lastSeenAt: Date.now(), version: '0.6.0', key: undefined, invitationExpiresAt: undefined };
+    const fleet = Array.from({ length: 300 }).flatMap((_, index) => {
+      const names = Array.from({ length: index === 200 ? 64 : 3 }, (_, at) => `shop-${index}.${at}`);
+      return names.map((name) => ({
+        ...blank,
+        name,
+        crew: `shop-${index}`,
+        state: name === 'shop-200.9' ? ('offline' as const) : ('online' as const),
+        via: name === 'shop-200.1' ? 'shop-200.0' : undefined,
+        backlog: { outgoing: 0, incoming: 0 },
+        grant: {},
+        problem: undefined,
+        crewReport: {
+          at: Date.now(),
+          reaches: names.filter((other) => other !== name && other !== 'shop-200.9'),
+          waiting: name === 'shop-200.1' ? [{ to: 'shop-200.9', messages: 12 }] : [],
+          carried: name === 'shop-200.0' ? [{ to: 'shop-200.9', messages: 12 }] : [],
+        },
+        carried: name === 'shop-200.9' ? [{ from: 'shop-200.1', messages: 12, bytes: 900, since: 0 }] : undefined,
+      }));
+    });
+    using _ = vi.spyOn(mesh.links, 'list').mockResolvedValue(fleet);
+    const crews = page.getByRole('region', { name: 'Crews' });
+    await crews.getByText('300 crews').waitFor();
+    expect(await crews.locator('summary b').allTextContents()).toEqual(
+      [200, 0, 1, 2, 3, 4, 5, 6].map((at) => `shop-${at}`),
+    );
+    await crews.getByLabel('Filter the crews').fill('shop-200.63');
+    await crews.getByText('The hub carries 12 for shop-200.9.').waitFor();
+    const cells = await crews.getByRole('row').nth(2).getByRole('cell').allTextContents();
+    expect(cells.slice(0, 5)).toEqual([
+      'shop-200.1',
+      'through shop-200.0',
+      'all but shop-200.9',
+      '12 for shop-200.9',
+      '–',
+    ]);
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(375);
+  });
+
   it('finds sleeping agents by a capability and by criteria', async () => {
     await using judges = mesh.agents.define(
       'judge',

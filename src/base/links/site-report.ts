@@ -32,7 +32,7 @@ export type SiteTrouble = (typeof troubles)[number];
 const checksOf: Partial<Record<SiteTrouble, readonly string[]>> = {
   stuck: ['runs', 'deadlocks', 'wakes', 'hosts', 'refusals', 'retries'],
   failed: ['messages', 'failures', 'alarms', 'bans'],
-  channels: ['channels', 'losses', 'flood', 'senders'],
+  channels: ['channels', 'losses', 'flood', 'senders', 'crew messages'],
   storage: ['storage', 'growth', 'retention', 'idempotency', 'disk', 'disks', 'damage', 'values'],
   mirror: ['mirror', 'trials'],
   copies: ['copies'],
@@ -47,6 +47,7 @@ export const troubleOf = (check: string): SiteTrouble =>
 export interface Reporting {
   readonly name: string;
   readonly state: string;
+  readonly isNeighbour?: true | undefined;
   readonly report?: Pick<SiteReport, 'releases' | 'findings'> | undefined;
 }
 
@@ -54,9 +55,9 @@ export interface Reporting {
 export const openFindingsOf = ({ state, report }: Reporting): SiteReport['findings'] =>
   report?.findings.filter(({ check }) => state === 'online' || !checksOfClosing.includes(check)) ?? [];
 
-/** Returns none for a link from which no report is expected: a hub, or a site that is banned or has no device. */
-export function troublesOf({ name, state, report }: Reporting): SiteTrouble[] {
-  if (name === hubName || (state !== 'online' && state !== 'offline')) return [];
+/** Returns none for a link from which no report is expected: a hub, a neighbour, or a site that is banned or has no device. */
+export function troublesOf({ name, state, isNeighbour, report }: Reporting): SiteTrouble[] {
+  if (name === hubName || isNeighbour || (state !== 'online' && state !== 'offline')) return [];
   if (report === undefined) return ['unknown'];
   const found = openFindingsOf({ name, state, report }).map(({ check }) => troubleOf(check));
   return troubles.filter((trouble) => found.includes(trouble));

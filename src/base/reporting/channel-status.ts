@@ -57,7 +57,9 @@ export interface ChannelLoss {
 const isToAbsentSite = ({ link }: ChannelStatus): boolean => link?.isUp === false && link.name !== hubName;
 
 /** Returns false for a young backlog, which may only be a burst, or a restart of its receiver. */
-export const isLate = (status: ChannelStatus): boolean => status.ageMs >= 30_000 && !isToAbsentSite(status);
+export const isOld = ({ ageMs }: ChannelStatus): boolean => ageMs >= 30_000;
+
+export const isLate = (status: ChannelStatus): boolean => isOld(status) && !isToAbsentSite(status);
 
 const messages = (count: number): string => (count === 1 ? '1 message' : `${count} messages`);
 

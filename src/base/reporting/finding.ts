@@ -38,6 +38,10 @@ export interface Finding {
    * `site runs`, `site failures`, `site channels`, `site storage`, `site mirrors`, `site copies` and `site health`. All
    * these nodes stay ready.
    *
+   * At a site, `crew` says that it is in none, or cannot find its neighbours or store its roster. `crew messages` says that
+   * messages wait for a site that is banned or has left. At a hub, `crews` names members that cannot take part. A
+   * neighbour that is off has no finding.
+   *
    * `stranded` names data with unsent work that no process has opened since a name or setting changed. The node stays ready.
    *
    * `failures` names runs that have failed on this node in the last five minutes, apart from routine refusals. `retries`

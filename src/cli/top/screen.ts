@@ -4,7 +4,7 @@ import { byteSize } from '../../base/reporting/byte-size.ts';
 import { figure } from '../../base/reporting/figures.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import type { Action } from '../../control/overview/actions.ts';
-import { linksInWords, toneOfLink, troubleInWords } from '../../control/overview/fleet.ts';
+import { linksInWords, stateInWords, toneOfLink, troubleInWords } from '../../control/overview/fleet.ts';
 import { headlineOf } from '../../control/overview/headline.ts';
 import { measuresOf } from '../../control/overview/measures.ts';
 import type { Concern, Overview } from '../../control/overview/overview.ts';
@@ -262,7 +262,7 @@ function aside(
         {
           tone: toneOfLink(link),
           name: link.name,
-          about: link.problem ?? [link.state, troubleInWords(link), link.release].filter(Boolean).join(', '),
+          about: link.problem ?? [stateInWords(link), troubleInWords(link), link.release].filter(Boolean).join(', '),
           end: link.lastSeenAt === undefined ? '' : ago(link.lastSeenAt, now),
         },
         width,

@@ -1,6 +1,7 @@
 /** One screen about a node, its mesh, and the validators. */
 import { ignoring } from '../../base/catching.ts';
 import { messageOf } from '../../base/errors.ts';
+import { hubName } from '../../base/links/links.ts';
 import { figure } from '../../base/reporting/figures.ts';
 import { countLinks, fleetInWords, type LinkCounts } from '../../base/reporting/link-counts.ts';
 import type { Mesh } from '../../node/mesh.ts';
@@ -8,7 +9,8 @@ import { founding } from '../diagnosis/agreement.ts';
 import { describeArchive } from '../diagnosis/archive.ts';
 import { readStorage } from '../diagnosis/storage.ts';
 import { timeout } from '../field.ts';
-import { operation, type Reader } from '../operation.ts';
+import { given, operation, type Reader } from '../operation.ts';
+import { type CrewLink, crewsInWords } from '../overview/crews.ts';
 import { ago, inUse, milliseconds, paint, plural, seconds, usedOf } from '../text.ts';
 import { askValidators, describeValidators } from './validators.ts';
 
@@ -22,6 +24,10 @@ interface Status extends MeshStatus {
   readonly homes?: readonly Pick<HomeStatus, 'name' | 'isOwn' | 'state'>[];
   /** The number of links in each state, or why they could not be read. Absent without links. */
   readonly fleet?: LinkCounts | string;
+  /** At a site: the neighbour through which it reaches its hub. `fleet` counts no neighbours. */
+  readonly via?: string | undefined;
+  /** In words: the crew of a site, or all crews of a hub. */
+  readonly crews?: string | undefined;
 }
 
 export const status = operation({
@@ -34,9 +40,11 @@ export const status = operation({
     const totals = mesh.infrastructure.limits(); // Refreshes the totals that `mesh.status` returns.
     // Refreshes the usage in `mesh.status`. If the validators do not answer, the rest of the screen says so.
     const usage = readStorage(mesh, { timeoutMs: 1_000, ...options, signal });
-    const counting = mesh.links.list({ timeoutMs: 1_000, ...options, signal }).then(countLinks, messageOf);
+    const counting = mesh.links
+      .list({ timeoutMs: 1_000, ...options, signal })
+      .then(summaryOf, (error) => ({ fleet: messageOf(error) }));
     const validators = (await askValidators(mesh, { ...options, signal }).catch(ignoring('NO_VALIDATORS'))) ?? null;
-    const [fleet] = await Promise.all([counting, totals, usage]);
+    const [ofLinks] = await Promise.all([counting, totals, usage]);
     const homes = mesh.homes
       .list()
       .filter(({ name }) => name !== '')
@@ -47,11 +55,16 @@ export const status = operation({
       validators,
       health: mesh.health(),
       ...(homes.length > 0 && { homes }),
-      ...(own.links && { fleet }),
+      ...(own.links && ofLinks),
     };
   },
   text: describe,
 });
+
+function summaryOf(links: readonly CrewLink[]): Pick<Status, 'fleet' | 'via' | 'crews'> {
+  const fleet = countLinks(links.filter(({ isNeighbour }) => !isNeighbour));
+  return { fleet, ...given({ via: links.find(({ name }) => name === hubName)?.via, crews: crewsInWords(links) }) };
+}
 
 const row = (label: string, text: string): string => `  ${paint.dim(label.padEnd(10))} ${text}\n`;
 
@@ -126,14 +139,15 @@ function describeHomes(homes: Status['homes']): string[] {
   return [row('homes', `${up} of ${homes.length} up${own === undefined ? '' : `; this node belongs to ${own.name}`}`)];
 }
 
-function describeLinks({ links, fleet = {} }: Status): string[] {
+function describeLinks({ links, fleet = {}, via, crews }: Status): string[] {
   if (links === undefined) return [];
   const addresses = links.addresses.map((address) => row('links at', address));
   if (typeof fleet === 'string') return [row('links', paint.yellow(`unknown: ${fleet}`)), ...addresses];
-  if (links.site === undefined) return [row('links', fleetInWords(fleet)), ...addresses];
-  return [
-    row('link', `the site ${links.site} is ${fleet.online ? 'connected' : paint.yellow('not connected')} to its hub`),
-  ];
+  const ofCrews = crews === undefined ? [] : [row(links.site === undefined ? 'crews' : 'crew', crews)];
+  if (links.site === undefined) return [row('links', fleetInWords(fleet)), ...ofCrews, ...addresses];
+  const state = fleet.online ? 'connected' : paint.yellow('not connected');
+  const way = via === undefined ? '' : ` through ${via}`;
+  return [row('link', `the site ${links.site} is ${state} to its hub${way}`), ...ofCrews, ...addresses];
 }
 
 /** Summarizes the node's variables, breakers, limits and monitors, with details only for problems. */

@@ -15,12 +15,16 @@ import type { Tone } from './words.ts';
 
 /** Leaves out the grant, ages, and the time of an online link, so that the row is small and changes rarely. */
 export function rowOfLink(link: LinkRow & { readonly report?: SiteReport | undefined }): LinkRow {
-  const { name, state, lastSeenAt, version, backlog, problem, release } = link;
-  const row = { name, state, lastSeenAt: state === 'online' ? undefined : lastSeenAt, version, backlog, problem };
+  const { name, state, lastSeenAt, version, backlog, problem, release, isNeighbour, crew, via, carried } = link;
+  const seen = state === 'online' ? undefined : lastSeenAt;
+  const row = { name, state, lastSeenAt: seen, version, backlog, problem, isNeighbour, crew, via, carried };
   if (link.report === undefined) return row;
   const { mirror, ...report } = link.report;
   return { ...row, release, report, mirrorAsOf: mirror?.ageMs === 0 ? undefined : mirror?.asOf };
 }
+
+export const stateInWords = ({ state, via }: LinkRow): string =>
+  via === undefined ? state : `${state} through ${via}`;
 
 const isUnreported = (link: LinkRow): boolean => troublesOf(link).includes('unknown');
 
@@ -61,12 +65,18 @@ export function toneOfLink(link: LinkRow): Tone {
 const worstFirst: readonly Tone[] = ['bad', 'doubtful', 'quiet', 'good'];
 const byNumber = new Intl.Collator('en', { numeric: true });
 
-/** Compares so that `shop-9` comes before `shop-10`. */
-export const byLinkName = (a: LinkRow, b: LinkRow): number => byNumber.compare(a.name, b.name);
+type Named = Pick<LinkRow, 'name'>;
+
+const hubFirst = (a: Named, b: Named): number => Number(b.name === hubName) - Number(a.name === hubName);
+
+/** Compares so that `shop-9` comes before `shop-10`, and a hub before its site's neighbours. */
+export const byLinkName = (a: Named, b: Named): number => hubFirst(a, b) || byNumber.compare(a.name, b.name);
 
 export function notableLinksFirst(links: readonly LinkRow[]): LinkRow[] {
   const rankOf = (link: LinkRow): number => worstFirst.indexOf(toneOfLink(link));
   // Online sites come last, so that a fleet which does not report cannot hide those that are off.
   const stateOf = ({ state }: LinkRow): number => (state === 'online' ? linkStates.length : linkStates.indexOf(state));
-  return links.toSorted((a, b) => rankOf(a) - rankOf(b) || stateOf(a) - stateOf(b) || byLinkName(a, b));
+  return links.toSorted(
+    (a, b) => hubFirst(a, b) || rankOf(a) - rankOf(b) || stateOf(a) - stateOf(b) || byLinkName(a, b),
+  );
 }

@@ -3,6 +3,7 @@
  * `members` has their names.
  */
 
+import type { CarriedMessages } from '../../base/links/crew-report.ts';
 import type { SiteReport } from '../../base/links/site-report.ts';
 import type { ChannelStatus } from '../../base/reporting/channel-status.ts';
 import type { LinkState } from '../../base/reporting/link-counts.ts';
@@ -24,8 +25,10 @@ export interface Overview extends Partial<Application> {
   readonly homes: readonly HomeRow[];
   /** The channels from the homes that the queried node validates, worst first. */
   readonly channels: readonly ChannelStatus[];
-  /** The sites of a hub, or the hub of a site, worst first. */
+  /** The sites of a hub, worst first, or the hub and the neighbours of a site. */
   readonly links?: readonly LinkRow[];
+  /** The crews of a hub that have sites. */
+  readonly crews?: readonly CrewRow[];
   /** The homes that did not answer, and so are missing from `kinds`, `runs` and `decisions`. */
   readonly absent: readonly string[];
   readonly agents: readonly AgentRow[];
@@ -145,6 +148,27 @@ export interface LinkRow {
   readonly report?: Omit<SiteReport, 'mirror'> | undefined;
   /** When a site's mirror was last current, unless it is now. */
   readonly mirrorAsOf?: number | undefined;
+  readonly isNeighbour?: true | undefined;
+  readonly crew?: string | undefined;
+  readonly via?: string | undefined;
+  readonly carried?: readonly CarriedMessages[] | undefined;
+}
+
+/** A crew in words. A text is empty if there is nothing to say. */
+export interface CrewRow {
+  readonly name: string;
+  readonly summary: string;
+  readonly hubCarries: string;
+  readonly members: readonly {
+    readonly name: string;
+    readonly state: LinkState;
+    /** How it is linked to the hub, or else its state. */
+    readonly way: string;
+    readonly reaches: string;
+    readonly waiting: string;
+    readonly carries: string;
+    readonly reportedAt: number | undefined;
+  }[];
 }
 
 export interface AgentRow {

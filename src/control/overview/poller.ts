@@ -20,6 +20,7 @@ import { ApplicationReader } from './application.ts';
 import type { Application } from './application-rows.ts';
 import { CallLog } from './call-log.ts';
 import { concernOf, concernsOf, workAbsent, workUnread, worstFirst } from './concerns.ts';
+import { crewsIn } from './crews.ts';
 import { noDecisions, readDecisions } from './decisions.ts';
 import { notableLinksFirst, rowOfLink } from './fleet.ts';
 import {
@@ -244,6 +245,7 @@ class OverviewPoller {
   async #readLinks(signal: AbortSignal): Promise<void> {
     const links = await this.#mesh.links.list({ signal });
     this.#set('links', notableLinksFirst(links.map(rowOfLink)));
+    if (this.#mesh.links.site === undefined) this.#set('crews', crewsIn(links));
   }
 
   /** Adds to each hold the time when it was first seen. The validators do not record when it began. */

@@ -1,6 +1,7 @@
-/** `mesh.links`: the sites of a hub, or the hub of a site. */
+/** `mesh.links`: the sites of a hub, or the hub and the neighbours of a site. */
 
 import type { AccessGrant } from '../../../base/access/access.ts';
+import type { CarriedMessages, CrewReport } from '../../../base/links/crew-report.ts';
 import type { SiteReport, SiteTrouble } from '../../../base/links/site-report.ts';
 import type { Finding } from '../../../base/reporting/finding.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
@@ -28,11 +29,13 @@ export interface InviteOptions extends OrderingOptions {
 export interface LinkStatus {
   /** The name of a site, or `hub`. */
   readonly name: string;
+  /** At a site: it is another site of the crew. Its `state` and `lastSeenAt` are as this device sees it. */
+  readonly isNeighbour?: true | undefined;
   /** `invited`, `expired` and `pending` mean that no device has the name. A restore of the hub makes invitations expire. */
   readonly state: 'online' | 'offline' | 'invited' | 'expired' | 'banned' | 'pending';
-  /** Now, while it is online. Undefined if it has never connected, or if a site has not seen its hub since its start. */
+  /** Now, while it is online. Undefined if it has never connected, or if a device has not seen it since its own start. */
   readonly lastSeenAt: number | undefined;
-  /** At a site, for its hub: the neighbour through whose uplink the link goes, if any. */
+  /** The neighbour through whose uplink a site's link to its hub goes, if any. A hub learns it with `crewReport`. */
   readonly via?: string | undefined;
   /** Its release of Quorate. */
   readonly version: string | undefined;
@@ -58,8 +61,12 @@ export interface LinkStatus {
   readonly grant: LinkGrant;
   /** The named grant from which `grant` is made, if any. */
   readonly grantName?: string | undefined;
-  /** The crew that it is in, if any. */
+  /** The crew of the site, if any. At a site, all links have it. */
   readonly crew?: string | undefined;
+  /** At a hub: whom a member of a crew reaches, and what waits there. Like `report`, it needs the site's consent. */
+  readonly crewReport?: CrewReport | undefined;
+  /** The messages of others that this mesh carries for it as their courier, if there are any. */
+  readonly carried?: readonly CarriedMessages[] | undefined;
   /** The enrolment key with which it came, if any. */
   readonly enrolmentKey?: string | undefined;
   /** Set while an invitation is open. */
@@ -86,7 +93,7 @@ export interface MeshLinks {
    * const line = await mesh.links.invite('shop-7', { grant: { agents: [{ name: 'ledger/shop-7', methods: ['count'], can: ['call'] }] } });
    */
   invite(name: string, options: InviteOptions): Promise<string>;
-  /** Lists the links by name. It sends nothing across them. */
+  /** Lists the links by name. At a site, the hub is first, and the neighbours follow. It sends nothing across them. */
   list(options?: OrderingOptions): Promise<LinkStatus[]>;
   /**
    * Asks a site for the present findings of all its devices, with their reasons. The hub keeps nothing of them. Rejects

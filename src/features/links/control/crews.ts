@@ -1,15 +1,26 @@
 /** The operations on crews. */
 import { QuorateError } from '../../../base/errors.ts';
+import { duration } from '../../../base/reporting/duration.ts';
 import type { CommandGroup } from '../../../control/command-group.ts';
 import { argument, objectInFile, requiredOption, text, timeout } from '../../../control/field.ts';
 import { toJson } from '../../../control/json.ts';
 import { type Operation, operation } from '../../../control/operation.ts';
-import { table } from '../../../control/text.ts';
-import type { CrewGrant } from '../api/crews.ts';
+import { type CrewLink, membersInWords, rowOfCrew } from '../../../control/overview/crews.ts';
+import { byLinkName } from '../../../control/overview/fleet.ts';
+import { paint, table } from '../../../control/text.ts';
+import type { Crew, CrewGrant } from '../api/crews.ts';
 
 const crewGrant = objectInFile<CrewGrant>('{"agents": [{"prefix": "kitchen/", "methods": ["cook"], "can": ["call"]}]}');
 const crewName = argument('<name>', 'the name of the crew', text);
 const member = { name: crewName, site: argument('<site>', 'the name of the site', text), timeoutMs: timeout() };
+
+interface ListedCrew extends Crew {
+  readonly links: readonly CrewLink[];
+}
+
+function partOfCrew({ name, state, backlog, crew, via, carried, crewReport }: CrewLink): CrewLink {
+  return { name, state, backlog, crew, via, carried, crewReport };
+}
 
 const operations: readonly Operation[] = [
   operation({
@@ -17,19 +28,27 @@ const operations: readonly Operation[] = [
     access: 'administration',
     isReading: true,
     isDefault: true,
-    summary: 'list the crews',
-    input: { name: argument('[name]', 'show only this crew', text), timeoutMs: timeout() },
-    async run(mesh, { name, ...options }, { signal }) {
-      const all = await mesh.links.crews.list({ ...options, signal });
-      const named = all.filter((crew) => name === undefined || crew.name === name);
-      if (name === undefined || named.length > 0) return named;
-      throw new QuorateError('NOT_FOUND', `There is no crew '${name}'. 'quorate crews' lists all.`, { name });
+    summary: 'show who reaches whom, and what waits or is carried',
+    help: `
+This is what each site last reported. WAITING counts its own messages, and
+CARRIES those of others. 'quorate links SITE' names all that a row leaves out.
+At a site, use 'quorate links'.`,
+    input: { name: argument('[name]', 'show the sites and the grant of this crew', text), timeoutMs: timeout() },
+    async run({ links }, { name, ...options }, { signal }): Promise<ListedCrew[]> {
+      const all = await links.crews.list({ ...options, signal });
+      const named = all.filter((crew) => name === undefined || crew.name === name).sort(byLinkName);
+      if (name !== undefined && named.length === 0)
+        throw new QuorateError('NOT_FOUND', `There is no crew '${name}'. 'quorate crews' lists all.`, { name });
+      const byCrew = Map.groupBy(await links.list({ ...options, signal }), ({ crew }) => crew);
+      return named.map((crew) => ({ ...crew, links: byCrew.get(crew.name)?.map(partOfCrew) ?? [] }));
     },
-    text: (all) =>
-      table(
-        ['CREW', 'SITES', 'GRANT'],
-        all.map(({ name, sites, grant }) => [name, sites.join(' '), toJson(grant)]),
-      ),
+    text(found, _reader, { name }) {
+      const [first] = found;
+      if (first === undefined) return "There are no crews. 'quorate crews set' makes one.\n";
+      if (name !== undefined) return describeCrew(first);
+      const rows = found.map((crew) => [crew.name, String(crew.sites.length), membersInWords(crew.links)]);
+      return table(['CREW', 'SITES', 'STATE'], rows);
+    },
   }),
   operation({
     name: 'crews set',
@@ -92,3 +111,17 @@ export const crews: CommandGroup = {
   section: 'mesh',
   operations,
 };
+
+function describeCrew({ name, grant, links }: ListedCrew): string {
+  const { summary, hubCarries, members } = rowOfCrew(name, links);
+  const rows = members.map(({ name: site, way, reaches, waiting, carries, reportedAt: at }) => {
+    const changed = at === undefined ? '' : `${duration(Math.max(0, Date.now() - at))} ago`;
+    return [site, way, reaches, waiting, carries, changed].map((cell) => cell || '–');
+  });
+  return [
+    table(['SITE', 'HUB', 'REACHES', 'WAITING', 'CARRIES', 'CHANGED'], rows),
+    paint.dim(summary),
+    ...(hubCarries === '' ? [] : [`The hub carries ${hubCarries}.`]),
+    `${paint.dim('grant')} ${toJson(grant)}\n`,
+  ].join('\n');
+}

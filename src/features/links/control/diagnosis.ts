@@ -3,6 +3,7 @@ import { messageOf } from '../../../base/errors.ts';
 import { type Finding, ok, warn } from '../../../base/reporting/finding.ts';
 import { argument, text, timeout } from '../../../control/field.ts';
 import { operation } from '../../../control/operation.ts';
+import { crewsInWords } from '../../../control/overview/crews.ts';
 import { linksInWords } from '../../../control/overview/fleet.ts';
 import { describeFinding, few, paint, plural } from '../../../control/text.ts';
 import type { Mesh } from '../../../node/mesh.ts';
@@ -19,12 +20,16 @@ export async function checkLinks(mesh: Mesh, signal: AbortSignal): Promise<Findi
   if (typeof all === 'string') {
     return [warn('links', `the links were not checked: ${all}`, "Check the validators with 'quorate validators'.")];
   }
-  return links.site === undefined ? [...checkFleet(all), ...checkBraces(all)] : all.map(checkUplink);
+  const crews = crewsInWords(all);
+  const ofCrews = crews === undefined ? [] : [ok(links.site === undefined ? 'crews' : 'crew', crews)];
+  if (links.site !== undefined) return [checkUplink(all[0] as LinkStatus), ...ofCrews];
+  return [...checkFleet(all), ...ofCrews, ...checkBraces(all)];
 }
 
-function checkUplink({ state, version, backlog, problem = 'it is connecting' }: LinkStatus): Finding {
+function checkUplink({ state, version, via, backlog, problem = 'it is connecting' }: LinkStatus): Finding {
   const waiting = `${plural(backlog.outgoing, 'message')} to send`;
-  if (state === 'online') return ok('link', `connected to the hub, which runs quorate ${version}; ${waiting}`);
+  const way = via === undefined ? '' : ` through ${via}`;
+  if (state === 'online') return ok('link', `connected${way} to the hub, which runs quorate ${version}; ${waiting}`);
   return warn('link', `not connected to the hub, with ${waiting}: ${problem}`, 'This site keeps working and retrying.');
 }
 

@@ -2,15 +2,18 @@
 import { QuorateError } from '../../../base/errors.ts';
 import type { MirrorAge } from '../../../base/links/mirror-age.ts';
 import { reportsTrouble, troubles, troublesOf } from '../../../base/links/site-report.ts';
+import { byteSize } from '../../../base/reporting/byte-size.ts';
 import { duration } from '../../../base/reporting/duration.ts';
 import { linkStates } from '../../../base/reporting/link-counts.ts';
 import { printable } from '../../../base/reporting/printable.ts';
 import { argument, oneOf, option, text, timeout } from '../../../control/field.ts';
 import { toJson } from '../../../control/json.ts';
 import { operation } from '../../../control/operation.ts';
+import { carriedFor, countsInWords } from '../../../control/overview/crews.ts';
 import {
   byLinkName,
   linksInWords,
+  stateInWords,
   storageInWords,
   toneOfLink,
   troubleInWords,
@@ -29,7 +32,8 @@ export const listLinks = operation({
   help: `
 OUTGOING counts the messages that wait here, and INCOMING those that the site
 last reported. VERSION is Quorate's, and RELEASE your application's. The trouble
-'unknown' finds the sites that do not report, which 'any' leaves out.`,
+'unknown' finds the sites that do not report, which 'any' leaves out.
+At a site, its neighbours follow the hub.`,
   input: {
     name: argument('[name]', 'show only this link, with its report, key and grant', text),
     state: option('--state <state>', `show only links in this state: ${linkStates.join(', ')}`, oneOf(...linkStates)),
@@ -59,7 +63,7 @@ last reported. VERSION is Quorate's, and RELEASE your application's. The trouble
   text(found, _reader, { name, state, release, trouble }) {
     const [first] = found;
     if (first !== undefined)
-      return describeLinks(found) + (name === undefined ? `${paint.dim(linksInWords(found))}\n` : describeLink(first));
+      return describeLinks(found) + (name === undefined ? summaryOf(found) : describeLink(first));
     if ((release ?? trouble) !== undefined) return "No site matches. 'quorate links' lists all.\n";
     return state === undefined ? "There are no links. 'quorate invite' adds a site.\n" : `No such link is ${state}.\n`;
   },
@@ -69,10 +73,17 @@ const colours = { good: paint.green, doubtful: paint.yellow, bad: paint.red, qui
 
 const ago = (at: number): string => `${duration(Math.max(0, Date.now() - at))} ago`;
 
+function summaryOf(found: readonly LinkStatus[]): string {
+  const carried = carriedFor(found);
+  const crew = found.find(({ isNeighbour }) => isNeighbour)?.crew;
+  const parts = [linksInWords(found), crew && `in the crew ${crew}`, carried && `carried here: ${carried}`];
+  return `${paint.dim(parts.filter(Boolean).join('; '))}\n`;
+}
+
 function describeLinks(all: readonly LinkStatus[]): string {
   const rows = all.map((link) => [
     link.name,
-    colours[toneOfLink(link)](link.state),
+    colours[toneOfLink(link)](stateInWords(link)),
     lastSeen(link),
     String(link.backlog.outgoing),
     String(link.backlog.incoming ?? '–'),
@@ -108,6 +119,7 @@ function describeLink(link: LinkStatus): string {
   const { key = '–', grant, grantName, enrolmentKey } = link;
   return [
     describeReport(link),
+    describeCrew(link),
     line('key', enrolmentKey === undefined ? key : `${key}, from the enrolment key '${enrolmentKey}'`),
     line('grant', grantName === undefined ? toJson(grant) : `'${grantName}': ${toJson(grant)}`),
   ].join('');
@@ -131,6 +143,20 @@ function describeReport(link: LinkStatus): string {
     storage === undefined ? '' : line('stores', storageInWords(storage)),
     mirror === undefined ? '' : line('mirror', mirrorInWords(mirror)),
   ].join('');
+}
+
+/** Unlike the tables, this names every site. */
+function describeCrew({ crew, crewReport: report, carried = [] }: LinkStatus): string {
+  const fromOthers = carried.map(
+    ({ from, messages, bytes, since }) => `${messages} from ${from} (${byteSize(bytes)}, taken ${ago(since)})`,
+  );
+  const facts = Object.entries({
+    reaches: report && `${report.reaches.join(', ') || 'nobody'} (last changed ${ago(report.at)})`,
+    'waiting there:': countsInWords(report?.waiting, Infinity),
+    'carried there:': countsInWords(report?.carried, Infinity),
+    'carried here for it:': fromOthers.join(', '),
+  }).flatMap(([label, words]) => (words ? [line('', `${label} ${words}`)] : []));
+  return (crew === undefined ? '' : line('crew', crew)) + facts.join('');
 }
 
 function mirrorInWords({ ageMs, asOf }: MirrorAge): string {

@@ -6,6 +6,7 @@ import { printable } from '../../../base/reporting/printable.ts';
 import { ratchetSchema } from '../validator/ratchet.ts';
 import { maxSuccessions } from '../validator/rows.ts';
 import { conditionSchema, maxSiteFindings, symptomSchema } from '../wire/condition.ts';
+import { crewNewsSchema } from '../wire/crew-news.ts';
 import { type LinkRequest, linkRequest } from '../wire/links.ts';
 import { signedRoster } from '../wire/roster.ts';
 import {
@@ -102,6 +103,7 @@ export const report = linkRequest({
     kinds,
     condition: v.optional(conditionSchema),
     hasOneCopy: v.optional(v.boolean()),
+    crew: v.optional(crewNewsSchema),
   }),
   // A hub of 0.4.0 drops the condition, and replies with nothing.
   reply: v.optional(v.object({ keepsCondition: v.boolean() })),

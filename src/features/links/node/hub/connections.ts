@@ -27,6 +27,7 @@ import {
 import { logAndRedact, serve, sessionLimits } from '../serving.ts';
 import type { SideParts } from '../side.ts';
 import { openTransport } from '../transport.ts';
+import type { CrewReports } from './crew-reports.ts';
 import { Departures } from './departures.ts';
 import type { Directory } from './directory.ts';
 import { HubHandshake } from './handshake.ts';
@@ -56,6 +57,7 @@ const confirmMs = 1_500;
 
 interface ConnectionsParts extends SideParts, WithChunks {
   readonly rosters: Rosters;
+  readonly crewReports: CrewReports;
 }
 
 export class Connections {
@@ -84,6 +86,7 @@ export class Connections {
       if (connection === undefined) return;
       connection.backlog = said.backlog;
       this.#reports.add(peer.name, connection.id, said);
+      if (said.crew !== undefined) parts.crewReports.add(peer.name, connection.id, said.crew);
       await this.#handshake.learnKinds(peer.name, connection.id, said.kinds);
       return { keepsCondition: true };
     });
@@ -188,6 +191,7 @@ export class Connections {
     const refusal = await this.#handshake.admit(said, connection.binding, holder, signal);
     const voucher = refusal === undefined ? await this.#handshake.applications.voucherOf(said) : undefined;
     if (refusal !== undefined || connection.peer === undefined) return { refusal: refusal ?? 'overtaken' };
+    this.#parts.crewReports.onHello(said);
     const roster = await this.#parts.rosters.follow(said, connection.session);
     return { terms: this.#nextTerms(connection, connection.peer, said.generation), voucher, roster };
   }

@@ -15,6 +15,7 @@ import { Peer } from '../peer.ts';
 import { LinkRouter } from '../router.ts';
 import type { Side, SideParts } from '../side.ts';
 import { Connections } from './connections.ts';
+import { CrewReports } from './crew-reports.ts';
 import { crewsOf } from './crews.ts';
 import { Directory, type Entry } from './directory.ts';
 import { enrolmentFindings, HubEnrolment } from './enrolment/enrolment.ts';
@@ -41,6 +42,7 @@ export class HubSide implements Side {
   readonly #directory: Directory;
   readonly #listeners: Listeners;
   readonly #rosters: Rosters;
+  readonly #crewReports: CrewReports;
   readonly #connections: Connections;
   readonly #peers = new Map<string, Peer>();
   readonly #copied = new Set<string>();
@@ -60,8 +62,10 @@ export class HubSide implements Side {
       onRestoreConfirmed: () => this.#rosters.reviseAll(),
     });
     this.#rosters = new Rosters(parts, this.#directory);
+    const crewReports = new CrewReports(this.#directory, parts.clock);
+    this.#crewReports = crewReports;
     this.#connections = new Connections(
-      { ...parts, rosters: this.#rosters, chunksOf: (...peer) => this.router.chunks.of(...peer) },
+      { ...parts, rosters: this.#rosters, crewReports, chunksOf: (...peer) => this.router.chunks.of(...peer) },
       this.#directory,
       this.#listeners,
     );
@@ -182,7 +186,9 @@ export class HubSide implements Side {
           'Start a node with acceptLinks.',
         ),
       );
-    return [...findings, ...enrolmentFindings(this.#directory.summary)];
+    const { summary, sites } = this.#directory;
+    const withholdsRosters = summary.isRestored && sites.values().some(({ crew }) => crew !== undefined);
+    return [...findings, ...this.#crewReports.findings(), ...enrolmentFindings(summary, withholdsRosters)];
   }
 
   sites(): Reporting[] {
@@ -233,6 +239,7 @@ export class HubSide implements Side {
     if (site?.device?.version.startsWith('0.4.')) this.#outdated.add(name);
     else this.#outdated.delete(name);
     this.#connections.reconcile(name);
+    this.#crewReports.review(name);
     this.#rosters.onSite(name, before, site);
     this.#parts.onChange(name);
   }

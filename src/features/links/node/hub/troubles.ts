@@ -48,7 +48,7 @@ const wordings: Record<Exclude<SiteTrouble, 'unknown'>, Wording> = {
   other: { check: 'site health', what: 'health has other findings' },
 };
 
-const few = (words: readonly string[]): string =>
+export const few = (words: readonly string[]): string =>
   `${words.slice(0, maxNamed).join(', ')}${words.length > maxNamed ? ` and ${words.length - maxNamed} more` : ''}`;
 
 export function fleetFindings(sites: readonly Reporting[]): Finding[] {

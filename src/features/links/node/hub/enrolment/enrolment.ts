@@ -193,16 +193,17 @@ export class HubEnrolment implements FleetEnrolment {
   }
 }
 
-export function enrolmentFindings({ pending, isRestored }: Summary): Finding[] {
+export function enrolmentFindings({ pending, isRestored }: Summary, withholdsRosters: boolean): Finding[] {
   const waiting = warn(
     'enrolment',
     `${pending === 1 ? '1 device waits' : `${pending} devices wait`} for approval`,
     "List them with 'quorate enrolment pending', and approve or reject each.",
   );
+  const ofCrews = withholdsRosters ? ', and crews get no roster, so they learn of no ban or new member' : '';
   const restored = warn(
     'restore',
     'this hub was restored, so it has lost any bans of sites, revocations of keys and changes of grants since the backup',
-    "Repeat those, approve the sites that return, and then run 'quorate enrolment confirm-restore'. Until then, every enrolment key needs approval.",
+    `Repeat those, approve the sites that return, and then run 'quorate enrolment confirm-restore'. Until then, every enrolment key needs approval${ofCrews}.`,
   );
   return [...(pending > 0 ? [waiting] : []), ...(isRestored ? [restored] : [])];
 }
