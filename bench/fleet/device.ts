@@ -21,20 +21,21 @@ export const rssKBOf = (pid: number): number =>
 export class Device {
   /** Put before a command, this runs it on the device. */
   readonly inside: readonly string[];
-  /** The address of the other end of the uplink. */
+  /** The address of the other end of the uplink, unless that is a bridge. */
   readonly gateway: string;
   readonly disk: string;
   readonly #interface: string;
   readonly #blockDevice: string;
 
-  static async create(folder: string, number: number): Promise<Device> {
+  /** On a `bridge`, the device has no address until `setAddresses`. */
+  static async create(folder: string, number: number, bridge?: string): Promise<Device> {
     const keeper = spawn('unshare', ['--net', 'cat']);
     keeper.stdin.write('ready');
     await once(keeper.stdout, 'data');
-    return new Device(folder, number, String(keeper.pid));
+    return new Device(folder, number, String(keeper.pid), bridge);
   }
 
-  private constructor(folder: string, number: number, keeperPid: string) {
+  private constructor(folder: string, number: number, keeperPid: string, bridge: string | undefined) {
     const name = `shop${number}`;
     this.#interface = name;
     this.inside = ['nsenter', '--net', '--target', keeperPid];
@@ -43,11 +44,12 @@ export class Device {
     const configure = (where: readonly string[], address: string): void => {
       // IPv6 would add router solicitations to the count.
       setUp(...where, 'ip', 'link', 'set', name, 'addrgenmode', 'none');
-      setUp(...where, 'ip', 'address', 'add', `${address}/24`, 'dev', name);
+      if (bridge === undefined) setUp(...where, 'ip', 'address', 'add', `${address}/24`, 'dev', name);
       for (const one of [name, 'lo']) setUp(...where, 'ip', 'link', 'set', one, 'up');
     };
     configure([], this.gateway);
     configure(this.inside, `10.70.${number}.2`);
+    if (bridge !== undefined) setUp('ip', 'link', 'set', name, 'master', bridge);
 
     this.disk = join(folder, name);
     const image = `${this.disk}.img`;
@@ -57,6 +59,12 @@ export class Device {
     setUp('mount', '-o', 'loop,noatime,noinit_itable', image, this.disk);
     chmodSync(this.disk, 0o700);
     this.#blockDevice = setUp('mountpoint', '--fs-devno', this.disk);
+  }
+
+  setAddresses(...addresses: readonly string[]): void {
+    setUp(...this.inside, 'ip', 'address', 'flush', 'dev', this.#interface);
+    for (const address of addresses)
+      setUp(...this.inside, 'ip', 'address', 'add', `${address}/24`, 'dev', this.#interface);
   }
 
   /** The bytes of all Ethernet frames so far, in both directions. */

@@ -10,9 +10,9 @@ import type { Functions } from './serve.ts';
 const patienceMs = 600_000;
 
 /** Nodes run the built package, and no TypeScript, whose compiler would count as their memory. */
-export async function buildPrograms(folder: string): Promise<void> {
+export async function buildPrograms(folder: string, node = join(import.meta.dirname, 'node.ts')): Promise<void> {
   await buildPackageIn(folder);
-  await build({ entryPoints: [join(import.meta.dirname, 'node.ts')], outdir: folder, bundle: true, format: 'esm' });
+  await build({ entryPoints: [node], outdir: folder, bundle: true, format: 'esm', platform: 'node' });
 }
 
 export async function until(what: string, isDone: () => Promise<boolean>, everyMs = 100): Promise<void> {
