@@ -4,8 +4,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { hostOffice, hostShop } from '../../../src/cli/demo/story/chain.ts';
-import type { Hosts } from '../../../src/cli/demo/story/hosts.ts';
+import { hostOffice, hostTill } from '../../../src/cli/demo/story/chain.ts';
+import type { Hosts, TillProcess } from '../../../src/cli/demo/story/hosts.ts';
 import { Narrator } from '../../../src/cli/demo/story/narrator.ts';
 import { type Services, serveServices, servicesAt } from '../../../src/cli/demo/story/services.ts';
 import { tellStory } from '../../../src/cli/demo/story/story.ts';
@@ -18,6 +18,7 @@ interface Fault {
   readonly successor?: string;
   readonly isStopLost?: boolean;
   readonly isCableWhole?: boolean;
+  readonly hasOwnRoute?: boolean;
   readonly atStart?: (mesh: Mesh) => Promise<unknown>;
   readonly whileDown?: (mesh: Mesh) => Promise<unknown> | undefined;
 }
@@ -44,9 +45,23 @@ async function play(fault: Fault, printed: string[]): Promise<void> {
   const faulty = { ...real, ...fault.services?.(real) };
   hostTeam(mesh, faulty);
   hostOffice(mesh, faulty);
-  hostShop(mesh);
+  hostTill(mesh);
   const url = `ws://127.0.0.1:${(server.address() as AddressInfo).port}`;
   await fault.atStart?.(mesh);
+  const tillAt = (site: string): TillProcess => ({
+    site,
+    start: async () => ({ url, addresses: [] }),
+    route: async () => ({ isUp: true, via: fault.hasOwnRoute ? undefined : 'shop.2' }),
+    grant: (grant) => mesh.access.grant(grant),
+    async setCable({ isCut }) {
+      cable.isCut = isCut && fault.isCableWhole !== true;
+      if (!isCut) cable.mended.resolve();
+    },
+    async kill() {
+      while (fault.isCableWhole && services.requests.at(-1)?.agent !== 'coffee') await sleep(10);
+      return 0;
+    },
+  });
   const hosts: Hosts = {
     start: async () => [url],
     grant: (grant) => mesh.access.grant(grant),
@@ -56,18 +71,7 @@ async function play(fault: Fault, printed: string[]): Promise<void> {
       return 0;
     },
     killAll: async () => void (await fault.whileDown?.(mesh)),
-    shop: {
-      start: async () => url,
-      grant: (grant) => mesh.access.grant(grant),
-      async setCable({ isCut }) {
-        cable.isCut = isCut && fault.isCableWhole !== true;
-        if (!isCut) cable.mended.resolve();
-      },
-      async kill() {
-        while (fault.isCableWhole && services.requests.at(-1)?.agent !== 'coffee') await sleep(10);
-        return 0;
-      },
-    },
+    tills: [tillAt('shop.1'), tillAt('shop.2')],
   };
   await tellStory({ hosts, services, narrator: new Narrator((text) => printed.push(text)) }, 5);
 }
@@ -84,8 +88,9 @@ const faults: readonly [claim: string, fault: Fault][] = [
   ],
   ['still tuned', { whileDown: ({ variables }) => variables.get('temperature')?.coordinate({ value: 1.8 }) }],
   ['has stopped the chain', { isStopLost: true }],
-  ['each sale once', { services: ({ book }) => ({ book: (item) => book(item).then(() => book(item)) }) }],
-  ['With the link back', { isCableWhole: true }],
+  ['each once', { services: ({ book }) => ({ book: (item) => book(item).then(() => book(item)) }) }],
+  ['have reached the office', { isCableWhole: true }],
+  ['through its neighbour', { hasOwnRoute: true }],
 ];
 
 describe("the demo's story", () => {

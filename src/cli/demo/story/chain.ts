@@ -1,4 +1,4 @@
-/** The agents of a shop and its office. None of this code knows whether the shop has a link. */
+/** The agents of a shop and its office. None of this code knows which way a message takes. */
 import { defineAgent, type Mesh } from '../../../index.ts';
 import type { Services } from './services.ts';
 
@@ -24,13 +24,19 @@ const till = defineAgent({
   clients: ['sell'],
 });
 
-/** All that the shop may do at the office. */
-export const grantOfShop = { agents: [{ name: 'ledger/all', methods: ['count'] }] };
+/** All that a till may do at the office. */
+const grant = { agents: [{ name: 'ledger/all', methods: ['count'] }] };
+
+/** Resolves with their invitations. A crew's grant can be empty, because sharing an uplink needs none. */
+export async function inviteTills(office: Mesh, sites: readonly string[]): Promise<string[]> {
+  await office.links.crews.set('shop', {});
+  return Promise.all(sites.map((site) => office.links.invite(site, { grant, crew: 'shop' })));
+}
 
 export function hostOffice(mesh: Mesh, services: Services): void {
   mesh.agents.host(ledgerWith(services));
 }
 
-export function hostShop(mesh: Mesh): void {
+export function hostTill(mesh: Mesh): void {
   mesh.agents.host(till);
 }

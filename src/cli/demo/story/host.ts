@@ -1,4 +1,4 @@
-/** A process of the demo: one of the three hosts, or the shop. It is a validator, hosts agents, and serves clients. */
+/** A process of the demo: one of the three hosts, or a till. It is a validator, hosts agents, and serves clients. */
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -10,8 +10,8 @@ import { serveClients } from '../../../http.ts';
 import { type AccessGrant, createMesh, type RunTree } from '../../../index.ts';
 import type { Started } from '../processes.ts';
 import { layCable } from './cable.ts';
-import { grantOfShop, hostOffice, hostShop } from './chain.ts';
-import type { Cable, Chain, HostSettings, Invite, Join, Joined } from './hosts.ts';
+import { hostOffice, hostTill, inviteTills } from './chain.ts';
+import type { Cable, Chain, HostSettings, Invite, Join, Joined, Route } from './hosts.ts';
 import { servicesAt } from './services.ts';
 import { hostTeam, operate } from './team.ts';
 
@@ -23,18 +23,20 @@ function leave(): never {
   process.exit();
 }
 process.once('disconnect', leave);
-const tell = (message: Started | Joined | RunTree | string): unknown =>
+const tell = (message: Started | Joined | RunTree | Route | string | string[]): unknown =>
   process.send?.(message, (error) => error && leave());
 
 const dataDir = join(folder, name);
 tell({ node: await ensureNodeKey(dataDir) });
-const [{ validators, bootstrap, link, cable }] = (await once(process, 'message')) as [Join];
-const setCable = cable && layCable(cable.isCut);
+const [{ validators, bootstrap, invitation, cable, neighbour }] = (await once(process, 'message')) as [Join];
+const setCable = cable && layCable(cable.isCut, Number(neighbour?.split('/').at(-1)));
+// Real tills need only `neighbours: true`. The demo stays on loopback, and sends no multicast.
+const neighbours = { listen: ['127.0.0.1:0'], addresses: neighbour === undefined ? [] : [neighbour], multicast: false };
 
 const mesh = await createMesh({
   ...(cable === undefined
     ? { mode: 'cluster', link: false, acceptLinks: ['127.0.0.1:0'], coordination: { validators, timeoutMs: 60_000 } }
-    : { link, coordination: { zoneValidators: ['self'], timeoutMs: 60_000 } }),
+    : { link: { invitation, neighbours }, coordination: { zoneValidators: ['self'], timeoutMs: 60_000 } }),
   mesh: meshName,
   name,
   dataDir,
@@ -47,19 +49,27 @@ if (cable === undefined) {
   const services = servicesAt(servicesUrl, name);
   hostTeam(mesh, services);
   hostOffice(mesh, services);
-} else hostShop(mesh);
+} else hostTill(mesh);
 flushCompileCache(); // For the next host. Node.js would write it at the exit, but this process gets killed.
 
 const server = createServer();
 serveClients(mesh, { server });
 await once(server.listen(0, '127.0.0.1'), 'listening');
 
-process.on('message', async (asked: AccessGrant | Invite | Chain | Cable) => {
+process.on('message', async (asked: AccessGrant | Invite | Chain | Cable | { readonly link: true }) => {
   // An application would grant tokens behind its login.
   if ('subject' in asked) return tell(await mesh.access.grant(asked));
-  if ('site' in asked) return tell(await mesh.links.invite(asked.site, { grant: grantOfShop }));
+  if ('sites' in asked) return tell(await inviteTills(mesh, asked.sites));
+  if ('link' in asked) {
+    const [hub] = await mesh.links.list();
+    return tell({ isUp: hub?.state === 'online', via: hub?.via });
+  }
   if ('origin' in asked) return tell(await operate(mesh, asked));
   setCable?.(asked.isCut);
   return tell('done');
 });
-tell({ addresses: mesh.status().addresses, url: `ws://127.0.0.1:${(server.address() as AddressInfo).port}` });
+const { addresses, links } = mesh.status();
+tell({
+  addresses: cable === undefined ? addresses : (links?.addresses ?? []),
+  url: `ws://127.0.0.1:${(server.address() as AddressInfo).port}`,
+});

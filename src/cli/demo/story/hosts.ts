@@ -13,13 +13,15 @@ export interface Hosts {
   /** Returns the id of the process that it has killed. */
   kill(name: string): number;
   killAll(): Promise<void>;
-  readonly shop: Shop;
+  readonly tills: readonly [TillProcess, TillProcess];
 }
 
-/** The site `shop`, which has a link to the hosts. */
-export interface Shop {
-  /** Starts it from its data directory, and resolves with its address for clients. */
-  start(cable: Cable): Promise<string>;
+/** A site of the crew `shop`, which has a link to the hosts. */
+export interface TillProcess {
+  readonly site: string;
+  /** Starts it from its data directory. `neighbour` is where the other one listens. */
+  start(cable: Cable, neighbour?: string): Promise<Joined>;
+  route(): Promise<Route>;
   grant(grant: AccessGrant): Promise<string>;
   setCable(cable: Cable): Promise<unknown>;
   /** Resolves with the id of the process, when that has ended. */
@@ -28,6 +30,12 @@ export interface Shop {
 
 export interface Cable {
   readonly isCut: boolean;
+}
+
+/** How a till reaches the office. */
+export interface Route {
+  readonly isUp: boolean;
+  readonly via?: string | undefined;
 }
 
 export interface Chain {
@@ -48,22 +56,26 @@ export interface HostSettings {
 export interface Join {
   readonly validators: readonly NodeId[];
   readonly bootstrap: readonly string[];
-  /** Only the shop has these. */
-  readonly link?: string;
+  /** Only a till has these. */
+  readonly invitation?: string | undefined;
   readonly cable?: Cable;
+  readonly neighbour?: string | undefined;
 }
 
-/** A host answers with the line of the invitation. */
+/** A host answers with the lines of the invitations. */
 export interface Invite {
-  readonly site: string;
+  readonly sites: readonly string[];
 }
 
 export interface Joined {
+  /** Where other hosts, or the other till, can dial it. */
   readonly addresses: readonly string[];
+  /** Its address for clients. */
   readonly url: string;
 }
 
 const names = ['host-1', 'host-2', 'host-3'] as const;
+const sites = ['shop.1', 'shop.2'] as const;
 
 export function hostsIn(
   processes: DemoProcesses,
@@ -72,8 +84,28 @@ export function hostsIn(
   signal: AbortSignal,
 ): Hosts {
   let hosts = new Map<string, DemoProcess>();
-  let link: string | undefined;
+  let invitations: Promise<readonly string[]> | undefined;
   const named = (name: string): DemoProcess => hosts.get(name) as DemoProcess;
+  const tillAt = (index: 0 | 1, site = sites[index]): TillProcess => ({
+    site,
+    async start(cable, neighbour) {
+      invitations ??= named(names[0]).ask({ sites } satisfies Invite);
+      const [lines, till] = await Promise.all([
+        invitations,
+        processes.start(program, { ...settings, name: site }, signal),
+      ]);
+      hosts.set(site, till);
+      return till.ask({ validators: [], bootstrap: [], invitation: lines[index], cable, neighbour } satisfies Join);
+    },
+    route: () => named(site).ask({ link: true }),
+    grant: (grant) => named(site).ask(grant),
+    setCable: (cable) => named(site).ask(cable),
+    async kill() {
+      named(site).kill();
+      await named(site).exited;
+      return named(site).pid;
+    },
+  });
   return {
     async start() {
       const starting = names.map(
@@ -94,19 +126,6 @@ export function hostsIn(
       return named(name).pid;
     },
     killAll: () => processes.kill(),
-    shop: {
-      async start(cable) {
-        link ??= await named(names[0]).ask<string>({ site: 'shop' } satisfies Invite);
-        hosts.set('shop', await processes.start(program, { ...settings, name: 'shop' }, signal));
-        return (await named('shop').ask<Joined>({ validators: [], bootstrap: [], link, cable } satisfies Join)).url;
-      },
-      grant: (grant) => named('shop').ask(grant),
-      setCable: (cable) => named('shop').ask(cable),
-      async kill() {
-        named('shop').kill();
-        await named('shop').exited;
-        return named('shop').pid;
-      },
-    },
+    tills: [tillAt(0), tillAt(1)],
   };
 }

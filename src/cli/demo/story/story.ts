@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, type ClientAgent, connect } from '../../../client.ts';
 import { paint } from '../../../control/text.ts';
 import type { Till } from './chain.ts';
-import type { Hosts } from './hosts.ts';
+import type { Hosts, Route, TillProcess } from './hosts.ts';
 import type { Narrator } from './narrator.ts';
 import { bestTemperature, hours, type ServedServices, type Services } from './services.ts';
 import type { Editor, Translator } from './team.ts';
@@ -65,7 +65,7 @@ export async function tellStory(stage: Stage, translators: number): Promise<void
   narrator.chapter('6. A runaway');
   await stopRunaway(stage, later);
 
-  narrator.chapter('7. A shop that is cut off');
+  narrator.chapter('7. Two tills that are cut off');
   await sellOffline(stage);
 }
 
@@ -178,35 +178,47 @@ async function stopRunaway({ hosts, narrator }: Stage, app: Client): Promise<voi
   );
 }
 
-async function sellOffline({ hosts: { shop }, services, narrator }: Stage): Promise<void> {
-  const open = async (isCut: boolean): Promise<Client> => {
-    const url = await shop.start({ isCut });
-    return connect(url, { token: await shop.grant({ subject: 'cashier', agents: ['till/shop'] }) });
+async function untilLinked(till: TillProcess): Promise<Route> {
+  for (;;) {
+    const route = await till.route();
+    if (route.isUp) return route;
+    await sleep(pollMs);
+  }
+}
+
+async function sellOffline({ hosts, services, narrator }: Stage): Promise<void> {
+  const [first, second] = hosts.tills;
+  const open = async (isCut: boolean, neighbour?: string): Promise<Client> => {
+    const { url } = await first.start({ isCut }, neighbour);
+    return connect(url, { token: await first.grant({ subject: 'cashier', agents: [`till/${first.site}`] }) });
   };
-  const sell = (page: Client, item: string): Promise<number> => page.agents.get<Till>('till', 'shop').sell(item);
+  const sell = (page: Client, item: string): Promise<number> => page.agents.get<Till>('till', first.site).sell(item);
   const booked = (): string[] => services.requests.flatMap(({ service, agent }) => (service === 'book' ? [agent] : []));
   const untilBooked = async (item: string): Promise<void> => {
     while (!booked().includes(item)) await sleep(pollMs);
   };
 
-  using page = await open(false);
+  const [opened, { addresses }] = await Promise.all([open(false), second.start({ isCut: false })]);
+  using page = opened;
+  await Promise.all(hosts.tills.map(untilLinked));
   await sell(page, 'tea');
   await untilBooked('tea');
-  narrator.say('A shop is invited, and sells tea. The three hosts are its office.');
-  await shop.setCable({ isCut: true });
+  narrator.say('Two tills join, with the hosts as their office. The first sells tea.');
+  await Promise.all(hosts.tills.map((till) => till.setCable({ isCut: true })));
   await sell(page, 'coffee');
-  narrator.say('Its link is cut. It sells coffee.');
+  narrator.say('Both lose their uplinks. The first sells coffee.');
   page.close();
-  narrator.say(paint.red(`kill -9 ${await shop.kill()} ends the shop.`));
-  using later = await open(true);
-  const sold = await sell(later, 'cake');
-  narrator.say('It starts again without a link, grants a token, and sells cake.');
+  narrator.say(paint.red(`kill -9 ${await first.kill()} ends it. Only the second gets its uplink back.`));
   const whileCut = booked();
-  await shop.setCable({ isCut: false });
+  await second.setCable({ isCut: false });
+  using later = await open(true, addresses[0]);
+  const sold = await sell(later, 'cake');
+  narrator.say('The first starts again, grants a token, and sells cake.');
   await untilBooked('cake');
+  const { via } = await untilLinked(first);
   narrator.check(
-    'With the link back, the office has counted each sale once.',
-    { sold, whileCut, afterwards: booked() },
-    { sold: 3, whileCut: ['tea'], afterwards: ['tea', 'coffee', 'cake'] },
+    'Its sales have reached the office through its neighbour, each once.',
+    { sold, whileCut, afterwards: booked(), via },
+    { sold: 3, whileCut: ['tea'], afterwards: ['tea', 'coffee', 'cake'], via: second.site },
   );
 }
