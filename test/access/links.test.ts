@@ -209,6 +209,23 @@ const attempts: Record<string, (send: Send, victim: Victim, from: string, to: st
   'link.probe': async (send) => expect(await send({ mark: 'made-up' })).toEqual({ isOwn: false }),
   'link.terms': async (send) => expect(await send({ grant: grantOf('') })).toHaveProperty('error'),
   'link.roster': async (send) => expect(await send({ roster: Uint8Array.of(1) })).toHaveProperty('error'),
+  // Neither side has a crew here.
+  async 'courier.offer'(send, _, from, to) {
+    const key = await hub.links.key();
+    const stream = {
+      from: from || 'hub',
+      to: to || 'hub',
+      id: 'x',
+      fromKey: key,
+      toKey: key,
+      series: 1,
+      terms: 'x',
+      end: 1,
+    };
+    expect(
+      await send({ streams: [{ ...stream, isStuck: false, hasMessages: true }], items: [Uint8Array.of(1)] }),
+    ).toEqual(['later']);
+  },
   'messages.deliver': tryMessages,
   'mirror.heads': async (send, { name }) => expect(JSON.stringify(await send({ digest: 0 }))).not.toContain(name),
   'mirror.changes': onName({ cursor: 0 }),

@@ -17,8 +17,8 @@ export interface ChannelStatus {
   readonly ageMs: number;
   /** Why they wait. Only a validator of `from` knows that, once it has tried to send them. */
   readonly why: string | undefined;
-  /** The link across which `to` lies. Only a validator of `from` states it. */
-  readonly link?: { readonly name: string; readonly isUp: boolean };
+  /** The link across which `to` lies. Only a validator of `from` states it. While it is down, a courier may be in reach. */
+  readonly link?: { readonly name: string; readonly isUp: boolean; readonly hasCourier?: boolean };
   /**
    * The one-way messages that the other side of a link has refused, with the receiver and the reason of one. They stay on
    * disk, and are tried again when the grant changes, and from time to time.

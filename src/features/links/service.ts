@@ -10,6 +10,7 @@ import type { Needs } from '../../node/service-parts.ts';
 import { MapReducer } from '../../protocols/coordination/primitives/atoms/map-reducer.ts';
 import type { ChannelDrivers } from '../messages/node/drivers.ts';
 import type { HomeRounds } from '../rounds/records/home-rounds.ts';
+import { CouriersReducer } from './couriers/reducer.ts';
 import { MirroredMaps } from './mirrors/rows/reducer.ts';
 import type { SiteMirror } from './mirrors/site/site-mirror.ts';
 import { canLink, lazyCode } from './node/lazy-code.ts';
@@ -23,9 +24,9 @@ import { isOfLink } from './validator/rows.ts';
 export const linksService = defineService({
   name: 'links',
   logsAs: 'membership',
-  reducers: () => [new LinksReducer()],
+  reducers: () => [new LinksReducer(), new CouriersReducer()],
   // On a kind with hosts, a link can only call and read.
-  guards: unguarded('links'),
+  guards: unguarded('links', 'couriers'),
   onBan: followBanOfPeer,
   isOfLink,
   start: (assembly, { platform, entries, policies }: Needs<'platform' | 'entries' | 'policies'>) => ({
@@ -129,8 +130,10 @@ export const linkTrafficService = defineService({
   async start(assembly, parts: Crossing) {
     const { links, homes, registry, messaging, agents, hosts, definitions, outbox, rounds, channels, access } = parts;
     links.whenUsed(async () => {
-      const { clock } = partOf(assembly, 'coordination');
-      channels.useCarrier((await lazyCode.mail()).connectMail({ links, homes, hosts, clock }));
+      const { connectMail } = await lazyCode.mail();
+      const mail = connectMail({ ...partOf(assembly, 'coordination'), links, parties: links.parties, homes, hosts });
+      links.couriers = mail.couriers;
+      channels.useCarrier(mail.carrierOf);
     });
     const forCalls = { ...assembly, ...parts.subjects, registry, messaging, definitions, outbox, rounds, access };
     const linked =

@@ -60,6 +60,7 @@ const guards = guardsOf<ChannelCommand | MessageCommand>({
   'channels.acknowledge': open,
   'channels.replace': open,
   'channels.abandon': open,
+  'channels.number': open,
 });
 
 const messageSchema = v.optional(v.object({ name: v.string(), value: v.optional(bytes()) }));

@@ -6,13 +6,15 @@ import type { Clock } from '../../../base/runtime/clock.ts';
 import { Deadline } from '../../../base/runtime/waiting.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
 import { rootName } from '../../../work/homes/names.ts';
-import type { Carrier, LinkState, Receiver, SendingGroup } from '../../messages/channels/carrier.ts';
-import type { Batch, Lane, Mark } from '../../messages/channels/commands.ts';
+import type { Carrier, Courier, LinkState, Receiver, SendingGroup } from '../../messages/channels/carrier.ts';
+import type { Batch, ChannelKey, Lane, Mark } from '../../messages/channels/commands.ts';
 import { endsOf } from '../../messages/channels/former-names.ts';
 import { beginning } from '../../messages/channels/history.ts';
+import { digestOf } from '../wire/keys.ts';
 import type { Links } from '../wire/links.ts';
-import { exportBatch, largestValue } from './border.ts';
+import { type Departure, exportBatch, largestValue } from './border.ts';
 import { type FarGroup, farGroupOf, type Side } from './far-groups.ts';
+import type { SealedMail } from './sealed-mail.ts';
 import { type Delivery, deliverRequest, type Receipt, type WireBatch } from './wire.ts';
 
 /** Messages grow when the peer translates them, and their batch must still fit into one command. */
@@ -28,6 +30,7 @@ export interface LinkCarrierParts {
   readonly homes: Pick<Homes, 'isLinked'>;
   readonly side: Side;
   readonly clock: Clock;
+  readonly couriers: SealedMail;
   readonly inner: Carrier;
   readonly from: SendingGroup;
 }
@@ -54,17 +57,46 @@ export class LinkCarrier implements Carrier {
   }
 
   linkTo(home: string): LinkState | undefined {
-    const { links } = this.#parts;
+    const { links, couriers } = this.#parts;
     const peer = this.#groupOf(home)?.peer;
     if (peer === undefined || links.isForgotten(peer)) return undefined;
-    return { peer, isUp: links.isUp(peer), changes: this.#changes.get(peer) ?? 0, grant: links.grantAt(peer) };
+    const isUp = links.isUp(peer);
+    const courierNews = isUp ? undefined : couriers.newsOf(peer);
+    return { peer, isUp, changes: this.#changes.get(peer) ?? 0, grant: links.grantAt(peer), courierNews };
+  }
+
+  courierFor([name, lane]: ChannelKey): Courier | undefined {
+    const { couriers } = this.#parts;
+    const group = this.#groupOf(name);
+    if (group === undefined || !couriers.serves(group.peer)) return undefined;
+    const channel = { ...this.#endsOf(name, group), lane };
+    const id = digestOf('stream', channel).slice(0, 22);
+    return {
+      batchBytes,
+      read: async (signal) => {
+        const { answer, ...known } = await couriers.read(group.peer, id, signal);
+        if (answer === undefined) return known;
+        const { origin, cursor } = answer.receipt;
+        return { ...known, receipt: { version: answer.version, cursor, ...(origin && this.#originsOf(origin)) } };
+      },
+      hand: ({ version, origin, run, batch, marks }, signal) => {
+        const delivery = { ...channel, expected: origin?.split(' ')[0], batch: this.#exported(group, batch) };
+        return couriers.hand(group.peer, id, run, { version, delivery, marks }, signal);
+      },
+    };
   }
 
   onLinkChange(listener: (peer: string) => void): () => void {
-    return this.#parts.links.onChange((peer) => {
+    const { links, couriers } = this.#parts;
+    const ofLinks = links.onChange((peer) => {
       this.#changes.set(peer, (this.#changes.get(peer) ?? 0) + 1);
       listener(peer);
     });
+    const ofCouriers = couriers.onNews(listener);
+    return () => {
+      ofLinks();
+      ofCouriers();
+    };
   }
 
   async reach(home: string, former: string | undefined, signal: AbortSignal): Promise<Receiver | undefined> {
@@ -86,7 +118,7 @@ export class LinkCarrier implements Carrier {
   }
 
   #receiver(name: string, group: FarGroup, origin: string, signal: AbortSignal): Receiver {
-    const { links, from } = this.#parts;
+    const { links } = this.#parts;
     const exchange = async (lane: Lane, batch?: WireBatch): Promise<Mark | undefined> => {
       const receipt = await this.#ask(name, group, { lane, expected: origin, batch }, signal);
       if (receipt.turns) this.#withTurns.add(name);
@@ -95,14 +127,11 @@ export class LinkCarrier implements Carrier {
       this.#doubted.add(name);
       throw new QuorateError('CONFLICT', 'The receiver has been replaced. The channel turns to its successor.');
     };
-    const limits = { ...defaultLimits, ...links.grantAt(group.peer)?.limits };
-    const exported = (batch: Batch): WireBatch => exportBatch(batch, { home: from.name, limits });
+    const exported = (batch: Batch): WireBatch => this.#exported(group, batch);
     return {
-      // All roots have the same origin, so a site adds its hub's id. A new hub then counts as a new receiver.
-      origin: links.site === undefined ? origin : `${origin} ${links.origin}`,
-      formerOrigin: origin,
+      ...this.#originsOf(origin),
       batchBytes,
-      largeBytes: Math.floor(Math.min(largeBytes, largestValue(limits))),
+      largeBytes: Math.floor(Math.min(largeBytes, largestValue(this.#limitsAt(group)))),
       allowsTurns: () => this.#withTurns.has(name),
       async preload(envelope, stop) {
         // Only what the border lets out may go ahead.
@@ -125,14 +154,33 @@ export class LinkCarrier implements Carrier {
     part: Pick<Delivery, 'lane' | 'expected' | 'batch'>,
     stop: AbortSignal,
   ): Promise<Receipt> {
-    const { links, clock, from } = this.#parts;
+    const { links, clock } = this.#parts;
     stop.throwIfAborted();
     const bytes = part.batch?.values.reduce((sum, value) => sum + value.length, 0) ?? 0;
     const late = (): QuorateError => new QuorateError('TIMED_OUT', 'The other side of the link does not answer.');
     using deadline = new Deadline(clock, answerMs + bytes / slowestBytesPerMs, late);
-    const { origin = from.origin() as string } = endsOf(channel);
-    const delivery = { from: from.name, origin, to: group.home, ...part };
+    const delivery = { ...this.#endsOf(channel, group), ...part };
     return await links.ask(group.peer, deliverRequest, delivery, { signal: deadline.signal, inOrder: true });
+  }
+
+  #endsOf(channel: string, { home: to }: FarGroup): Pick<Delivery, 'from' | 'origin' | 'to'> {
+    const { from } = this.#parts;
+    const { origin = from.origin() as string } = endsOf(channel);
+    return { from: from.name, origin, to };
+  }
+
+  /** All roots have the same origin, so a site adds its hub's id. A new hub then counts as a new receiver. */
+  #originsOf(stated: string): Pick<Receiver, 'origin' | 'formerOrigin'> {
+    const { links } = this.#parts;
+    return { origin: links.site === undefined ? stated : `${stated} ${links.origin}`, formerOrigin: stated };
+  }
+
+  #limitsAt({ peer }: FarGroup): Departure['limits'] {
+    return { ...defaultLimits, ...this.#parts.links.grantAt(peer)?.limits };
+  }
+
+  #exported(group: FarGroup, batch: Batch): WireBatch {
+    return exportBatch(batch, { home: this.#parts.from.name, limits: this.#limitsAt(group) });
   }
 
   #groupOf(home: string): FarGroup | undefined {

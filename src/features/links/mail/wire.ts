@@ -75,6 +75,7 @@ const place = {
   digest: v.pipe(v.string(), v.regex(/^[\da-f]{0,32}$/)),
   seenRefusals: v.optional(counter),
 };
+export const wireMark = v.object(place);
 const cursor = v.object({
   ...place,
   refused: v.optional(listOf(v.tuple([whole(), refusal]), batchSize)),
@@ -82,7 +83,7 @@ const cursor = v.object({
 
 const batch = v.object({
   after: cursor,
-  end: v.object(place),
+  end: wireMark,
   /** Each message is read by itself, so one from a later release does not block those behind it. */
   rows: listOf(v.union([v.tuple([whole(), v.unknown(), stamp]), v.tuple([whole(), v.unknown()])]), batchSize),
   /** The large values, which several messages may share. */

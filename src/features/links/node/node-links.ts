@@ -11,7 +11,9 @@ import { Emitter } from '../../../base/runtime/emitter.ts';
 import type { FormerFeed } from '../../../crdt/feeds/feed-file.ts';
 import type { MeshStatus } from '../../../node/health/status.ts';
 import type { MeshLinks } from '../api/mesh-links.ts';
+import type { Couriers } from '../couriers/couriers.ts';
 import type { LinkCallOptions, LinkPeer, LinkRequest, Links } from '../wire/links.ts';
+import type { Carried, Parties } from '../wire/parties.ts';
 import { canLink, lazyCode } from './lazy-code.ts';
 import { hubEntry, type LateParts, type NodeParts, onlyAtHub, relayProtocol, type Served, type Side } from './side.ts';
 
@@ -23,6 +25,8 @@ export const linksOf = (api: MeshLinks): Links => byApi.get(api) as Links;
 export class NodeLinks implements Links {
   readonly site: string | undefined;
   readonly api: MeshLinks;
+  /** Set once the links are used. */
+  couriers: Pick<Couriers, 'carried' | 'fills' | 'findings' | 'stop'> | undefined;
   readonly #parts: NodeParts;
   readonly #served = new Map<string, Served>();
   readonly #events: Emitter<{ change: string }>;
@@ -62,6 +66,7 @@ export class NodeLinks implements Links {
   async stop(): Promise<void> {
     this.#hasStopped = true;
     await whenSettled(this.#loading);
+    this.couriers?.stop();
     await this.#side?.stop();
   }
 
@@ -133,6 +138,15 @@ export class NodeLinks implements Links {
     return this.#side?.crew;
   }
 
+  /** Read it only in `whenUsed`. */
+  get parties(): Parties {
+    return (this.#side as Side).parties;
+  }
+
+  carried(): readonly Carried[] {
+    return this.couriers?.carried ?? [];
+  }
+
   get isInCrew(): boolean {
     return this.#side?.isInCrew ?? false;
   }
@@ -196,7 +210,7 @@ export class NodeLinks implements Links {
   }
 
   findings(): readonly Finding[] {
-    return this.#side?.findings() ?? [];
+    return [...(this.#side?.findings() ?? []), ...(this.couriers?.findings() ?? [])];
   }
 
   sites(): readonly Reporting[] | undefined {
@@ -208,7 +222,9 @@ export class NodeLinks implements Links {
   }
 
   fills(): readonly Fill[] {
-    return this.#side === undefined ? [] : [...(this.#side.fills?.() ?? []), this.#side.router.fill()];
+    return this.#side === undefined
+      ? []
+      : [...(this.#side.fills?.() ?? []), this.#side.router.fill(), ...(this.couriers?.fills() ?? [])];
   }
 
   async #ofHub(): Promise<NonNullable<Side['ofHub']>> {

@@ -23,6 +23,7 @@ import type { Homes } from '../../../work/homes/homes.ts';
 import type { MeshLinks } from '../api/mesh-links.ts';
 import type { Replies } from '../session/responder.ts';
 import type { LinkContext, LinkRequest, Links } from '../wire/links.ts';
+import type { Parties } from '../wire/parties.ts';
 
 /** Carries a request from any node of a mesh to the one that has the link's connection. */
 export const relayProtocol = '/quorate/link-relay/1';
@@ -88,7 +89,9 @@ export interface SideParts extends NodeParts, LateParts {
 
 type HubOnly = 'grants' | 'enrolment' | 'crews';
 
-export interface Side extends Omit<Links, 'site' | 'onChange' | 'serve' | 'whenUsed' | 'ask' | 'follow' | 'preload'> {
+export interface Side
+  extends Omit<Links, 'site' | 'onChange' | 'serve' | 'whenUsed' | 'ask' | 'follow' | 'preload' | 'carried'> {
+  readonly parties: Parties;
   /** A site has a second one for its neighbours. */
   readonly transports: readonly LinkTransport[];
   readonly api: Omit<MeshLinks, 'site' | HubOnly>;

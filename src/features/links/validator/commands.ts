@@ -68,6 +68,7 @@ const crewCommands = v.variant('kind', [
 ]);
 const crewQueries = v.variant('kind', [
   request('links.crew', { name: label }),
+  request('links.formerSeed', { key }),
   request('links.roster', {}),
   request('links.remembered', {}),
 ]);

@@ -16,7 +16,7 @@ import {
   readRoster,
 } from '../wire/roster.ts';
 import { type CommandOf, linksTopic, pageBytes } from './commands.ts';
-import { bannedPeers, knownNeighbours, payer, type Site } from './rows.ts';
+import { bannedPeers, type Hub, keyOf, knownNeighbours, maxSuccessions, payer, type Site, seedRow } from './rows.ts';
 
 export interface CrewRow {
   readonly grant: Uint8Array;
@@ -32,6 +32,8 @@ const members = table<[crew: string, site: string], string>('links.crewMember');
 export const keysOfCrews = table<[crew: string, enrolmentKey: string]>('links.crewKey');
 /** The token of the last confirmed restore. Rosters that the restore has lost have lower revisions. */
 export const leastRevision = table<[], number>('links.leastRevision');
+/** The hub's earlier keys, while it has a crew. Couriers may still bring batches that were sealed to them. */
+export const formerSeeds = table<[key: string], Uint8Array>('links.formerSeed');
 export const rosterRow = table<[], Uint8Array>('links.roster');
 /** It is apart, so that a device learns of a new roster without reading the old one. */
 const rosterDigest = table<[], string>('links.rosterDigest');
@@ -82,6 +84,14 @@ export function defineCrew({ name, grant }: CommandOf<'defineCrew'>, context: Ro
   if (row !== undefined && Buffer.compare(row.grant, grant) === 0) return undefined;
   rows.put(crews, [name], { size: 0, forgotten: [], ...row, grant, revision: context.nextToken() }, payer);
   return rows.first(members, [name])?.[0][1];
+}
+
+/** Call it before the hub's key is rotated. */
+export function keepSeed(hub: Hub, { rows }: RowContext): void {
+  const dropped = hub.successions.at(-maxSuccessions)?.key;
+  if (dropped !== undefined && rows.has(formerSeeds, [dropped])) rows.delete(formerSeeds, [dropped]);
+  if (rows.first(crews, []) !== undefined)
+    rows.put(formerSeeds, [keyOf(hub)], rows.get(seedRow, []) as Uint8Array, payer);
 }
 
 export function onDeleteCrew({ name }: CommandOf<'deleteCrew'>, { rows }: RowContext): Answer {

@@ -123,6 +123,7 @@ export class LinksReducer implements RowReducer<Command, Query> {
     if (query.kind === 'links.seed') return done({ hub: rows.get(hubRow, []), seed: rows.get(seedRow, []) });
     if (query.kind === 'links.crew') return done(crews.contentOf(rows, query.name));
     if (query.kind === 'links.remembered') return done(crews.rememberedIn(rows));
+    if (query.kind === 'links.formerSeed') return done(rows.get(crews.formerSeeds, [query.key]));
     if (query.kind === 'links.roster') return done(rows.get(crews.rosterRow, []));
     const isBanned = rows.has(bannedPeers, [hubName]);
     return done({ uplink: rows.get(uplinkRow, []), isBanned, ...crews.crewOfSite(rows) });
@@ -173,6 +174,7 @@ function onRotate({ generation, seed, succession }: CommandOf<'rotate'>, context
   if (hub === undefined || generation > hub.generation + 1) return refused('CONFLICT');
   if (generation <= hub.generation) return done();
   const successions = [...hub.successions, succession].slice(-maxSuccessions);
+  crews.keepSeed(hub, context);
   context.rows.put(seedRow, [], seed, payer);
   const rotatedAt = [...(hub.rotatedAt ?? []), context.date].slice(-maxSuccessions);
   return saveHub({ ...hub, generation, successions, ...(context.features.rotationDates && { rotatedAt }) }, context);

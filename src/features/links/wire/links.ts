@@ -2,6 +2,7 @@
 import type { GenericSchema } from 'valibot';
 import type { AccessGrant, Principal } from '../../../base/access/access.ts';
 import type { KnownLinks } from '../../../base/links/links.ts';
+import type { Carried } from './parties.ts';
 
 /** What one side of a link is to the other. Two sites of a crew are each other's neighbours. */
 export type Role = 'hub' | 'site' | 'neighbour';
@@ -61,6 +62,8 @@ export interface Links extends KnownLinks {
   readonly isStarting?: boolean;
   /** At a site: for how long its latest connection can have been dead before a ping shows that. */
   readonly unnoticedMs?: number;
+  /** Returns the sealed messages that this mesh stores, from memory. It may be a second behind. */
+  carried(): readonly Carried[];
   /** Returns true if this node has the connection. */
   holds(peer: string): boolean;
   /** Returns what this side may do at a peer, as that has last said. It explains and routes, and guards nothing. */

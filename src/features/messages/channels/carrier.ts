@@ -1,5 +1,5 @@
 /** The way from one group to the others. Channels know nothing else of the network, or of where agents live. */
-import type { Batch, Envelope, Lane, Mark } from './commands.ts';
+import type { Batch, ChannelKey, Envelope, Lane, Mark, SealedSoFar, SealingStep } from './commands.ts';
 
 export interface Carrier {
   /** Resolves with the name of a unit's home, which may be the sender's own. Rejects while that cannot be settled. */
@@ -13,6 +13,8 @@ export interface Carrier {
   reach(home: string, origin: string | undefined, signal: AbortSignal): Promise<Receiver | undefined>;
   /** Returns the link across which a home lies, if any. */
   linkTo?(home: string): LinkState | undefined;
+  /** Returns the way by which couriers take a channel, if its receiver shares a crew with this mesh. */
+  courierFor?(channel: ChannelKey): Courier | undefined;
   /** Calls the listener with the peer of each link whose state has changed, until unsubscribed. */
   onLinkChange?(listener: (peer: string) => void): () => void;
 }
@@ -25,6 +27,16 @@ export interface LinkState {
   readonly changes: number;
   /** What this side may do at the peer. When it changes, refused messages are tried again at once. */
   readonly grant: unknown;
+  /** Set while the link is down and a courier is in reach. It changes with each receipt, and with the keys of the crew. */
+  readonly courierNews?: number | undefined;
+}
+
+/** The sealed batches of one channel, as its own mesh keeps them for couriers. */
+export interface Courier {
+  readonly batchBytes: number;
+  read(signal: AbortSignal): Promise<SealedSoFar>;
+  /** Seals and stores a batch with whole values. Rejects with `LIMIT_EXCEEDED` if there is no room for it. */
+  hand(step: Extract<SealingStep, { verb: 'seal' }>, signal: AbortSignal): Promise<void>;
 }
 
 export interface SendingGroup {

@@ -20,6 +20,11 @@ export const batchSize = 100;
 /** A batch of several messages has at most this many bytes besides its large values, so that it fits into a command. */
 export const batchBytes = 48 * 1024;
 export const pageSize = 64;
+/**
+ * A value in a message that couriers carry. A message with a larger one waits for a connection to its receiver.
+ * @limit Links
+ */
+export const maxSealedBytes = 4 << 20;
 
 /** Wakes the driver. An event is the key of a channel with new work, or a unit whose home must be found. */
 export const channelsTopic = 'channels';
@@ -206,7 +211,11 @@ export const commands = v.variant('kind', [
     cursor: mark,
     isInMesh: since(10, v.optional(v.boolean())),
     window: since(10, v.optional(window)),
+    /** The cursor is from a receipt, so only messages that couriers can carry are numbered. */
+    isSealed: since(11, v.optional(v.literal(true))),
   }),
+  /** Numbers a batch of such messages. The version stays, so that a receipt on its way still counts. */
+  v.strictObject({ kind: since(11, v.literal('channels.number')), ...asRead, from: home }),
   /** Gives up the first message that waits, if it is for this receiver. Answers whether it was. */
   v.strictObject({ kind: v.literal('channels.skip'), ...asRead, from: home, receiver: name }),
   /** Gives up a part of a channel whose receiver is gone for good, and in the end the channel. */
@@ -231,7 +240,57 @@ export type CommandOf<Verb> = Extract<ChannelCommand, { kind: `channels.${Verb &
 
 const lossKind = v.picklist(['gap', 'forgotten', 'undelivered']);
 
+/** What the sender's own mesh keeps of a channel's latest series (`sealing.ts`), and what its receipt says. */
+const sealedSoFar = v.strictObject({
+  /** It changes with the key of either side. */
+  keys: v.string(),
+  sealed: v.optional(
+    v.strictObject({
+      series: whole(),
+      terms: name,
+      end: whole(),
+      through: v.optional(whole()),
+      isStuck: v.boolean(),
+      hasMessages: v.boolean(),
+    }),
+  ),
+  /** `version` is that of the channel when the answered batch was sealed. A home that was given up has no origin. */
+  receipt: v.optional(
+    v.strictObject({
+      version: whole(),
+      origin: v.optional(name),
+      formerOrigin: v.optional(name),
+      cursor: v.optional(mark),
+    }),
+  ),
+});
+export type SealedSoFar = v.InferOutput<typeof sealedSoFar>;
+
+/** The place of a sealed batch in its series. It has the rows behind `after`, up to `end`. */
+export const sealedRun = v.object({ series: whole(), terms: name, isFirst: v.boolean(), after: whole(), end: whole() });
+
+export const sealingStep = v.variant('verb', [
+  v.object({ verb: v.picklist(['acknowledge', 'replace', 'abandon', 'number']), version: whole() }),
+  v.object({
+    verb: v.literal('seal'),
+    version: whole(),
+    /** The receiver's, if it has ever answered. */
+    origin: v.optional(name),
+    run: sealedRun,
+    batch,
+    marks: v.array(mark),
+  }),
+]);
+export type SealingStep = v.InferOutput<typeof sealingStep>;
+
 export const queries = v.variant('kind', [
+  v.strictObject({
+    kind: since(11, v.literal('channels.sealing')),
+    channel: channelKey,
+    maxBytes: whole(1, batchBytes),
+    isConnected: v.boolean(),
+    ...sealedSoFar.entries,
+  }),
   v.strictObject({ kind: v.literal('channels.get'), channel: channelKey }),
   v.strictObject({ kind: v.literal('channels.list'), after: v.optional(channelKey) }),
   v.strictObject({
@@ -262,6 +321,7 @@ export const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('channels.losses'), after: v.optional(v.strictTuple([home, lossKind])) }),
 ]);
 export type ChannelQuery = v.InferOutput<typeof queries>;
+export type QueryOf<Verb> = Extract<ChannelQuery, { kind: `channels.${Verb & string}` }>;
 
 const queueState = v.object({
   count: whole(),

@@ -4,7 +4,8 @@
  * unable to reach a receiver. Two that act together do no harm.
  *
  * The driver looks at its own copy of the state, so a group without channels sends nothing for it. A channel across
- * a link *rests* while it is idle or the link is down, and then costs nothing until an event concerns it.
+ * a link *rests* while it is idle, or the link is down and couriers have what they can take. It then costs nothing
+ * until an event concerns it.
  */
 import * as v from 'valibot';
 import { reportUnless } from '../../../base/catching.ts';
@@ -43,6 +44,9 @@ const largeOfLinksAtOnce = 16;
 
 const eventSchema = v.union([v.string(), channelKey]);
 
+const isDown = (link: LinkState | undefined): link is LinkState & { readonly isUp: false } =>
+  link?.isUp === false && link.courierNews === undefined;
+
 /** Measures for how long the same thing has been waiting. */
 class Stall {
   #waiting: number | undefined;
@@ -61,6 +65,8 @@ interface Watched {
   readonly stall: Stall;
   /** The version of the channel at the last survey, if that found a backlog. */
   waiting?: number | undefined;
+  /** Changes with the backlog. */
+  backlog?: string;
 }
 
 export class ChannelDriver implements Reasons {
@@ -127,8 +133,10 @@ export class ChannelDriver implements Reasons {
   }
 
   whyWaiting(channel: ChannelKey): string | undefined {
-    if (this.linkTo(channel[0])?.isUp === false) return 'The link is down.';
-    return this.#watched.get(String(channel))?.forwarder.why;
+    const link = this.linkTo(channel[0]);
+    if (isDown(link)) return 'The link is down.';
+    const why = this.#watched.get(String(channel))?.forwarder.why;
+    return link?.isUp === false ? `The link is down. ${why ?? 'Couriers carry what they can.'}` : why;
   }
 
   whyHeld(): string | undefined {
@@ -157,7 +165,7 @@ export class ChannelDriver implements Reasons {
 
   #activate(watched: Watched): void {
     this.#active.add(watched);
-    if (this.#rank() === 0 && this.linkTo(watched.channel[0])?.isUp !== false) watched.forwarder.wake();
+    if (this.#rank() === 0 && !isDown(this.linkTo(watched.channel[0]))) watched.forwarder.wake();
   }
 
   #lookSoon(): void {
@@ -201,8 +209,12 @@ export class ChannelDriver implements Reasons {
     this.#surveyed = { at, executed, rank };
     this.#hasFindings = held !== undefined || losses.length > 0 || states.some((one) => one.backlog > 0 || one.refused);
     this.#watched = new Map(states.map(({ channel }) => [String(channel), this.#watch(channel)]));
-    for (const { channel, version, backlog } of states)
-      this.#watch(channel).waiting = backlog > 0 ? version : undefined;
+    for (const { channel, version, backlog, since } of states) {
+      const watched = this.#watch(channel);
+      watched.waiting = backlog > 0 ? version : undefined;
+      if (watched.backlog !== `${version} ${backlog} ${since}`) watched.forwarder.onBacklogChange();
+      watched.backlog = `${version} ${backlog} ${since}`;
+    }
     this.#active = new Set(this.#watched.values());
     this.#resting.clear();
     return true;
@@ -211,19 +223,20 @@ export class ChannelDriver implements Reasons {
   #visit(watched: Watched, rank: number, idleMs: number, isCurrent: boolean): void {
     const { channel, forwarder, stall, waiting } = watched;
     const link = this.linkTo(channel[0]);
-    const isDown = link?.isUp === false;
     const now = this.#home.store.clock.now();
-    const stalledMs = stall.lengthMs(isDown ? undefined : waiting, now);
+    const stalledMs = stall.lengthMs(isDown(link) ? undefined : waiting, now);
+    const isSealed = link?.courierNews !== undefined && forwarder.isDoneWith(link);
     // Another validator has made progress since this one failed.
     if (stalledMs === 0 && rank > 0) forwarder.why = undefined;
-    if (isDown) this.#rest(watched, link);
-    else if (waiting !== undefined && isCurrent) {
+    if (isDown(link)) this.#rest(watched, link);
+    else if (waiting !== undefined && isCurrent && !isSealed) {
       if (stalledMs >= rank * standbyMs) forwarder.wake();
     } else if (link === undefined) {
       if (now - forwarder.triedAt >= idleMs || (!isCurrent && forwarder.why !== undefined)) forwarder.wake();
     } else if (rank > 0) this.#rest(watched, link);
     else if (!forwarder.isRunning) {
-      const { retry } = forwarder;
+      // Refused messages are retried only once the backlog is through.
+      const retry = isSealed && waiting !== undefined ? undefined : forwarder.retry;
       if (!forwarder.isDoneWith(link) || (retry !== undefined && now >= retry.at)) forwarder.wake();
       else if (retry === undefined) this.#rest(watched, link);
     }

@@ -34,6 +34,7 @@ import { loader } from './loading.ts';
 import { Pace } from './pace.ts';
 import { heartbeatMs, Preloader, type PreloaderParts } from './preloader.ts';
 import { hasExpiring, leavingAt } from './readings.ts';
+import { seal } from './sealer.ts';
 
 /** The most batches in flight. That bounds the memory of a backlog, and is 1,600 messages for each round trip. */
 const maxBatches = 16;
@@ -78,6 +79,10 @@ export class Forwarder {
   #isDue = false;
   /** The `changes` of the channel's link when the last successful exchange began. */
   #checkedAt: number | undefined;
+  /** The `courierNews` of the link when all that could be sealed was. */
+  #sealedAt: number | undefined;
+  /** The `changes` of the link whose connection has freed the couriers. */
+  #freedAt: number | undefined;
 
   constructor(parts: ForwarderParts, channel: ChannelKey) {
     this.#parts = parts;
@@ -93,8 +98,14 @@ export class Forwarder {
   }
 
   /** Returns true if this forwarder has done all for which it was woken, since the last change of its link. */
-  isDoneWith({ changes }: LinkState): boolean {
-    return !this.#isDue && this.why === undefined && this.#checkedAt === changes;
+  isDoneWith({ changes, courierNews }: LinkState): boolean {
+    const isCurrent = courierNews === undefined ? this.#checkedAt === changes : this.#sealedAt === courierNews;
+    return !this.#isDue && this.why === undefined && isCurrent;
+  }
+
+  /** Notes that the backlog has changed. Only its first message has an event, and couriers do not clear it at once. */
+  onBacklogChange(): void {
+    this.#sealedAt = undefined;
   }
 
   get #link(): LinkState | undefined {
@@ -107,7 +118,8 @@ export class Forwarder {
     try {
       while (this.#isDue) {
         this.#isDue = false;
-        await this.#forward();
+        const link = this.#link;
+        await (link?.courierNews === undefined ? this.#forward() : this.#seal(link));
       }
       this.#backoff.reset();
     } catch (error) {
@@ -142,6 +154,21 @@ export class Forwarder {
       const { error } = this.#preloader;
       this.why = error === undefined ? undefined : explain(error);
     }
+    const link = this.#link;
+    const courier = link?.isUp && link.changes !== this.#freedAt ? carrier.courierFor?.(this.#channel) : undefined;
+    if (courier !== undefined) await seal(this.#parts, this.#channel, courier, true);
+    this.#freedAt = link?.changes;
+  }
+
+  async #seal(link: LinkState): Promise<void> {
+    const { store, carrier, signal } = this.#parts;
+    const courier = carrier.courierFor?.(this.#channel);
+    this.#sealedAt = link.courierNews;
+    if (courier !== undefined) await seal(this.#parts, this.#channel, courier, false);
+    this.why = undefined;
+    const answer = await store.client.query({ kind: 'channels.get', channel: this.#channel }, { signal });
+    const state = parseReply(optionalState, accepted(answer));
+    if (state?.backlog === 0) await this.#retryIfDue(state, link);
   }
 
   /** A new connection may be slower, and may lead to a node that lacks the values. */
@@ -327,5 +354,6 @@ const isAbsent = (error: unknown): boolean =>
 function explain(error: unknown): string {
   if (isQuorateError(error) && error.data['reason'] === 'no-host') return refusals['no-host'].text;
   if (isAbsent(error)) return "Too few validators of the receiver or the sender answer. 'quorate homes' shows which.";
-  return isQuorateError(error, 'LIMIT_EXCEEDED') ? `The receiver has no room. ${error.message}` : messageOf(error);
+  const isFull = isQuorateError(error, 'LIMIT_EXCEEDED') && error.data['reason'] !== 'couriers';
+  return isFull ? `The receiver has no room. ${error.message}` : messageOf(error);
 }

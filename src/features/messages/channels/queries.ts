@@ -3,37 +3,17 @@
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import type { Value } from '../../../base/value.ts';
 import { pageOfNamedIn } from '../../../protocols/coordination/primitives/named.ts';
-import { type Fill, type RowReader, referencesIn } from '../../../protocols/store/declare.ts';
+import type { Fill, RowReader } from '../../../protocols/store/declare.ts';
 import { withoutChain } from '../migrate/without-chain.ts';
 import { delayedOf } from './by-agent.ts';
-import {
-  batchBytes,
-  batchSize,
-  type ChannelKey,
-  type ChannelQuery,
-  type ChannelState,
-  type Envelope,
-  pageSize,
-  type RowsPage,
-} from './commands.ts';
-import { markOf } from './history.ts';
+import { batchBytes, type ChannelKey, type ChannelQuery, type ChannelState, pageSize } from './commands.ts';
+import { envelopeOf, readPage } from './pages.ts';
 import { isQueued, oldestIn, queues } from './queue.ts';
 import { droppedHere, droppedTo } from './reading-rows.ts';
 import { refusalAhead, summaryOfAside } from './refused.ts';
 import { largeBacklogs, roomOfLink } from './room.ts';
-import {
-  cursors,
-  delayed,
-  heads,
-  held,
-  heldByAge,
-  heldCount,
-  losses,
-  noParcel,
-  type Parcel,
-  parcels,
-  sent,
-} from './rows.ts';
+import { cursors, delayed, heads, held, heldByAge, heldCount, losses, noParcel, parcels, sent } from './rows.ts';
+import { nextStep } from './sealing.ts';
 import { countUnacknowledged, stateOfQueue } from './turns.ts';
 import { overdueCalls } from './unknown-kinds.ts';
 
@@ -46,7 +26,9 @@ export function answerTo(query: ChannelQuery, rows: RowReader, fill: Fill): Valu
     case 'channels.list':
       return Array.from(rows.range(heads, [], query).take(pageSize), ([channel]) => summaryOf(rows, channel));
     case 'channels.read':
-      return read(rows, query);
+      return readPage(rows, query);
+    case 'channels.sealing':
+      return nextStep(rows, query);
     case 'channels.queued': {
       const { channel, parcel: id } = query;
       const parcel = isQueued(rows, id) ? rows.get(parcels, [id]) : undefined;
@@ -113,47 +95,6 @@ function summaryOf(rows: RowReader, channel: ChannelKey): ChannelState | undefin
     ...(dropped && { dropped }),
   };
 }
-
-/**
- * Returns as many rows as fit into a batch, or undefined if there are none in this version of the channel. Only the
- * first message may bring large values beyond `maxLargeBytes`. The others may share them, as a round's questions do.
- */
-function read(rows: RowReader, query: ChannelQuery & { kind: 'channels.read' }): RowsPage | undefined {
-  const { channel, version, after, until, maxBytes = batchBytes, maxLargeBytes = 0 } = query;
-  const head = rows.get(heads, channel);
-  if (head?.version !== version) return undefined;
-  const envelopes: Envelope[] = [];
-  let page: RowsPage | undefined;
-  const hashes = new Set<string>();
-  let largeBytes = 0;
-  let inlineBytes = 0;
-  const later = rows.range(sent, channel, { after: [...channel, after] }).take(batchSize);
-  for (const [[, , number], [id, date, digest, gapUntil, stamp]] of later) {
-    const parcel = rows.get(parcels, [id]);
-    // A repeated result does no harm.
-    const stamped = stamp !== undefined && channel[1] === 'calls' && { stamp };
-    const envelope = parcel && {
-      ...envelopeOf(parcel, refusalAhead(rows, channel[0], id, parcel)),
-      number,
-      ...stamped,
-    };
-    const brought = referencesIn(envelope).filter(({ hash }) => !hashes.has(hash));
-    for (const { hash, bytes } of brought) {
-      hashes.add(hash);
-      largeBytes += bytes;
-    }
-    inlineBytes += encodeValue(envelope).length;
-    const fits = inlineBytes <= maxBytes && (brought.length === 0 || largeBytes <= maxLargeBytes);
-    if (number > until || (page !== undefined && !fits)) break;
-    if (envelope !== undefined) envelopes.push(envelope);
-    page = { end: markOf(head, { number, date, digest }), envelopes, gapUntil, bytes: inlineBytes + largeBytes };
-    if (gapUntil !== undefined) break;
-  }
-  return page;
-}
-
-const envelopeOf = ({ receiver, subject, message }: Parcel, withheld: Envelope['withheld']): Envelope =>
-  withheld === undefined ? { receiver, subject, message } : { receiver, message: null, withheld };
 
 function pageOfDelayed(rows: RowReader, { date, after = 0 }: ChannelQuery & { kind: 'channels.delayed' }): Value {
   const messages: Value[] = [];

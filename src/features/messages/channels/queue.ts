@@ -69,6 +69,10 @@ export function nextIn(rows: RowReader, channel: ChannelKey, ring: number): Entr
   return stamp === undefined ? undefined : rows.get(entries, [...channel, stamp]);
 }
 
+/** Yields the first message of each line. */
+export const firstOfLines = (rows: RowReader, channel: ChannelKey): IteratorObject<Entry, undefined> =>
+  rows.range(turns, channel).map(([, stamp]) => rows.get(entries, [...channel, stamp]) as Entry);
+
 /** Returns the large values whose turns come next. */
 export function nextLarge(rows: RowReader, channel: ChannelKey): QueueState['large'] {
   const entryOf = (stamp: string): Entry => rows.get(entries, [...channel, stamp]) as Entry;

@@ -47,7 +47,17 @@ import { answerTo, stateOf } from './queries.ts';
 import type { Expiry } from './reading-rows.ts';
 import { checkExpiry, noteCrossing } from './readings.ts';
 import { cursors, heads, losses, mustBeHeld, ofGroup } from './rows.ts';
-import { abandon, acknowledge, appendRefused, beginEpochs, type Kept, replace, skip, trim } from './sending.ts';
+import {
+  abandon,
+  acknowledge,
+  appendRefused,
+  beginEpochs,
+  type Kept,
+  numberForCouriers,
+  replace,
+  skip,
+  trim,
+} from './sending.ts';
 import { returnOverdue } from './unknown-kinds.ts';
 
 export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery> {
@@ -150,12 +160,13 @@ function deliver(command: CommandOf<'deliver'>, context: RowCommandContext): Ans
   return answer.ok ? done(end) : answer;
 }
 
-function advance(command: CommandOf<'acknowledge' | 'replace' | 'abandon'>, context: RowContext): Answer {
+function advance(command: CommandOf<'acknowledge' | 'number' | 'replace' | 'abandon'>, context: RowContext): Answer {
   const { channel, version } = command;
   const head = context.rows.get(heads, channel);
   if (head?.version !== version) return done();
   let filledBytes: number | undefined;
   if (command.kind === 'channels.acknowledge') filledBytes = acknowledge(context, head, command);
+  else if (command.kind === 'channels.number') numberForCouriers(context, head, command);
   else if (command.kind === 'channels.replace') replace(context, head, command);
   else abandon(context, head, command);
   const state = stateOf(context.rows, channel);

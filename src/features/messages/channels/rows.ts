@@ -60,6 +60,8 @@ export interface Head {
   readonly acknowledged: number;
   /** How many refusals the receiver's cursors have named. */
   readonly seenRefusals?: number | undefined;
+  /** The token at which the receiver's cursor last went back, across a link. Earlier receipts no longer count. */
+  readonly setBackAt?: number;
   /** The newest row that has been deleted. The stored rows follow it. */
   readonly base: Place;
   /** The rows up to this one went to a receiver that has been replaced. */

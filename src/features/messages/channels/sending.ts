@@ -21,7 +21,7 @@ import {
   sent,
   stopCounting,
 } from './rows.ts';
-import { announceGap, append, countUnacknowledged, numberInOrder, numberInTurn } from './turns.ts';
+import { announceGap, append, countUnacknowledged, numberInOrder, numberInTurn, numberSealable } from './turns.ts';
 
 /** Ends the epoch of each channel, because the numbers that follow may have been used before the restore. */
 export function beginEpochs(context: RowContext): void {
@@ -37,7 +37,7 @@ export function beginEpochs(context: RowContext): void {
 /** Stores the receiver's cursor, and numbers the messages that leave next. Returns their bytes if they take turns. */
 export function acknowledge(context: RowContext, stored: Head, command: CommandOf<'acknowledge'>): number | undefined {
   const { rows } = context;
-  const { channel, origin, cursor, isInMesh, window } = command;
+  const { channel, origin, cursor, isInMesh, window, isSealed } = command;
   const known = { ...stored, origin, ...(isInMesh !== undefined && { isInMesh }) };
   const isKnown = isSameMark(cursor, stored.cursor);
   const head = isKnown ? save(context, channel, known) : follow(context, known, command);
@@ -45,9 +45,14 @@ export function acknowledge(context: RowContext, stored: Head, command: CommandO
   // A forwarder that repeats the cursor asks for a longer window.
   else if (head !== undefined && (isKnown || countUnacknowledged(rows, channel, head) === 0)) {
     if (window !== undefined) return numberInTurn(context, channel, head, window);
-    numberInOrder(context, channel, head);
+    (isSealed ? numberSealable : numberInOrder)(context, channel, head);
   }
   return undefined;
+}
+
+export function numberForCouriers(context: RowContext, head: Head, { channel }: CommandOf<'number'>): void {
+  if (head.left === undefined) numberSealable(context, channel, head);
+  else catchUp(context, channel, head, head.left);
 }
 
 /** Moves the head to a new cursor. Returns undefined if that takes another command. */
@@ -80,7 +85,8 @@ function follow(
   const epochs = isForked ? withEpoch(head.epochs, place, Math.max(context.date, cursor.epoch + 1)) : head.epochs;
   const seenRefusals = countRefusals(head, cursor);
   const moved = { ...head, cursor, acknowledged: place.number, seenRefusals, epochs, ...(left && { left }) };
-  const saved = save(context, channel, moved);
+  const isSetBack = context.features.crews && !head.isInMesh && place.number < head.acknowledged;
+  const saved = save(context, channel, isSetBack ? { ...moved, setBackAt: context.nextToken() } : moved);
   noteTaken(context, channel, head, place.number - head.acknowledged);
   // Refused messages stay in their rows if those will be sent again, which keeps their order.
   if (own?.digest === cursor.digest && shared >= cursor.number) takeBackRefused(context, command);

@@ -62,7 +62,9 @@ export function statusesOf({ home: from, clock }: Store, found: Survey, reasons:
     return {
       from,
       to: plainNameOf(to),
-      ...(link && { link: { name: link.peer, isUp: link.isUp } }),
+      ...(link && {
+        link: { name: link.peer, isUp: link.isUp, ...(link.courierNews !== undefined && { hasCourier: true }) },
+      }),
       ...(refused && { refused }),
       ...(dropped && { dropped }),
       receiver: oldest?.receiver,

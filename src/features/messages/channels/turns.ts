@@ -8,12 +8,13 @@ import { encodeValue } from '../../../base/encoding/codec.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import type { Value } from '../../../base/value.ts';
 import { type RowContext, type RowReader, type Rows, referencesIn } from '../../../protocols/store/declare.ts';
-import { batchSize, type ChannelKey, channelsTopic, type QueueState, type Window } from './commands.ts';
+import { batchSize, type ChannelKey, channelsTopic, maxSealedBytes, type QueueState, type Window } from './commands.ts';
 import { lastPlace, open } from './head.ts';
 import {
   dequeue,
   type Entry,
   enqueue,
+  firstOfLines,
   isQueued,
   nextIn,
   nextLarge,
@@ -200,6 +201,31 @@ export function numberInTurn(context: RowContext, channel: ChannelKey, head: Hea
     }
   }
   return bytes;
+}
+
+/** Lines that must wait for a connection hide the others only if they are more than this. */
+const maxLinesRead = 250;
+
+/** Yields the entries that couriers can take next. An expiring reading stays, and holds up only its own sender. */
+export function* nextSealable(rows: RowReader, channel: ChannelKey): Generator<Entry, void> {
+  const oldest = oldestIn(rows, channel);
+  if (oldest !== undefined && isGap(oldest)) yield oldest;
+  for (const entry of firstOfLines(rows, channel).take(maxLinesRead)) {
+    const expires = readingIn(rows.get(parcels, [entry.parcel])?.message)?.expiresInMs !== undefined;
+    if (!expires && (entry.large?.bytes ?? 0) <= maxSealedBytes) yield entry;
+  }
+}
+
+/** Numbers a batch of those. A line that has had its turn is behind the others, so the senders still take turns. */
+export function numberSealable(context: RowContext, channel: ChannelKey, head: Head): void {
+  let last = lastPlace(context.rows, channel, head);
+  for (let left = batchSize, before = 0; left > 0 && left !== before; ) {
+    before = left;
+    for (const entry of nextSealable(context.rows, channel).take(left).toArray()) {
+      last = numberEntry(context, channel, last, entry);
+      left -= 1;
+    }
+  }
 }
 
 export function stateOfQueue(rows: RowReader, channel: ChannelKey): QueueState | undefined {

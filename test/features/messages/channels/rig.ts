@@ -1,8 +1,9 @@
-/** A group that has only channels, and a journal that lists what it is given. */
+/** A group that has only channels and a courier's rows, and a journal that lists what it is given. */
 import * as v from 'valibot';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';
+import { CouriersReducer } from '../../../../src/features/links/couriers/reducer.ts';
 import type { Batch, ChannelState, Loss, Mark, RowsPage } from '../../../../src/features/messages/channels/commands.ts';
 import { ChannelsReducer } from '../../../../src/features/messages/channels/reducer.ts';
 import { answerIn, unwrap } from '../../../../src/protocols/store/client/answers.ts';
@@ -56,7 +57,10 @@ export class Group {
   #seq = 0;
 
   constructor(quotaBytes?: number, format?: number) {
-    this.machine = new CoordinationMachine([new ChannelsReducer(), journal], undefined, { quotaBytes, format });
+    this.machine = new CoordinationMachine([new ChannelsReducer(), new CouriersReducer(), journal], undefined, {
+      quotaBytes,
+      format,
+    });
   }
 
   send<Result>(command: object, client = 'v'): Result {

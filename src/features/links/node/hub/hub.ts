@@ -22,6 +22,7 @@ import { enrolmentFindings, HubEnrolment } from './enrolment/enrolment.ts';
 import { namedGrantsOf } from './enrolment/named-grants.ts';
 import { Fleet, hasRecentCopy } from './fleet.ts';
 import { Listeners } from './listeners.ts';
+import { partiesOfHub } from './parties.ts';
 import { Rosters } from './rosters.ts';
 import { fleetFindings } from './troubles.ts';
 
@@ -38,6 +39,7 @@ export class HubSide implements Side {
   readonly api: Fleet;
   readonly ofHub: NonNullable<Side['ofHub']>;
   readonly router: LinkRouter;
+  readonly parties: Side['parties'];
   readonly #parts: SideParts;
   readonly #directory: Directory;
   readonly #listeners: Listeners;
@@ -58,12 +60,14 @@ export class HubSide implements Side {
         this.#listeners.announceHub();
         this.#connections.updateAll();
         this.#rosters.reviseAll();
+        for (const [name, { crew }] of this.#directory.sites) if (crew !== undefined) parts.onChange(name);
       },
       onRestoreConfirmed: () => this.#rosters.reviseAll(),
     });
     this.#rosters = new Rosters(parts, this.#directory);
     const crewReports = new CrewReports(this.#directory, parts.clock);
     this.#crewReports = crewReports;
+    this.parties = partiesOfHub(this.#directory, this.#rosters, parts.homes.root.store);
     this.#connections = new Connections(
       { ...parts, rosters: this.#rosters, crewReports, chunksOf: (...peer) => this.router.chunks.of(...peer) },
       this.#directory,

@@ -21,6 +21,7 @@ import { LinkRouter } from '../router.ts';
 import { onlyAtHub, type Side, type SideParts } from '../side.ts';
 import { Crew } from './crew/crew.ts';
 import { Neighbours } from './crew/neighbours.ts';
+import { partiesOfSite } from './crew/parties.ts';
 import { Dialer } from './dialer.ts';
 import { withTerms } from './handshake.ts';
 import { Reporter } from './reporter.ts';
@@ -33,6 +34,7 @@ const hurriedByHub = (): Finding =>
 
 export class SiteSide implements Side {
   readonly router: LinkRouter;
+  readonly parties: Side['parties'];
   unnoticedMs = 0;
   readonly #parts: SideParts;
   readonly #link: LinkOption;
@@ -63,6 +65,7 @@ export class SiteSide implements Side {
     const chunksOf: WithChunks['chunksOf'] = (...peer) => this.router.chunks.of(...peer);
     const crew = new Crew(parts, name, this.#stored, () => this.#neighbours?.review());
     this.#crew = crew;
+    this.parties = partiesOfSite(name, crew, this.#stored);
     this.#expectsCrew = (neighbours ?? invitation.crew) !== undefined;
     const onDetour = (): void => this.#dialer.hurry();
     this.#neighbours =

@@ -8,7 +8,7 @@ import { reportUnless } from '../../../../../base/catching.ts';
 import { messageOf, QuorateError } from '../../../../../base/errors.ts';
 import { createIdentity, type Identity } from '../../../../../base/identity/identity.ts';
 import type { NodeId } from '../../../../../base/identity/node-id.ts';
-import { subjectOfLink } from '../../../../../base/links/links.ts';
+import { hubName, subjectOfLink } from '../../../../../base/links/links.ts';
 import { type Finding, warn } from '../../../../../base/reporting/finding.ts';
 import { Alarm } from '../../../../../base/runtime/alarm.ts';
 import type { LinkGrant } from '../../../api/mesh-links.ts';
@@ -53,6 +53,7 @@ export class Crew {
   readonly #onChange: () => void;
   readonly #saveAgain: Alarm;
   #peers = new Map<string, Peer>();
+  #basis: string | undefined;
   /** What is not stored yet, and why. */
   #unsaved: { readonly revise: Revision; why?: string } | undefined;
 
@@ -123,6 +124,10 @@ export class Crew {
     const own = row?.enrolment && createIdentity(row.enrolment.seed);
     const template = roster && decodeGrant(roster.grant);
     const [formerNames, formerPeers] = [this.names(), this.#peers];
+    // Couriers begin with a stored roster, and follow the hub's key.
+    const basis = `${stored !== undefined} ${roster?.crew} ${roster?.generation}`;
+    const isSameBasis = basis === this.#basis;
+    this.#basis = basis;
     const isSameSelf = own?.id === this.identity?.id;
     this.roster = roster;
     this.identity = own !== undefined && roster?.keys.get(this.#site) === own.id ? own : undefined;
@@ -138,8 +143,9 @@ export class Crew {
     const names = new Set(this.names());
     for (const name of names.union(new Set(formerNames))) {
       const isSame = names.has(name) && formerNames.includes(name) && formerPeers.get(name) === this.#peers.get(name);
-      if (!isSame) this.#parts.onChange(name);
+      if (!isSame || !isSameBasis) this.#parts.onChange(name);
     }
+    if (!isSameBasis) this.#parts.onChange(hubName);
   }
 
   /** Keeps a neighbour whose key and grant are the same, so that its open requests go on. */
