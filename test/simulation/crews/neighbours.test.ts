@@ -110,3 +110,15 @@ it('what a device sends before it has reached its hub, or to a site that joins l
   await world.untilNoted(c, 'till/c', [1, 2]);
   expect(await notesOf(a, 'till/a')).toEqual([1]);
 });
+
+it('a message leaves as soon as its link returns, also if it has only just been sent', async () => {
+  await using world = await shop();
+  const { sim, office, devices } = world;
+  const [a, b] = devices;
+  for (const node of [office, b]) await node.stop();
+  await sim.advance(60_000);
+  await tell(a, 'till/b', 1);
+  const again = world.deploy(await sim.restart(b));
+  await sim.advance(800);
+  expect(await notesOf(again, 'till/b')).toEqual([1]);
+});

@@ -81,8 +81,8 @@ export class ChannelDriver implements Reasons {
   #watched = new Map<string, Watched>();
   /** The channels that are checked every `lookMs`. */
   #active = new Set<Watched>();
-  /** The channels whose link is idle or down, by its peer. */
-  readonly #resting = new Map<string, Set<Watched>>();
+  /** The channels that the next change of their link activates, by its peer: those that rest, or whose link is down. */
+  readonly #awaitingLink = new Map<string, Set<Watched>>();
   readonly #nextLook: Alarm;
   readonly #following: Following;
   readonly #unsubscribe: (() => void) | undefined;
@@ -156,16 +156,18 @@ export class ChannelDriver implements Reasons {
   }
 
   #onLinkChange(peer: string): void {
-    const resting = this.#resting.get(peer);
-    if (resting === undefined) return;
-    this.#resting.delete(peer);
-    for (const watched of resting) this.#activate(watched);
+    const awaiting = this.#awaitingLink.get(peer);
+    if (awaiting === undefined) return;
+    this.#awaitingLink.delete(peer);
+    for (const watched of awaiting) this.#activate(watched);
     this.#lookSoon();
   }
 
   #activate(watched: Watched): void {
+    const link = this.linkTo(watched.channel[0]);
     this.#active.add(watched);
-    if (this.#rank() === 0 && !isDown(this.linkTo(watched.channel[0]))) watched.forwarder.wake();
+    if (link?.isUp === false) this.#awaitLink(watched, link);
+    if (this.#rank() === 0 && !isDown(link)) watched.forwarder.wake();
   }
 
   #lookSoon(): void {
@@ -216,7 +218,7 @@ export class ChannelDriver implements Reasons {
       watched.backlog = `${version} ${backlog} ${since}`;
     }
     this.#active = new Set(this.#watched.values());
-    this.#resting.clear();
+    this.#awaitingLink.clear();
     return true;
   }
 
@@ -226,6 +228,7 @@ export class ChannelDriver implements Reasons {
     const now = this.#home.store.clock.now();
     const stalledMs = stall.lengthMs(isDown(link) ? undefined : waiting, now);
     const isSealed = link?.courierNews !== undefined && forwarder.isDoneWith(link);
+    if (link?.isUp === false) this.#awaitLink(watched, link);
     // Another validator has made progress since this one failed.
     if (stalledMs === 0 && rank > 0) forwarder.why = undefined;
     if (isDown(link)) this.#rest(watched, link);
@@ -242,9 +245,13 @@ export class ChannelDriver implements Reasons {
     }
   }
 
-  #rest(watched: Watched, { peer }: LinkState): void {
+  #rest(watched: Watched, link: LinkState): void {
     this.#active.delete(watched);
-    getOrInsert(this.#resting, peer, () => new Set()).add(watched);
+    this.#awaitLink(watched, link);
+  }
+
+  #awaitLink(watched: Watched, { peer }: LinkState): void {
+    getOrInsert(this.#awaitingLink, peer, () => new Set()).add(watched);
   }
 
   #watch(channel: ChannelKey): Watched {
