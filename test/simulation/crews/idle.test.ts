@@ -24,7 +24,7 @@ it('an idle crew writes nothing, also while some are off and couriers carry mess
     return { flushes: flushes.mock.calls.length, requests: [...new Set(names)] };
   }
 
-  expect(await idleAfter(minute)).toEqual({ flushes: 0, requests: [] });
+  expect(await idleAfter(13 * minute)).toEqual({ flushes: 0, requests: [] });
   for (const lost of [office, c]) sim.crash(lost);
   await sim.advance(minute);
   await Promise.all([tell(a, 'till/c', 1), tell(b, 'ledger/b', 1)]);

@@ -20,7 +20,7 @@ import { type Following, isExpected, parseReply, type Store } from '../../../pro
 import type { SealedMail } from '../mail/sealed-mail.ts';
 import type { Carried } from '../wire/parties.ts';
 import { isPending, type Stream } from './bag.ts';
-import { couriersTopic, eventSchema } from './commands.ts';
+import { couriersTopic, eventSchema, pageSize } from './commands.ts';
 import { answerOffer, type ExchangeParts, offer, offerRequest } from './exchange.ts';
 import { type Change, Follower } from './follower.ts';
 import { Mailbag, type OwnStream } from './mailbag.ts';
@@ -30,6 +30,7 @@ import { type OpeningParts, openStream } from './opening.ts';
 const turnMs = 250;
 /** The node that has stored a batch opens it at once. The others step in after this long. */
 const standbyMs = 10_000;
+/** How soon `carried` is read again after a change, for each page of it. */
 const recountMs = 1_000;
 /** This interval only makes up for a lost event. */
 const rereadMs = 600_000;
@@ -243,7 +244,8 @@ export class Couriers implements SealedMail {
         const { loads, used, quota } = await bag.loads(signal);
         this.carried = loads.filter(({ messages }) => messages > 0).map(({ crew: _, ...load }) => load);
         this.#fill = { used, most: quota };
-        for (const { crew, to } of loads) if (to === parties.self) this.#tenderOf(crew).runWithin(standbyMs);
+        for (const { crew, to } of loads)
+          if (to === parties.self || !this.#tending.has(crew)) this.#tenderOf(crew).runWithin(standbyMs);
       },
       onError: reportUnless(onError, 'reading what couriers carry', isExpected),
     });
@@ -251,7 +253,7 @@ export class Couriers implements SealedMail {
 
   #onEvent(crew: string, from: string, to: string, isNews: boolean): void {
     const { parties, clock } = this.#parts;
-    this.#recount.setBy(clock.now() + recountMs);
+    this.#recount.setBy(clock.now() + recountMs * (1 + Math.floor(this.carried.length / pageSize)));
     if (from === parties.self && isNews) this.#tell(to);
     for (const peer of this.#inReach.get(crew) ?? []) {
       if (peer === from || peer === to || peer === hubName) this.#offering.get(peer)?.run();
