@@ -1,11 +1,23 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
+import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import { type NodeId, nodeIdFromPublicKey } from '../../../../src/base/identity/node-id.ts';
 import { type Changes, commands } from '../../../../src/features/links/validator/commands.ts';
 import { maxPendingPerKey } from '../../../../src/features/links/validator/enrolment/rows.ts';
-import { LinksReducer } from '../../../../src/features/links/validator/reducer.ts';
+import { followBanOfPeer, LinksReducer } from '../../../../src/features/links/validator/reducer.ts';
+import { maxGrantBytes } from '../../../../src/features/links/validator/rows.ts';
+import { successionOf } from '../../../../src/features/links/wire/keys.ts';
+import {
+  bannedMember,
+  maxCrewSize,
+  maxForgotten,
+  type RosterContent,
+  readRoster,
+  signRoster,
+} from '../../../../src/features/links/wire/roster.ts';
 import { answerIn, unwrap } from '../../../../src/protocols/store/client/answers.ts';
+import { maxCommandBytes } from '../../../../src/protocols/store/machine/limits.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
 import { isKnownIn } from '../../../../src/protocols/store/machine/since.ts';
 import { runs } from '../../../simulation/seeds.ts';
@@ -141,9 +153,17 @@ interface Listed {
   readonly pending: number;
 }
 
+/** Bans are commands of another reducer. Here, `links.copy` stands for a ban, or without the mark for its lifting. */
+class LinksWithBans extends LinksReducer {
+  override apply(...[command, context]: Parameters<LinksReducer['apply']>) {
+    if (command.kind === 'links.copy') followBanOfPeer(`link:${command.name}`, command.mark === 'ban', context);
+    return super.apply(command, context);
+  }
+}
+
 /** A hub with one enrolment key. It applies each command twice. */
 class Hub {
-  readonly machine = new CoordinationMachine([new LinksReducer()]);
+  readonly machine = new CoordinationMachine([new LinksWithBans()]);
   time = Date.UTC(2026, 0, 1);
   #seq = 0;
 
@@ -172,6 +192,10 @@ class Hub {
 
   get changes(): Changes {
     return this.#ask({ kind: 'links.changes', after: 0 }) as Changes;
+  }
+
+  roster(name: string) {
+    return this.#ask({ kind: 'links.crew', name }) as Omit<RosterContent, 'hub'> | undefined;
   }
 
   site(name: string) {
@@ -267,6 +291,90 @@ it('bounds the pending devices of a key, keeps room for returning ones, and drop
   expect(hub.list('pending')).toHaveLength(maxPendingPerKey + 1);
   hub.send('revoke', { name: 'k' });
   expect(hub.list('pending')).toMatchObject([{ name: 's' }]);
+});
+
+const crewStep = fc.record({
+  verb: fc.constantFrom(
+    ...['define', 'invite', 'admit', 'assign'].flatMap((verb) => [verb, verb]),
+    ...['delete', 'remove', 'forget', 'ban', 'unban', 'confirm'],
+  ),
+  name: fc.constantFrom('a', 'b', 'c'),
+  crew: fc.constantFrom('x', 'y'),
+  key: fc.constantFrom(...keys),
+});
+
+it('raises the revision of a roster with each change, and lists exactly the sites of its crew with their keys', () => {
+  const seen = new Set<string>();
+  fc.assert(
+    fc.property(fc.array(crewStep, { minLength: 50, maxLength: 80 }), (steps) => {
+      const hub = new Hub({ approval: true, maxSites: 1, expiresInMs });
+      const latest = new Map<string, Omit<RosterContent, 'hub'>>();
+      for (const { verb, name, crew, key } of steps) {
+        hub.time += 1;
+        const digest = hub.site(name)?.invitation?.digest;
+        const invitation = { name, digest: `i${hub.time}`, grant, crew, expiresInMs: 1_000, replace: true };
+        const isUsed = hub.changes.changed.some(({ site }) => site.crew === crew);
+        if (verb === 'define') hub.send('defineCrew', { name: crew, grant: encodeValue({ agents: [name] }) });
+        else if (verb === 'delete') expect(hub.send('deleteCrew', { name: crew }).ok).toBe(!isUsed);
+        else if (verb === 'invite') hub.send(verb, invitation);
+        else if (verb === 'admit') hub.send(verb, { name, key, digest, holder, ...device });
+        else if (verb === 'assign') hub.send(verb, { name, crew });
+        else if (verb === 'remove') hub.send('assign', { name });
+        else if (verb === 'forget') hub.send(verb, { name });
+        else if (verb === 'confirm') hub.send('confirmRestore', {});
+        else hub.send('copy', { name, key, mark: verb });
+
+        for (const one of ['x', 'y']) {
+          const [before, roster] = [latest.get(one), hub.roster(one)];
+          const members = hub.changes.changed.filter(({ site }) => site.crew === one);
+          const expected = members.map(({ name, site, isBanned }) => [
+            name,
+            isBanned ? bannedMember : (site.device?.key ?? ''),
+          ]);
+          expect(roster?.sites ?? []).toEqual(expected.sort());
+          if (roster === undefined) continue;
+          expect(roster.sites.filter(([site]) => roster.forgotten.includes(site))).toEqual([]);
+          if (roster.revision <= (before?.revision ?? 0)) expect(roster).toEqual(before);
+          latest.set(one, roster);
+          if (roster.forgotten.length > 0) seen.add('forgotten');
+          for (const { site, isBanned } of members) if (site.device) seen.add(isBanned ? 'banned' : 'member');
+        }
+      }
+    }),
+    { numRuns: runs(100) },
+  );
+  expect([...seen].sort()).toEqual(['banned', 'forgotten', 'member']);
+});
+
+it('takes 256 sites into a crew after any comings and goings, and the largest roster fits into a command', () => {
+  const hub = new Hub({ approval: true, maxSites: 1, expiresInMs });
+  const nameOf = (number: number): string => String(number).padStart(64, 'x');
+  const crew = nameOf(0);
+  const invite = (name: string) => hub.send('invite', { name, digest: name, grant, crew, expiresInMs, replace: true });
+  unwrap(hub.send('defineCrew', { name: crew, grant: new Uint8Array(maxGrantBytes) }));
+  for (let number = 0; number <= maxForgotten; number++) {
+    const name = nameOf(-1 - number);
+    unwrap(invite(name));
+    unwrap(hub.send('assign', { name }));
+    unwrap(hub.send('assign', { name, crew }));
+    unwrap(hub.send('forget', { name }));
+  }
+  for (let number = 0; number < maxCrewSize; number++) {
+    const name = nameOf(number);
+    unwrap(invite(name));
+    unwrap(hub.send('admit', { name, key: node, digest: name, holder, ...device }));
+  }
+  expect(invite('one-more')).toMatchObject({ ok: false, code: 'LIMIT_EXCEEDED' });
+
+  const identity = createIdentity(new Uint8Array(32));
+  const successions = Array.from({ length: 100 }, (_, at) => successionOf(identity, node, at));
+  const content = { ...(hub.roster(crew) as RosterContent), revision: Number.MAX_SAFE_INTEGER, hub: node };
+  const roster = signRoster(content, { identity, generation: 100, successions });
+  expect([readRoster(roster)?.keys.size, readRoster(roster)?.forgotten.length]).toEqual([maxCrewSize, maxForgotten]);
+  expect(encodeValue({ kind: 'links.keepRoster', former: crew, roster }).length).toBeLessThan(maxCommandBytes);
+  const site = new CoordinationMachine([new LinksReducer()]);
+  const command = encodeValue({ kind: 'links.keepRoster', roster });
+  expect(unwrap(answerOf(site.apply(command, { seq: 1, time: hub.time, validators: keys, client: node })))).toBe(true);
 });
 
 it.each([
