@@ -73,7 +73,7 @@ export async function deleteAgents(
   const { durable, supervised, records, features, homes } = parts;
   parts.policies.require(prefix);
   const isUnder = (site: string): boolean => `${kind}/${site}`.startsWith(prefix);
-  const link = homes.linksOf(kind).find((peer) => isUnder(peer) && peer !== hubName) ?? homes.linkOf(prefix);
+  const link = homes.linksOf(kind).find((peer) => isUnder(peer) && homes.isLinked(peer)) ?? homes.linkOf(prefix);
   if (link !== undefined && (link !== hubName || homes.schemeOf(kind) === undefined)) throw acrossLink(link);
   const { keepDocuments, ...wait } = given;
   const isMeant = (agent: { readonly id: AgentId; readonly kind?: string | undefined }): boolean =>

@@ -35,6 +35,8 @@ export const mainTests: Readonly<Record<string, MainTest>> = {
   'waits at its sender': ['simulation/links/messages', 'arrives once the grant is corrected'],
 
   'come to have the same content': ['simulation/documents/closed', 'between two that never meet'],
+  "A neighbour has only its crew's grant": ['access/links', 'shows and changes nothing of others'],
+  'A search names each neighbour': ['simulation/crews/search', 'names those who are absent'],
   'only if the hub grants it': ['simulation/documents/links', 'stays where it is, and health names it'],
   'An edit that the hub refuses': ['simulation/documents/links', 'refused edits stay'],
 

@@ -27,7 +27,7 @@ export async function homesUnder(homes: Homes, prefix: string, options?: Orderin
     return distinct([...(homes.hasRoot ? [homes.root] : []), ...kinds.flatMap((one) => homes.all(one))]);
   }
   const isZone = homes.schemeOf(kind) === 'zone';
-  if (!isZone && !homes.hasRoot) return [homes.root];
+  if (!isZone && !homes.hasRoot) return [(homes.linkOf(prefix) && homes.known(prefix)) || homes.root];
   if (unitOf(prefix) === prefix) {
     const matching = homes
       .all(kind)

@@ -20,6 +20,10 @@ const startsIn = (grant: AccessGrant | undefined): string[] =>
     typeof one === 'string' ? `${one}/` : 'name' in one ? `${one.name}/` : one.prefix,
   );
 
+/** Whether the crew's grant names a kind. Its agents then live at the sites. */
+export const isKindOfCrew = ({ crew }: Pick<Known, 'crew'>, kind: string): boolean =>
+  startsIn(crew?.grant).some((start) => start.startsWith(`${kind}/`));
+
 /** `isByKey` says that this site knows the kind to have `home: 'byKey'`. */
 export function placeInCrew(links: Known, name: string, isByKey: boolean): Placement {
   const [kind, site] = [kindAbove(name), zoneIn(name)];
@@ -30,14 +34,14 @@ export function placeInCrew(links: Known, name: string, isByKey: boolean): Place
   const unit = `${kind}/${site}/`;
   const covers = (start: string): boolean => unit.startsWith(start) || start.startsWith(unit);
   const [ofHub, ofCrew] = [startsIn(hubGrant), startsIn(links.crew?.grant)];
-  const isKindOfCrew = ofCrew.some((start) => start.startsWith(`${kind}/`));
+  const isOfCrew = isKindOfCrew(links, kind);
   if (links.has(site) || links.isForgotten(site)) {
-    if (isByKey || isKindOfCrew) return 'neighbour';
+    if (isByKey || isOfCrew) return 'neighbour';
     if (ofHub.some(covers)) return 'hub';
     if (ofCrew.some(covers)) return 'neighbour';
     return { doubt: `Neither the site's grant nor its crew's names the kind '${kind}'. Add it to one at the hub.` };
   }
   // The hub may keep agents of such a kind in its own homes.
-  const isOfHub = isKindOfCrew ? ofHub.some((start) => start.startsWith(unit)) : !isByKey || ofHub.some(covers);
+  const isOfHub = isOfCrew ? ofHub.some((start) => start.startsWith(unit)) : !isByKey || ofHub.some(covers);
   return isOfHub ? 'hub' : { doubt: `The crew has no site '${site}', as far as this one knows. Check the key.` };
 }

@@ -6,6 +6,7 @@ import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { subjectOfLink } from '../../../base/links/links.ts';
 import { callListener } from '../../../base/runtime/emitter.ts';
+import { zoneIn } from '../../../work/homes/names.ts';
 import type { LinkGrant } from '../api/mesh-links.ts';
 import { bytesOfKey } from '../wire/keys.ts';
 import type { LinkPeer, Role } from '../wire/links.ts';
@@ -128,8 +129,15 @@ export class Peer implements LinkPeer {
   /** A site chooses its documents with `keep`, and by default takes messages for any method. */
   #isOffered(need: Need): boolean {
     if (this.role !== 'neighbour' || need.resource === 'documents') return true;
+    if (!this.#isOfHome(need)) return false;
     if (this.#offer !== undefined) return allows(this.#offer, need, this.#parts.definitions?.methodsOf);
     return need.verb === 'call' || this.#isOfferedByDefault(need);
+  }
+
+  /** Whatever the hub has signed, a neighbour reaches only the agents whose keys begin with this site's name. */
+  #isOfHome({ resource, name }: Need): boolean {
+    const isOwn = name === undefined || zoneIn(name) === this.#parts.homes.own?.name;
+    return isOwn && (resource === 'agents' || resource === 'runs');
   }
 
   #isOfferedByDefault(need: Need): boolean {

@@ -12,6 +12,7 @@
 import { createHmac } from 'node:crypto';
 import { isSignedBy } from '../../../base/identity/foreign-signature.ts';
 import { createIdentity } from '../../../base/identity/identity.ts';
+import { neighbourIn } from '../../../base/links/links.ts';
 import type { RowReader } from '../../../protocols/store/declare.ts';
 import { forEver } from '../../../work/workflows/journal/commands.ts';
 import type { ClosedSet, Pledge } from '../../../work/workflows/journal/rows/attestation.ts';
@@ -38,9 +39,9 @@ export const signedAnswersPart: JournalPart & MessageHooks = {
   signer: { pledgeFor, attested, acceptSet },
 };
 
-/** Returns undefined unless the question has terms that name this site's key and its hub. */
+/** Returns undefined unless the terms name this site's key and its hub. A neighbour could copy those, and gets no signature. */
 function pledgeFor({ rows, time }: Change, { method, input, sender }: MessageOf<'call'>): Pledge | undefined {
-  if (sender.round?.terms === undefined) return undefined;
+  if (sender.round?.terms === undefined || neighbourIn(sender.home) !== undefined) return undefined;
   const { id, deadlineAt, terms } = sender.round;
   const { hub, key, keys, seat, openedAt } = terms;
   const site = siteKeyOf(rows);

@@ -41,7 +41,7 @@ export class MeshCarrier implements Carrier {
     if (homes.linkOf(unit) === undefined && !homes.isDeclared(kind))
       throw homes.isLinked(zoneIn(unit)) ? notNamedBy(zoneIn(unit), kind) : undeclared(kind);
     // A message for a forgotten home still enters that home's channel, which returns it to its sender.
-    if (homes.schemeOf(kind) === 'zone' && homes.isForgotten(zoneIn(unit))) return zoneIn(unit);
+    if (homes.hasRoot && homes.schemeOf(kind) === 'zone' && homes.isForgotten(zoneIn(unit))) return zoneIn(unit);
     return (await homes.settle(unit, { signal })).name;
   }
 

@@ -19,7 +19,7 @@ export interface AskRoundOptions<Answer = unknown> {
   /**
    * Each site keeps its answer until all have committed to theirs, or until the deadline, so the hub cannot read ahead.
    * Collecting the answers may then take `deadlineMs` again. All participants must be agents at this hub's sites.
-   * Default `false`.
+   * Only a hub can ask so. Default `false`.
    */
   readonly sealed?: boolean | undefined;
   /** Ends the round as soon as the missing answers cannot change this rule's winner. The rule must have `needs`. */

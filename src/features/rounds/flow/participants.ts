@@ -25,9 +25,11 @@ export function locateParticipants(
   const keyless = terms.sealed ? participants.find((one) => keyOf(one) === undefined) : undefined;
   if (keyless !== undefined) {
     const who = 'agent' in keyless ? keyless.agent : keyless.subject;
-    throw invalid(`The round '${terms.name}' cannot be opened`, {
-      sealed: `needs every participant to be an agent at a site that has linked to this hub, and '${who}' is not. Invite its site and let that connect once, or leave the option out`,
-    });
+    const sealed =
+      mesh?.links.site === undefined
+        ? `needs every participant to be an agent at a site that has linked to this hub, and '${who}' is not. Invite its site and let that connect once, or leave the option out`
+        : 'needs a hub as the asker, because sites sign and seal only for their hub. Let an agent of the hub ask, or leave the option out';
+    throw invalid(`The round '${terms.name}' cannot be opened`, { sealed });
   }
   const hub = mesh?.links.origin;
   if (hub === undefined || keys.length === 0) return { participants };

@@ -6,6 +6,7 @@ import { checkCall, invalid, oneOf, wholeFrom } from '../../../base/checks/argum
 import { takeFirst } from '../../../base/collections/take-first.ts';
 import { valueBytes } from '../../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../../base/errors.ts';
+import { hubName } from '../../../base/links/links.ts';
 import { maxValueBytes } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { type CommandClient, encodeInput, givenName, orderingOptions } from '../../../protocols/store/store.ts';
@@ -93,7 +94,7 @@ export class HomeRounds implements Rounds {
   async exportFor(reader: Reader, id: string, options?: OrderingOptions): Promise<string> {
     const { signal, timeoutMs } = checkCall('rounds.export', exportArguments, options, { id });
     const within = { signal, timeoutMs };
-    const isAtHub = this.exportAtHub !== undefined && (await this.#homes.find(id, within)).link !== undefined;
+    const isAtHub = this.exportAtHub !== undefined && (await this.#homes.find(id, within)).link === hubName;
     const client = isAtHub ? undefined : await this.#clientOf(id, within);
     const round = client && (await findRound(client, { id }, within));
     if (round === undefined) {

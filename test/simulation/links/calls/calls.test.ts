@@ -1,17 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { guarded } from '../../../../src/control/access/guard.ts';
-import type { OperationContext } from '../../../../src/control/operation.ts';
-import { operationsByHeading } from '../../../../src/control/operations.ts';
-import { defineAgent, isNonRetryable, type Mesh } from '../../../../src/index.ts';
-import { fleetOf, type Grant, hosting, ledger, onLedgers, till } from './fleet.ts';
-
-async function clientOf(mesh: Mesh, subject: string, grant: Grant) {
-  const client = await mesh.access.verify(await mesh.access.grant({ subject, ...grant }));
-  const context = { client, signal: new AbortController().signal } as OperationContext;
-  const all = Object.values(operationsByHeading).flat();
-  return async (name: string, input: Record<string, unknown>) =>
-    guarded(all.find((one) => one.name === name) ?? expect.unreachable()).run(mesh, input, context);
-}
+import { defineAgent, isNonRetryable } from '../../../../src/index.ts';
+import { clientOf, fleetOf, hosting, ledger, onLedgers, till } from './fleet.ts';
 
 describe.each([
   { way: 'from a site to its hub', kind: ledger, key: 'all', sender: 'north' },

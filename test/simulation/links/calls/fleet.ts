@@ -1,8 +1,12 @@
 /** An office and its shops. Both kinds have the same methods, so each test runs in both directions. */
+import { expect } from 'vitest';
+import { guarded } from '../../../../src/control/access/guard.ts';
+import type { OperationContext } from '../../../../src/control/operation.ts';
+import { operationsByHeading } from '../../../../src/control/operations.ts';
 import { type AccessGrant, defineAgent, type Mesh, NonRetryableError } from '../../../../src/index.ts';
 import { simulateMesh } from '../../../../src/testing.ts';
 
-const kindNamed = (name: string, home?: 'byKey') =>
+export const kindNamed = (name: string, home?: 'byKey') =>
   defineAgent({
     name,
     ...(home && { home }),
@@ -36,6 +40,15 @@ const methods = ['add', 'addSlowly', 'ask', 'fail', 'clear', 'notes'];
 export const onLedgers: Grant = {
   agents: [{ prefix: 'ledger/', methods, can: ['call', 'read', 'cancel', 'approve'] }],
 };
+
+/** Returns a function that runs an operation as a client, such as a page or Python, would. */
+export async function clientOf(mesh: Mesh, subject: string, grant: Grant) {
+  const client = await mesh.access.verify(await mesh.access.grant({ subject, ...grant }));
+  const context = { client, signal: new AbortController().signal } as OperationContext;
+  const all = Object.values(operationsByHeading).flat();
+  return async (name: string, input: Record<string, unknown>) =>
+    guarded(all.find((one) => one.name === name) ?? expect.unreachable()).run(mesh, input, context);
+}
 
 export function hosting(mesh: Mesh, kind: typeof till, keepMs?: number): Mesh {
   mesh.agents.host(kind, keepMs === undefined ? {} : { keepMs });

@@ -96,7 +96,9 @@ async function sendInTurn(peers: Peers, peer: string, outgoing: Outgoing, over: 
 export async function attemptCall(peers: Peers, peer: string, outgoing: Outgoing): Promise<unknown> {
   const { agent, method, idempotencyKey: key, beganAt, deadlineAt } = outgoing;
   checkAgentId(agent);
-  await peers.whenDialled(peer, outgoing.signal, deadlineAt);
+  const hasMoved = (): boolean => peers.peerNow(agent, peer) !== peer;
+  await peers.whenDialled(peer, outgoing.signal, { latest: deadlineAt, isMoot: hasMoved });
+  if (hasMoved()) return attemptCall(peers, peers.peerNow(agent, peer), outgoing);
   if (isCancelled(outgoing)) throw notDelivered(agent, 'cancelled');
   if (peers.isAway(peer)) throw linkDown(peer, agent);
   const leftMs = deadlineAt - peers.clock.now();
@@ -131,7 +133,12 @@ function isInterrupted(error: unknown): error is QuorateError {
  * Sends a call until it is answered, or its time is up. In a step, the time in which the agent is out of reach does not
  * count. A query never waits for the link, and is never sent twice.
  */
-export async function callPatiently(peers: Peers, peer: string, call: LinkedCall, defaultMs: number): Promise<unknown> {
+export async function callPatiently(
+  peers: Peers,
+  first: string,
+  call: LinkedCall,
+  defaultMs: number,
+): Promise<unknown> {
   const { agent, options, facts } = call;
   checkMessageOptions('call', options);
   const { method = '', idempotencyKey: key = '', signal, timeoutMs = facts?.timeoutMs ?? defaultMs } = options;
@@ -144,6 +151,7 @@ export async function callPatiently(peers: Peers, peer: string, call: LinkedCall
   const backoff = peers.backoff();
   let unknown: QuorateError | undefined;
   for (let obstacle: QuorateError | undefined; ; ) {
+    const peer = peers.peerNow(agent, first);
     const isPatient = isDurable === true || step !== undefined || unknown !== undefined;
     if (obstacle !== undefined || (isPatient && peers.isAway(peer))) {
       using deadline = new Deadline(clock, endAt - clock.now());
@@ -151,7 +159,7 @@ export async function callPatiently(peers: Peers, peer: string, call: LinkedCall
       const isAway = isPatient && peers.isAway(peer);
       const why = isAway ? `There is no connection to ${peerInWords(peer)}.` : `${obstacle?.message}`;
       using _holding = step && holdUp(peers, step, `Agent '${agent}' is not ready. ${why}`, deadline);
-      await (isAway ? peers.whenBack(peer, over) : pauseInPlace(peers, placeIn(options), backoff.next(), over));
+      await (isAway ? peers.whenBack(peer, over, agent) : pauseInPlace(peers, placeIn(options), backoff.next(), over));
       if (step !== undefined) deadline.signal.throwIfAborted();
       if (deadline.signal.aborted) throw unknown ?? obstacle ?? linkDown(peer, agent);
     }

@@ -22,10 +22,10 @@ import { listingsOver } from './listing.ts';
 import { Peers, type PeersParts } from './peers.ts';
 import { askCallers } from './requests.ts';
 import { type ServingParts, serveOperations } from './serving.ts';
-import { serveUsers, type UserAccess, type UsersParts, usersOver } from './users.ts';
+import { noticesOver, serveUsers, type UserAccess, type UsersParts, usersOver } from './users.ts';
 
 export interface LinkCallsParts
-  extends Omit<PeersParts, 'timeoutMs'>,
+  extends Omit<PeersParts, 'timeoutMs' | 'homes'>,
     Omit<UsersParts, 'definitions' | 'links'>,
     Omit<ServingParts, 'own' | 'isHosted'> {
   readonly messaging: LocalMessaging;
@@ -49,12 +49,13 @@ function notAcross(link: string, agent: AgentId, sort: 'cast' | 'stream'): Quora
   return new QuorateError('NOT_PERMITTED', text, { reason: 'across-link', link, agent });
 }
 
-/** A site sends the hub each key that does not begin with its own name, so the mistake may be the key, not the grant. */
+/** A site sends the hub each key that names neither itself nor a neighbour, so the mistake may be the key, not the grant. */
 function withHintOnKey({ links: { site }, homes }: LinkCallsParts, agent: AgentId, error: unknown): unknown {
-  const isOwnKind = site !== undefined && homes.schemeOf(kindAbove(agent)) === 'zone';
-  if (!isOwnKind || !isQuorateError(error, 'NOT_PERMITTED')) return error;
-  const hint = `The keys of this site's agents begin with '${site}', and a site cannot reach another site.`;
-  return new QuorateError(error.code, `${hint} ${error.message}`, error.data);
+  if (site === undefined || homes.linkOf(agent) !== hubName || !isQuorateError(error, 'NOT_PERMITTED')) return error;
+  const isOwnKind = homes.schemeOf(kindAbove(agent)) === 'zone';
+  const ofKey = `The keys of this site's agents begin with '${site}', and a site cannot reach another site outside its crew.`;
+  const hint = homes.doubtOf(agent) ?? (isOwnKind ? ofKey : undefined);
+  return hint === undefined ? error : new QuorateError(error.code, `${hint} ${error.message}`, error.data);
 }
 
 function routesOf({ homes, links, stopping }: LinkCallsParts): Pick<LinkRoutes, 'peerOf' | 'whenRouted'> {
@@ -111,10 +112,11 @@ export function connectCalls(parts: LinkCallsParts): LinkedAccess {
       peers.run(hubName, { name: 'tasks add', input: { queue, ...task }, user }, v.string(), { signal }),
   };
   serveOperations({ ...parts, own: agents.own, isHosted });
-  serveUsers(peers, parts);
+  const notices = noticesOver(peers, parts);
+  serveUsers(peers, notices, parts);
   return {
     peers,
-    ...usersOver(peers, parts),
+    ...usersOver(peers, notices, parts),
     async reachableAt(peer, client, ids) {
       const callers = await peers.ask(peer, askCallers, { ids: [...ids] }, {});
       const own = userIn(subjectFrom(peer, client.subject));

@@ -46,15 +46,16 @@ function statusOf(peer: string, id: string, sent: v.InferOutput<typeof statusRep
   return { ...sent, ...hidden, id, delay } as WorkflowStatus;
 }
 
-async function resultAt(peers: Peers, peer: string, id: string, options: OrderingOptions): Promise<Value> {
+async function resultAt(peers: Peers, first: string, id: string, options: OrderingOptions): Promise<Value> {
   const { signal, timeoutMs = Number.POSITIVE_INFINITY } = options;
   using deadline = new Deadline(peers.clock, timeoutMs, () => {
+    const peer = peers.peerNow(id, first);
     const advice = peers.isAway(peer) ? `There is no connection to ${peerInWords(peer)}.` : 'Check its status.';
     const text = `The result of run '${id}' has not come within ${duration(timeoutMs)}. ${advice}`;
     return new QuorateError('TIMED_OUT', text, { id, link: peer, afterMs: timeoutMs });
   });
   const over = firstOf(deadline.signal, signal);
-  for await (const { result } of peers.follow(peer, { name: 'workflows result', input: { id } }, resultReply, over))
+  for await (const { result } of peers.follow(first, { name: 'workflows result', input: { id } }, resultReply, over))
     return result;
   throw over.aborted ? over.reason : stopped();
 }
@@ -70,7 +71,7 @@ export function runAt(peers: Peers, peer: string, id: string): Partial<WorkflowR
   async function* statuses(signal: AbortSignal): AsyncGenerator<WorkflowStatus, void> {
     const replies = peers.follow(peer, { name: 'workflows watch', input: { id } }, statusReply, signal);
     for await (const sent of changesIn(replies)) {
-      yield statusOf(peer, id, sent);
+      yield statusOf(peers.peerNow(id, peer), id, sent);
       if (sent.endedAt !== undefined) return;
     }
   }

@@ -51,6 +51,7 @@ export function listingsOver(peers: Peers, homes: Homes, own: AgentListings): Pi
       const criteria = defensiveCopy(given);
       const tests = compileCriteria(criteria);
       const keysOf = (field: Test['index']) => tests.find(({ index }) => index === field)?.keys;
+      if (home !== peers.links.site) await peers.whenInCrew(wait.signal);
       const only = home === rootName && !homes.hasRoot ? hubName : home;
       const isOfPeer = only !== undefined && peers.links.has(only);
       const here = isOfPeer ? emptyPage : await own.find(criteria, { limit, prefix, after, home, ...wait });
@@ -71,6 +72,7 @@ export function listingsOver(peers: Peers, homes: Homes, own: AgentListings): Pi
       });
     },
     async *list(kind, { prefix, after: first, signal, onAbsent }) {
+      await peers.whenInCrew(signal);
       const isOnlyThere = await isAllAcross(homes, prefix, signal);
       const reported = new Set<string>();
       let after = first || undefined;

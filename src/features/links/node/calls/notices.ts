@@ -8,6 +8,7 @@ import { allows } from '../../../../base/access/grant.ts';
 import type { Erasure } from '../../../../base/access/subjects.ts';
 import { ignoring, reportUnless } from '../../../../base/catching.ts';
 import { addCount } from '../../../../base/collections/maps.ts';
+import { hubName } from '../../../../base/links/links.ts';
 import { delay } from '../../../../base/runtime/clock.ts';
 import type { StrongMap } from '../../../../protocols/coordination/primitives/atoms/atoms.ts';
 import type { OrderingOptions } from '../../../../protocols/store/options.ts';
@@ -94,6 +95,16 @@ export class Notices {
       if (!reply?.isDone && links.isUp(peer)) this.#sendLater(peer);
     });
     return { done, absent: absent.sort() };
+  }
+
+  /** Stores a notice for each neighbour. It waits for none of them, so one that is off does not hold up the hub. */
+  async passOn(notice: Notice, signal: AbortSignal): Promise<void> {
+    const { links } = this.#parts.peers;
+    const neighbours = [...links.names()].filter((peer) => peer !== hubName);
+    await askInTurns(neighbours, async (peer) => {
+      await this.#map.set(keyOf(peer, notice), notice, { signal });
+      this.#sendLater(peer);
+    });
   }
 
   /** Resolves with undefined if the peer is away, or has failed. */

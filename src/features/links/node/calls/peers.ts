@@ -3,18 +3,21 @@
 import * as v from 'valibot';
 import { SetMap } from '../../../../base/collections/maps.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
+import { hubName } from '../../../../base/links/links.ts';
 import { linkIn, userIn } from '../../../../base/links/users.ts';
 import { Backoff } from '../../../../base/runtime/backoff.ts';
 import { type Clock, delay, type Rng } from '../../../../base/runtime/clock.ts';
 import { endsNormally } from '../../../../base/runtime/closable.ts';
 import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
 import type { OrderingOptions } from '../../../../protocols/store/options.ts';
+import type { Homes } from '../../../../work/homes/homes.ts';
 import type { LinkRequest, Links } from '../../wire/links.ts';
 import { errorFromPeer, peerInWords } from './errors.ts';
 import { askOperation, followOperation, type InputOf, type ReplyOf } from './requests.ts';
 
 export interface PeersParts {
   readonly links: Links;
+  readonly homes: Pick<Homes, 'linkOf'>;
   readonly clock: Clock;
   readonly rng: Rng;
   /** The default of `timeoutMs` for reads. */
@@ -27,7 +30,7 @@ export type Asked = InputOf<typeof askOperation>;
 const firstPauseMs = 100;
 const longestPauseMs = 10_000;
 
-/** A site starts without waiting for its link, so a read waits for its first attempt, at most this long. Milliseconds. */
+/** A site starts without waiting for its links, so a read waits for their first attempts, at most this long. Milliseconds. */
 const firstDialMs = 3_000;
 
 const passing = ['NOT_DELIVERED', 'UNKNOWN_OUTCOME', 'RATE_LIMITED', 'NO_QUORUM', 'NO_VALIDATORS'] as const;
@@ -40,6 +43,8 @@ export class Peers {
   readonly clock: Clock;
   readonly #parts: PeersParts;
   readonly #waiting = new SetMap<string, () => void>();
+  /** When this device has begun to look for its neighbours. */
+  #seekingSince: number | undefined;
 
   constructor(parts: PeersParts) {
     this.links = parts.links;
@@ -48,7 +53,14 @@ export class Peers {
     const wake = (peer: string): void => {
       for (const look of this.#waiting.get(peer) ?? []) look();
     };
-    parts.links.onChange(wake);
+    const noteCrew = (): void => {
+      this.#seekingSince = this.links.crew && (this.#seekingSince ?? this.clock.now());
+    };
+    noteCrew();
+    parts.links.onChange((peer) => {
+      noteCrew();
+      wake(peer);
+    });
     parts.stopping.addEventListener('abort', () => {
       for (const peer of this.#waiting.keys()) wake(peer);
     });
@@ -63,9 +75,22 @@ export class Peers {
     return this.links.has(peer) && !this.links.isUp(peer) && !this.#parts.stopping.aborted;
   }
 
-  /** Resolves when the peer is no longer away, or the signal aborts. Waits end in the order in which they began. */
-  whenBack(peer: string, signal: AbortSignal): Promise<void> {
-    return this.#waitWhile(peer, () => this.isAway(peer), signal);
+  /** Returns the peer that has a name now. A site takes a neighbour's names for the hub's until a roster says otherwise. */
+  peerNow(name: unknown, former: string): string {
+    return (typeof name === 'string' && this.#parts.homes.linkOf(name)) || former;
+  }
+
+  /** True at a site that expects a crew, until it first reaches its hub. */
+  get lacksRoster(): boolean {
+    return this.links.isInCrew === true && this.links.grantAt(hubName) === undefined;
+  }
+
+  /**
+   * Resolves when the peer is no longer away, `name` turns out to be another's, or the signal aborts. Waits end in the
+   * order in which they began.
+   */
+  whenBack(peer: string, signal: AbortSignal, name?: unknown): Promise<void> {
+    return this.#waitWhile(peer, () => this.isAway(peer) && this.peerNow(name, peer) === peer, signal);
   }
 
   #waitWhile(peer: string, mustWait: () => boolean, signal: AbortSignal): Promise<void> {
@@ -82,13 +107,26 @@ export class Peers {
     return promise;
   }
 
-  /** Waits for the first attempt of a site that has just started. Otherwise it resolves at once. */
-  async whenDialled(peer: string, signal: AbortSignal | undefined, latest = Number.POSITIVE_INFINITY): Promise<void> {
-    const isDialling = (): boolean => this.links.isStarting === true && this.isAway(peer);
-    const leftMs = Math.min(firstDialMs, latest - this.clock.now());
-    if (!isDialling() || leftMs <= 0) return;
+  /** At a site that has just started, waits for the first attempt to reach a peer, or for `isMoot`. */
+  async whenDialled(
+    peer: string,
+    signal: AbortSignal | undefined,
+    { latest = Number.POSITIVE_INFINITY, isMoot = (): boolean => false } = {},
+  ): Promise<void> {
+    const now = this.clock.now();
+    // No attempt says that a neighbour is off, so the search for one always gets the whole time.
+    const seekingSince = peer === hubName ? undefined : this.#seekingSince;
+    const isDialling = (): boolean =>
+      (seekingSince !== undefined || this.links.isStarting === true) && this.isAway(peer) && !isMoot();
+    const leftMs = Math.min((seekingSince ?? now) + firstDialMs, latest) - now;
+    if (leftMs <= 0 || !isDialling()) return;
     using deadline = new Deadline(this.clock, leftMs);
     await this.#waitWhile(peer, isDialling, firstOf(deadline.signal, signal));
+  }
+
+  /** At a site that has just started, waits for the first attempt to get its roster. */
+  whenInCrew(signal: AbortSignal | undefined): Promise<void> {
+    return this.whenDialled(hubName, signal, { isMoot: () => !this.lacksRoster });
   }
 
   backoff(): Backoff {
@@ -125,15 +163,17 @@ export class Peers {
    * signal aborts or the mesh stops, so the caller must know its last reply.
    */
   async *follow<T>(
-    peer: string,
+    first: string,
     asked: Asked,
     schema: v.GenericSchema<unknown, T>,
     signal: AbortSignal,
   ): AsyncGenerator<T, void> {
     const over = firstOf(signal, this.#parts.stopping);
     const backoff = this.backoff();
+    const name = asked.input['agent'] ?? asked.input['id'];
     while (!over.aborted) {
-      await this.whenBack(peer, over);
+      await this.whenBack(this.peerNow(name, first), over, name);
+      const peer = this.peerNow(name, first);
       try {
         for await (const reply of this.links.follow(peer, followOperation, asked, { signal: over })) {
           yield valueIn(peer, asked, schema, reply);

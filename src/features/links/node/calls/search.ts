@@ -8,11 +8,13 @@ import { byText } from '../../../../base/collections/sorted.ts';
 import { isQuorateError } from '../../../../base/errors.ts';
 import { hubName } from '../../../../base/links/links.ts';
 import type { AgentId } from '../../../../base/value.ts';
+import type { Names } from '../../../../crdt/documents/names.ts';
 import { isRetryable } from '../../../../protocols/store/store.ts';
 import type { Homes } from '../../../../work/homes/homes.ts';
-import { rootName } from '../../../../work/homes/names.ts';
+import { rootName, zoneIn } from '../../../../work/homes/names.ts';
 import { kindAbove } from '../../../../work/host-lists.ts';
 import { readableIn } from '../../wire/readable.ts';
+import { isKindOfCrew } from '../crew-routes.ts';
 import { emptyPage, type Listed, mergedPages, type Page, prefixWithin, type Range, type SentPage } from './pages.ts';
 import type { Peers } from './peers.ts';
 
@@ -43,6 +45,23 @@ export interface Search<Item extends Listed> extends Range {
   ask(peer: string): Promise<SentPage<Item>>;
 }
 
+/** Returns the only kinds that can match among the ids with a prefix, or undefined if any can. */
+const kindsUnder = (prefix: string, { kinds }: Search<Listed>): readonly string[] | undefined =>
+  kinds ?? (prefix.includes('/') ? [kindAbove(prefix)] : undefined);
+
+/** A neighbour names no kinds, so this returns those that the crew's grant shows there, or undefined for any. */
+function grantedKinds(granted: readonly Names[], site: string, search: Search<Listed>): string[] | undefined {
+  const all: string[] = [];
+  for (const { start, isExact } of granted) {
+    const prefix = prefixWithin(search, start);
+    if (prefix === undefined || (isExact && zoneIn(start) !== site)) continue;
+    const kinds = kindsUnder(prefix, search);
+    if (kinds === undefined) return undefined;
+    all.push(...kinds.filter((kind) => prefixWithin({ ...search, prefix }, `${kind}/${site}/`) !== undefined));
+  }
+  return all;
+}
+
 export class PeerSearch {
   readonly #peers: Peers;
   readonly #homes: Homes;
@@ -57,7 +76,11 @@ export class PeerSearch {
     // Without its list of links, a hub cannot tell which sites are missing.
     const routing = this.#homes.whenRouted({ signal: search.signal }).then(() => true, ignoring(isRetryable));
     if (!(await routing)) return mergedPages([own, { ...emptyPage, absent: [rootName] }], search.limit);
-    const waiting = this.#peers.links.site === undefined ? this.#sitesFor(search) : this.#hubFor(search);
+    const { links, lacksRoster } = this.#peers;
+    if (search.homes?.every((home) => home === links.site)) return own;
+    // Nor can a site without its roster.
+    if (lacksRoster) return mergedPages([own, { ...emptyPage, absent: [hubName] }], search.limit);
+    const waiting = [...this.#hubFor(search), ...this.#sitesFor(search)];
     let page = own;
     for (;;) {
       const { next } = page;
@@ -68,17 +91,21 @@ export class PeerSearch {
     }
   }
 
-  /** Returns the sites that may have matches, each with the least id that it may have, in the order of those. */
+  /** Returns the sites or neighbours that may have matches, each with the least id that it may have, in that order. */
   #sitesFor(search: Search<Listed>): [site: string, first: AgentId][] {
     const { links } = this.#peers;
+    const ofCrew = links.crew === undefined ? [] : readableIn(links.crew.grant, 'agents');
     const firsts = new Map<string, AgentId>();
     for (const site of search.homes ?? links.names()) {
-      // A site that has only been invited has no kinds, so it is neither asked nor reported as absent.
-      const [first] = (links.peer(site)?.kinds ?? [])
-        .filter((kind) => search.kinds?.includes(kind) ?? true)
+      // A site that has only been invited, or a banned neighbour, is neither asked nor reported as absent.
+      const peer = links.peer(site);
+      if (peer === undefined || peer.role === 'hub') continue;
+      const kinds = peer.role === 'site' ? peer.kinds : grantedKinds(ofCrew, site, search);
+      const units = kinds
+        ?.filter((kind) => search.kinds?.includes(kind) ?? true)
         .map((kind) => `${kind}/${site}`)
-        .filter((id) => prefixWithin(search, `${id}/`) !== undefined && this.#homes.linkOf(id) === site)
-        .sort(byText);
+        .filter((id) => prefixWithin(search, `${id}/`) !== undefined && this.#homes.linkOf(id) === site);
+      const [first] = units?.sort(byText) ?? [''];
       if (first !== undefined) firsts.set(site, first);
     }
     return [...firsts].sort(([, a], [, b]) => byText(a, b));
@@ -86,18 +113,18 @@ export class PeerSearch {
 
   #hubFor(search: Search<Listed>): [hub: string, first: AgentId][] {
     const { links } = this.#peers;
-    if (search.homes?.every((home) => home === links.site)) return [];
+    const isOfCrew = (home: string): boolean => home === links.site || (home !== hubName && links.has(home));
+    if (links.site === undefined || search.homes?.every(isOfCrew)) return [];
     const grant = links.grantAt(hubName);
     const granted = grant === undefined ? [''] : readableIn(grant, 'agents').map(({ start }) => start);
+    const hasHome = (kind: string): boolean => this.#homes.schemeOf(kind) !== undefined || isKindOfCrew(links, kind);
     const mayMatch = granted.some((start) => {
       const prefix = prefixWithin(search, start);
       if (prefix === undefined) return false;
-      const kinds = search.kinds ?? (prefix.includes('/') ? [kindAbove(prefix)] : undefined);
-      // The other agents of a kind with a home are at other sites, which no link reaches.
+      // The other agents of a kind with a home are at other sites, to which the hub passes nothing on.
       const isOfHub = (kind: string): boolean =>
-        prefixWithin({ ...search, prefix }, kind) !== undefined &&
-        (this.#homes.schemeOf(kind) === undefined || start.startsWith(`${kind}/`));
-      return kinds?.some(isOfHub) ?? true;
+        prefixWithin({ ...search, prefix }, kind) !== undefined && (!hasHome(kind) || start.startsWith(`${kind}/`));
+      return kindsUnder(prefix, search)?.some(isOfHub) ?? true;
     });
     return mayMatch ? [[hubName, '']] : [];
   }

@@ -121,7 +121,9 @@ async function* repliesTo(
     const client = clientOf(parts, peer, asked);
     demandHost(parts, client, input);
     const side = { site: parts.links.site, hasRoot: parts.homes.hasRoot };
-    const dependent = step && { ...step, home: farName(side, { peer: peer.name, home: step.home }) };
+    // A neighbour has one home, whatever it says.
+    const homeOf = ({ home }: { home: string }): string => (peer.role === 'neighbour' ? peer.name : home);
+    const dependent = step && { ...step, home: farName(side, { peer: peer.name, home: homeOf(step) }) };
     for await (const value of run(name, input, { client, signal, dependent })) yield { value };
   } catch (error) {
     // An abort, as for a new grant, is not the operation's outcome. The peer asks again.

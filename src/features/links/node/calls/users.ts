@@ -1,6 +1,7 @@
 /**
  * Erasures, exports and bans across links. A site that has left its offer at the default shares its users with the hub.
  * Any other peer has users of its own, so a notice reaches only what its sender has brought there.
+ * So a site that shares its users passes the hub's erasures on to its neighbours, as if they were its own.
  */
 
 import type { Access } from '../../../../base/access/access-control.ts';
@@ -33,20 +34,22 @@ const maxNamed = 10;
 
 function waitsFor(what: string, absent: readonly string[]): QuorateError {
   const more = absent.length > maxNamed ? ` and ${absent.length - maxNamed} more` : '';
-  const text = `No answer came from '${absent.slice(0, maxNamed).join("', '")}'${more}. The ${what} is stored, and takes effect there when the link is back. Repeat it to learn whether it has. For a site that is banned or gone for good, run 'quorate homes forget NAME'.`;
+  const text = `No answer came from '${absent.slice(0, maxNamed).join("', '")}'${more}. The ${what} is stored, and takes effect there when the link is back. Repeat it to learn whether it has. For a site that is banned or gone for good, run 'quorate homes forget NAME' at the hub.`;
   return new QuorateError('NO_QUORUM', text, { absent });
 }
 
-export function usersOver(peers: Peers, parts: UsersParts): UserAccess {
-  const { access, warn } = parts;
-  const { links } = peers;
-  const notices = new Notices({
+export const noticesOver = (peers: Peers, parts: UsersParts): Notices =>
+  new Notices({
     ...parts,
     peers,
     // Erase again: the user's messages that waited at the peer may have arrived since the first erasure.
     onDone: async (peer, { act, user, kinds }) =>
       act === 'erase' && eraseBrought(parts, subjectFrom(peer, user), { user, kinds }),
   });
+
+export function usersOver(peers: Peers, notices: Notices, parts: UsersParts): UserAccess {
+  const { access, warn } = parts;
+  const { links } = peers;
   const isForSites = (subject: string): boolean => links.site === undefined && linkIn(links, subject) === undefined;
   const tellSites = async (notice: Notice, what: string): Promise<void> => {
     if (!isForSites(notice.user)) return;
@@ -116,10 +119,10 @@ function mayBeAnswer({ name }: SubjectItem): boolean {
   return name.split('/').some((part) => isMessageId(part) && (part.startsWith(answersPrefix) || part.startsWith('~')));
 }
 
-export function serveUsers({ links }: Peers, parts: UsersParts): void {
+export function serveUsers({ links }: Peers, notices: Notices, parts: UsersParts): void {
   const { access, homes } = parts;
-  const isShared = ({ grant }: LinkPeer, user: string): boolean =>
-    grant === undefined && !homes.hasRoot && linkIn(links, user) === undefined;
+  const isShared = ({ role, grant }: LinkPeer, user: string): boolean =>
+    role === 'hub' && grant === undefined && !homes.hasRoot && linkIn(links, user) === undefined;
   const replyOf = ({ erased, kept }: Erasure): ReplyOf<typeof endUser> => ({
     erased,
     kept: kept.slice(0, maxKept),
@@ -130,7 +133,11 @@ export function serveUsers({ links }: Peers, parts: UsersParts): void {
       if (isShared(peer, user)) await (act === 'ban' ? access.ban(user, { work, alarms }) : access.unban(user));
       return replyOf({ erased: 0, kept: [] });
     }
-    if (isShared(peer, user)) return replyOf(await access.erase(user, { kinds, signal }));
+    if (isShared(peer, user)) {
+      const erasure = await access.erase(user, { kinds, signal });
+      await notices.passOn({ act, user, kinds }, signal);
+      return replyOf(erasure);
+    }
     // The peer has chosen the user's name, so no agent counts as named after it.
     const reply = replyOf(await eraseBrought(parts, subjectFrom(peer.name, user), { signal }));
     const isShown = ({ type, name }: (typeof reply.kept)[number]): boolean =>

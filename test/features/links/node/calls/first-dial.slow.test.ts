@@ -15,8 +15,16 @@ it('lets a read wait for the first attempt of a slow device, and no longer once 
     isUp: () => false,
     onChange: (listener: (peer: string) => void) => listeners.push(listener),
   };
+  const homes = { linkOf: () => 'hub' };
   const stopping = new AbortController().signal;
-  const peers = new Peers({ links: links as unknown as Links, clock, rng: seededRng(1), timeoutMs: 1_000, stopping });
+  const peers = new Peers({
+    links: links as unknown as Links,
+    homes,
+    clock,
+    rng: seededRng(1),
+    timeoutMs: 1_000,
+    stopping,
+  });
 
   clock.turn(10_000);
   const waiting = peers.whenDialled('hub', undefined).then(() => 'ended');
