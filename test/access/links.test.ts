@@ -1,6 +1,6 @@
 /**
- * The sites of Ada and Bob, and their hub. Each sends every operation and every request that its peer serves, with the
- * names of what it was not granted. It must learn nothing, and those things must stay as they were.
+ * The sites of Ada, Bob and Cy, which are a crew, and their hub. Each sends every operation and every request that its
+ * peer serves, with the names of what it was not granted. It must learn nothing, and those things must stay as they were.
  */
 
 import { inspect } from 'node:util';
@@ -11,6 +11,7 @@ import { encodeValue } from '../../src/base/encoding/codec.ts';
 import { operationsByHeading } from '../../src/control/operations.ts';
 import { askOperation, searchAgents } from '../../src/features/links/node/calls/requests.ts';
 import { linksOf, NodeLinks } from '../../src/features/links/node/node-links.ts';
+import { Finder } from '../../src/features/links/node/site/crew/finder.ts';
 import type { LinkRequest } from '../../src/features/links/wire/links.ts';
 import type { Mesh } from '../../src/index.ts';
 import { simulateMesh } from '../../src/testing.ts';
@@ -29,6 +30,16 @@ const grantOf = (site: string): Grant => ({
   documents: [{ name: `own/${site}`, can: ['manage'] }],
 });
 
+/** It has all but Bob's Carol. Ada's offer keeps her agents, and no neighbour leads to the hub or to Cy. */
+const crewGrant: Grant = {
+  limits,
+  agents: [
+    ...['till/ada', 'till/cy', 'ledger/'].map((prefix) => ({ prefix, can: ['manage' as const] })),
+    { name: 'till/bob/open', methods: ['clear'] },
+  ],
+};
+const inCrew = { crew: 'all', neighbours: true };
+
 const served = new Map<string, Pick<LinkRequest<unknown, unknown>, 'name' | 'servedBy'>>();
 const { whenUsed } = NodeLinks.prototype;
 // Each part of a node calls this before it serves anything.
@@ -42,17 +53,21 @@ vi.spyOn(NodeLinks.prototype, 'whenUsed').mockImplementation(function (this: Nod
   }
   whenUsed.call(this, use);
 });
+const meetings = vi.spyOn(Finder.prototype, 'remember');
 const sim = await simulateMesh({
+  crews: { all: crewGrant },
   nodes: [
     {},
-    { zone: 'ada', link: { grant: grantOf('ada'), offer: { limits, agents: ['till/ada'] } } },
-    { zone: 'bob', link: { grant: grantOf('bob') } },
+    { zone: 'ada', link: { ...inCrew, grant: grantOf('ada'), offer: { limits, agents: ['till/ada'] } } },
+    { zone: 'bob', link: { ...inCrew, grant: grantOf('bob') } },
+    { zone: 'cy', link: { ...inCrew, grant: grantOf('cy') } },
   ],
 });
 afterAll(() => sim.stop());
-const [hub, ada, bob] = sim.nodes;
+const deviceOfCy = meetings.mock.calls.find(([{ name }]) => name === 'cy')?.[0].device;
+const [hub, ada, bob, cy] = sim.nodes;
 hub.agents.host(ledger);
-for (const site of [ada, bob]) site.agents.host(till);
+for (const site of [ada, bob, cy]) site.agents.host(till);
 await sim.advance(2_000);
 
 /** `maker` gives `keeper` an agent with a state and an open call, both of the user `carol`. */
@@ -83,6 +98,7 @@ const adasAtHub = await thingsOf(hub, 'ledger/of-ada', 'own/ada', ada);
 const bobsAtHub = await thingsOf(hub, 'ledger/of-bob', 'own/bob', bob);
 const ofAda = await thingsOf(ada, 'till/ada/carol', 'private');
 const ofBob = await thingsOf(bob, 'till/bob/carol', 'private');
+const ofCy = await thingsOf(cy, 'till/cy/carol', 'private');
 
 type Send = (input: unknown) => Promise<unknown>;
 
@@ -168,6 +184,10 @@ const onNames =
     for (const start of ['', 'own/']) await isRefused(send(fields({ start, isExact: false })));
   };
 
+async function onDevicesOfOthers(send: Send, fields: object): Promise<void> {
+  expect(await send({ device: deviceOfCy, ...fields })).toMatchObject({ error: { code: 'NOT_FOUND' } });
+}
+
 const forgery = new Y.Doc();
 forgery.getText().insert(0, 'forged');
 
@@ -226,6 +246,13 @@ const attempts: Record<string, (send: Send, victim: Victim, from: string, to: st
       await send({ streams: [{ ...stream, isStuck: false, hasMessages: true }], items: [Uint8Array.of(1)] }),
     ).toEqual(['later']);
   },
+  // These tell only what each member of the crew knows. `crew-port.test.ts` tries false rosters.
+  'crew.roster': async (send) => expect(await send({})).toBeInstanceOf(Uint8Array),
+  'crew.news': async (send) => expect(await send({ revision: 2 ** 50, generation: 9 })).toBeUndefined(),
+  'crew.addresses': async (send) => expect(await send({ names: ['stranger'] })).toEqual([]),
+  // A neighbour speaks only for its own connected devices, and a tunnel leads only to the hub.
+  'crew.uplink': (send) => onDevicesOfOthers(send, { shares: true }),
+  'crew.ticket': (send) => onDevicesOfOthers(send, {}),
   'messages.deliver': tryMessages,
   'mirror.heads': async (send, { name }) => expect(JSON.stringify(await send({ digest: 0 }))).not.toContain(name),
   'mirror.changes': onName({ cursor: 0 }),
@@ -256,11 +283,26 @@ describe.each([
   { way: 'Bob at the hub', mesh: bob, peer: 'hub', victims: [ofHub, adasAtHub, ofAda] },
   { way: "the hub at Ada's", mesh: hub, peer: 'ada', victims: [ofAda, adasAtHub, ofBob] },
   { way: "the hub at Bob's", mesh: hub, peer: 'bob', victims: [bobsAtHub, ofAda] },
+  { way: "Bob at Ada's", mesh: bob, peer: 'ada', victims: [ofAda, adasAtHub, ofCy] },
+  { way: "Ada at Bob's", mesh: ada, peer: 'bob', victims: [ofBob, bobsAtHub, ofCy] },
 ])('$way', ({ mesh, peer, victims }) => {
-  const [from, to] = peer === 'hub' ? [mesh.status().zone, ''] : ['', peer];
-  const requests = [...served.values()].filter(({ servedBy }) => servedBy.includes(peer === 'hub' ? 'hub' : 'site'));
+  const [from, to] = [mesh.links.site ?? '', peer === 'hub' ? '' : peer];
+  const role = peer === 'hub' ? 'hub' : mesh === hub ? 'site' : 'neighbour';
+  const { declared = [], closed = [] } = Object.groupBy(served.values(), ({ servedBy }) =>
+    servedBy.includes(role) ? 'declared' : 'closed',
+  );
 
-  it.each(requests.map(({ name }) => name))('%s shows and changes nothing of others', async (name) => {
+  it('every request that is not declared for this side is refused, before its input is read', async () => {
+    expect(closed.length).toBeGreaterThan(0);
+    for (const { name, servedBy } of closed) {
+      // A hub has no handler for the requests of sites, nor a site for those of hubs.
+      const isKnown = role !== 'hub' && servedBy.some((one) => one !== 'hub');
+      const code = isKnown ? 'NOT_PERMITTED' : 'WRONG_VERSION';
+      expect(await senderOf(mesh, peer, name)(0), name).toMatchObject({ error: { code } });
+    }
+  });
+
+  it.each(declared.map(({ name }) => name))('%s shows and changes nothing of others', async (name) => {
     const attempt =
       attempts[name] ?? expect.unreachable(`Say in this file how '${name}' can name the things of others.`);
     const before = await stateOf(victims);
@@ -284,6 +326,29 @@ it('exactly the operations that declare it cross a link', async () => {
     const reply = await senderOf(ada, 'hub', 'operations.ask')({ name, input: {} });
     expect(JSON.stringify(reply).includes('across-link'), name).toBe(acrossLinks === undefined);
   }
+});
+
+it('the hub and each neighbour have their own cursors at a site, whatever home and origin they state', async () => {
+  const deliver = (mesh: Mesh, fields: object) =>
+    senderOf(mesh, 'bob', 'messages.deliver')({ to: 'bob', lane: 'calls', origin: 'shared', ...fields });
+  const { origin: expected } = (await deliver(hub, { from: '' })) as { origin: string };
+  const senders = [[hub, ''] as const, [hub, 'ada'] as const, [ada, 'ada'] as const, [cy, 'cy'] as const];
+  const after = { epoch: 0, number: 0, date: 0, digest: '' };
+  const batchOf = (number: number) => ({ after, end: { ...after, number, digest: 'ab' }, rows: [], values: [] });
+  for (const [at, [mesh, from]] of senders.entries()) await deliver(mesh, { from, expected, batch: batchOf(at + 1) });
+
+  for (const from of ['', 'hub', 'cy', 'bob']) await isRefused(deliver(ada, { from, expected, batch: batchOf(9) }));
+  for (const mesh of [hub, cy])
+    expect(await deliver(mesh, { from: 'ada:ada', expected })).toMatchObject({ error: { code: 'INVALID_ARGUMENT' } });
+  for (const [at, [mesh, from]] of senders.entries())
+    expect(await deliver(mesh, { from, expected })).toMatchObject({ cursor: { number: at + 1 } });
+});
+
+it("a neighbour's client gets only the methods that the kind opens to clients", async () => {
+  const input = { agent: 'till/bob/open', method: 'clear', noMessage: true };
+  const send = senderOf(ada, 'bob', 'operations.ask');
+  await isRefused(send({ name: 'agents call', input, isForClient: true }));
+  expect(await send({ name: 'agents call', input })).toHaveProperty('value');
 });
 
 it('no offer opens an answer in a round, which may be a sealed bid', async () => {
@@ -337,10 +402,16 @@ it('the replies of a site speak only for its own agents', async () => {
 
 it('to erase or ban a user reaches only what the sender has brought', async () => {
   const others = [ofHub, bobsAtHub, ofAda, ofBob];
+  const bannedByHub = await bob.access.banned();
   const before = await stateOf(others);
-  for (const send of [senderOf(ada, 'hub', 'users.end'), senderOf(hub, 'ada', 'users.end')])
+  for (const send of [
+    senderOf(ada, 'hub', 'users.end'),
+    senderOf(hub, 'ada', 'users.end'),
+    senderOf(ada, 'bob', 'users.end'),
+  ])
     for (const act of ['erase', 'ban']) await send({ act, user: 'carol', kinds: ['ledger', 'till'] });
   expect(await stateOf(others)).toEqual(before);
   expect(await hub.workflows.list({ agent: adasAtHub.agent })).toEqual([]);
   expect([...(await hub.access.banned()), ...(await ada.access.banned())]).toEqual([]);
+  expect(await bob.access.banned()).toEqual(bannedByHub);
 });
