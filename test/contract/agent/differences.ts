@@ -7,7 +7,7 @@ export type KindOptions = Pick<HostOptions, 'home' | 'hosts'> & { readonly eager
 export interface Setting extends KindOptions {
   /** The mesh is one process, which is in every home. */
   readonly isAlone?: boolean;
-  /** `ada` and `cy` live at a linked site, and `bo` in a home of its hub. */
+  /** `ada` and `cy` live at a linked site, and `bo` in a home of its hub, or at a neighbour. */
   readonly isLinked?: boolean;
 }
 

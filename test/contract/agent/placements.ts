@@ -1,5 +1,6 @@
 /** The meshes on which the contract runs. */
 import { setTimeout as pause } from 'node:timers/promises';
+import { linksOf } from '../../../src/features/links/node/node-links.ts';
 import { createMesh, isQuorateError, type Logger, type Mesh } from '../../../src/index.ts';
 import { type SimulatedNodeOptions, simulateMesh } from '../../../src/testing.ts';
 import type { KindOptions, Setting } from './differences.ts';
@@ -130,6 +131,74 @@ const grant = {
   variables: ['model'],
 };
 
+/** The first site calls, and two others host the kind. The hub, which defines `errand`, is cut off from all three. */
+const neighbours: Placement = async (logger, seed) => {
+  const link = { grant: { variables: grant.variables }, crew: 'all', neighbours: true };
+  const names = ['hub', 'desk', 'east', 'west'];
+  const nodes = names.map((zone) => ({ logger, ...(zone !== 'hub' && { zone, link }) }));
+  const sim = await simulateMesh({ nodes, crews: { all: { agents: grant.agents } }, validators: 1, seed });
+  const options = { home: 'zone' } as const;
+  const kind = member('member', { ...options, idleMs });
+  const at = (name: unknown): Mesh => sim.nodes[Math.max(0, names.indexOf(String(name)))] as Mesh;
+  const restart = async (...sites: string[]): Promise<void> => {
+    for (const site of sites) {
+      const mesh = await sim.restart(at(site));
+      if (site !== 'desk') host(mesh, kind);
+    }
+  };
+  const crash = (...sites: string[]): void => {
+    for (const site of sites) sim.crash(at(site));
+  };
+  const cutOffHub = (): void => sim.partition([at('hub')]);
+  /** What does not cross a link is done by an operator on its other side. */
+  const ask: Stage['ask'] = (operation) =>
+    operation(at('desk')).catch((error: unknown) => {
+      if (!isQuorateError(error) || error.data['reason'] !== 'across-link') throw error;
+      return operation(at(error.data['link']));
+    });
+  const waiting = { pause: (ms: number) => sim.advance(ms), patienceMs: 60_000 };
+  const sites = names.slice(1);
+  const apart = async (): Promise<string[]> =>
+    sites.filter((site) => sites.some((other) => other !== site && !linksOf(at(site).links).isUp(other)));
+  defineWorkflow(at('hub'), 'errand');
+  defineVariable(at('hub'));
+  for (const site of ['east', 'west']) host(at(site), kind);
+  await sim.advance(8_000);
+  cutOffHub();
+  return {
+    kind,
+    setting: { ...options, isLinked: true },
+    keyOf: keysOf(options),
+    ask,
+    askKeeper: (id, operation) => operation(at(id.split('/')[1])),
+    ...waiting,
+    recovered: () => eventually(waiting, apart, []),
+    faults: {
+      restart: () => restart(...sites),
+      async crash() {
+        crash(...sites);
+        await restart(...sites);
+      },
+      async cut() {
+        for (const site of sites) sim.partition([at(site)]);
+        await sim.advance(60_000);
+        sim.heal();
+        cutOffHub();
+      },
+      async blackout() {
+        crash('east');
+        await sim.advance(2_000);
+        crash('desk', 'west');
+        await sim.advance(30_000);
+        await restart('desk', 'west');
+        await sim.advance(20_000);
+        await restart('east');
+      },
+    },
+    [Symbol.asyncDispose]: () => sim.stop(),
+  };
+};
+
 export const placements = {
   process: oneProcess({}),
   'process-zone': oneProcess({ home: 'zone' }),
@@ -140,4 +209,5 @@ export const placements = {
   spread: simulated([{ home: 'east' }, { home: 'west' }], () => ({ home: 'spread', eager: true })),
   'shard-of-three': simulated([{ home: 'east' }, { home: 'east' }, { home: 'east' }], () => ({ home: 'spread' })),
   hosts: simulated([{}, {}], (hosts) => ({ hosts })),
+  neighbour: neighbours,
 } satisfies Record<string, Placement>;
