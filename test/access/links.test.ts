@@ -8,7 +8,10 @@ import * as v from 'valibot';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import * as Y from 'yjs';
 import { encodeValue } from '../../src/base/encoding/codec.ts';
+import { createIdentity } from '../../src/base/identity/identity.ts';
+import type { NodeId } from '../../src/base/identity/node-id.ts';
 import { operationsByHeading } from '../../src/control/operations.ts';
+import { seal } from '../../src/features/links/couriers/sealed.ts';
 import { askOperation, searchAgents } from '../../src/features/links/node/calls/requests.ts';
 import { linksOf, NodeLinks } from '../../src/features/links/node/node-links.ts';
 import { Finder } from '../../src/features/links/node/site/crew/finder.ts';
@@ -188,6 +191,20 @@ async function onDevicesOfOthers(send: Send, fields: object): Promise<void> {
   expect(await send({ device: deviceOfCy, ...fields })).toMatchObject({ error: { code: 'NOT_FOUND' } });
 }
 
+/** Offers false receipts for Ada's messages to Cy. A courier that took one would stop asking for those. */
+async function tryReceipts(send: Send): Promise<void> {
+  const forger = createIdentity(new Uint8Array(32));
+  const series = { from: 'ada', to: 'cy', id: 'x', fromKey: await ada.links.key(), series: 1, terms: 'x' };
+  const offer = (toKey: NodeId, items: unknown[]) =>
+    send({ streams: [{ ...series, toKey, end: 1, isStuck: false, hasMessages: false }], items });
+  const receiptBy = (toKey: NodeId) =>
+    seal({ ...series, kind: 'receipt', toKey, through: 1, isStuck: false }, {}, forger, new Uint8Array(32));
+  const ofCy = await cy.links.key();
+  expect(await offer(ofCy, [receiptBy(ofCy)])).toMatchObject({ error: { code: 'INVALID_ARGUMENT' } });
+  await offer(forger.id, [receiptBy(forger.id)]);
+  expect(await offer(ofCy, [])).toMatchObject([{ batches: {} }]);
+}
+
 const forgery = new Y.Doc();
 forgery.getText().insert(0, 'forged');
 
@@ -229,23 +246,7 @@ const attempts: Record<string, (send: Send, victim: Victim, from: string, to: st
   'link.probe': async (send) => expect(await send({ mark: 'made-up' })).toEqual({ isOwn: false }),
   'link.terms': async (send) => expect(await send({ grant: grantOf('') })).toHaveProperty('error'),
   'link.roster': async (send) => expect(await send({ roster: Uint8Array.of(1) })).toHaveProperty('error'),
-  // Neither side has a crew here.
-  async 'courier.offer'(send, _, from, to) {
-    const key = await hub.links.key();
-    const stream = {
-      from: from || 'hub',
-      to: to || 'hub',
-      id: 'x',
-      fromKey: key,
-      toKey: key,
-      series: 1,
-      terms: 'x',
-      end: 1,
-    };
-    expect(
-      await send({ streams: [{ ...stream, isStuck: false, hasMessages: true }], items: [Uint8Array.of(1)] }),
-    ).toEqual(['later']);
-  },
+  'courier.offer': tryReceipts,
   // These tell only what each member of the crew knows. `crew-port.test.ts` tries false rosters.
   'crew.roster': async (send) => expect(await send({})).toBeInstanceOf(Uint8Array),
   'crew.news': async (send) => expect(await send({ revision: 2 ** 50, generation: 9 })).toBeUndefined(),
