@@ -32,7 +32,7 @@ export function Crews() {
   );
 }
 
-function Crew({ name, summary, hubCarries, members, isOnly }: CrewRow & { readonly isOnly: boolean }) {
+function Crew({ name, summary, notes, members, isOnly }: CrewRow & { readonly isOnly: boolean }) {
   const online = members.filter(({ state }) => state === 'online').length;
   return (
     <details class="group crew" open={isOnly}>
@@ -44,6 +44,7 @@ function Crew({ name, summary, hubCarries, members, isOnly }: CrewRow & { readon
         </span>
         <small>{summary}</small>
       </summary>
+      <p class="soft">{notes.join(' ')}</p>
       <div>
         <Table title={`The sites of ${name}`} headings={headings} rows={members}>
           {(member) => (
@@ -63,7 +64,6 @@ function Crew({ name, summary, hubCarries, members, isOnly }: CrewRow & { readon
           )}
         </Table>
       </div>
-      {hubCarries !== '' && <p class="soft">The hub carries {hubCarries}.</p>}
     </details>
   );
 }

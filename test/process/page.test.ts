@@ -107,15 +107,9 @@ describe.skipIf(chromiumProgram === undefined)('the page of a node', () => {
       [200, 0, 1, 2, 3, 4, 5, 6].map((at) => `shop-${at}`),
     );
     await crews.getByLabel('Filter the crews').fill('shop-200.63');
-    await crews.getByText('The hub carries 12 for shop-200.9.').waitFor();
+    await crews.getByText('No site that is online reaches shop-200.9. The hub carries 12 for shop-200.9.').waitFor();
     const cells = await crews.getByRole('row').nth(2).getByRole('cell').allTextContents();
-    expect(cells.slice(0, 5)).toEqual([
-      'shop-200.1',
-      'through shop-200.0',
-      'all but shop-200.9',
-      '12 for shop-200.9',
-      '–',
-    ]);
+    expect(cells.slice(0, 5)).toEqual(['shop-200.1', 'through shop-200.0', 'all the rest', '12 for shop-200.9', '–']);
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(375);
   });
 

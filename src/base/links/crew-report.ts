@@ -26,7 +26,7 @@ export interface CarriedMessages {
   readonly from: string;
   readonly messages: number;
   readonly bytes: number;
-  /** When it took the oldest, in milliseconds since 1970. */
+  /** Since when it has had some, in milliseconds since 1970. */
   readonly since: number;
 }
 

@@ -17,7 +17,11 @@ export interface CrewLink {
   readonly crewReport?: CrewReport | undefined;
 }
 
-const maxNamed = 4;
+const maxNamed = 3;
+const maxUnreached = 12;
+/** A larger crew has its unusual rows first. */
+const maxByName = 8;
+const [everybody, theRest] = ['all', 'all the rest'];
 
 const number = (count: number): string => count.toLocaleString('en-US');
 const namesOf = (links: readonly CrewLink[]): string[] => links.map(({ name }) => name);
@@ -38,13 +42,23 @@ export function countsInWords(all: readonly MessagesFor[] = [], most = maxNamed)
 export const carriedFor = (links: readonly CrewLink[]): string =>
   countsInWords(links.map(({ name, carried }) => ({ to: name, messages: messagesIn(carried) })));
 
-/** Names the reached or the missed ones, whichever are fewer, so that a row stays short in a crew of any size. */
-function reachInWords(reaches: readonly string[], others: readonly string[]): string {
+/** Stays short in a crew of any size. It leaves out the `unreached`, which would be the same in each row. */
+function reachInWords(reaches: readonly string[], others: readonly string[], unreached: ReadonlySet<string>): string {
   const isReached = new Set(reaches);
   const { reached = [], missed = [] } = Object.groupBy(others, (name) => (isReached.has(name) ? 'reached' : 'missed'));
   if (reached.length === 0) return 'nobody';
-  if (missed.length === 0) return 'all';
-  return missed.length < reached.length ? `all but ${listed(missed)}` : listed(reached);
+  if (missed.length === 0) return everybody;
+  const alsoMissed = missed.filter((name) => !unreached.has(name));
+  if (reached.length <= Math.max(maxNamed, alsoMissed.length)) return listed(reached);
+  const base = alsoMissed.length === missed.length ? everybody : theRest;
+  return alsoMissed.length === 0 ? base : `${base} but ${listed(alsoMissed)}`;
+}
+
+/** Returns the sites that no other reaches, among those that are online and report. */
+function unreachedAmong(names: readonly string[], members: readonly CrewLink[]): Set<string> {
+  const witnesses = members.filter(({ state, crewReport }) => state === 'online' && crewReport !== undefined);
+  const reached = new Set(witnesses.flatMap(({ crewReport }) => crewReport?.reaches ?? []));
+  return new Set(names.filter((name) => !reached.has(name) && witnesses.some((other) => other.name !== name)));
 }
 
 /** At a hub: sums up the sites of one crew, or of several. */
@@ -52,14 +66,15 @@ export function membersInWords(members: readonly CrewLink[]): string {
   const online = members.filter(({ state }) => state === 'online');
   const onlineByCrew = Map.groupBy(online, ({ crew }) => crew);
   const apart = online.filter(({ name, crew, crewReport }) => {
-    const near = new Set([name, ...(crewReport?.reaches ?? [])]);
-    return crewReport !== undefined && onlineByCrew.get(crew)?.some((other) => !near.has(other.name));
+    const near = new Set(crewReport?.reaches);
+    const others = (onlineByCrew.get(crew) ?? []).filter((other) => other.name !== name);
+    return crewReport !== undefined && others.filter((other) => near.has(other.name)).length < others.length / 2;
   });
   const total = (of: (member: CrewLink) => Parameters<typeof messagesIn>[0]): number =>
     members.reduce((sum, member) => sum + messagesIn(of(member)), 0);
   const figures = Object.entries({
     'linked through a neighbour': online.filter(({ via }) => via !== undefined).length,
-    'apart from another that is online': apart.length,
+    'apart from most others': apart.length,
     'not reporting': online.filter(({ crewReport }) => crewReport === undefined).length,
     'messages waiting for neighbours': total(({ crewReport }) => crewReport?.waiting),
     'carried by sites': total(({ crewReport }) => crewReport?.carried),
@@ -68,9 +83,16 @@ export function membersInWords(members: readonly CrewLink[]): string {
   return clauses([fleetInWords(countLinks(members)), ...figures]);
 }
 
+function oddityOf({ state, way, reaches, waiting, carries }: CrewRow['members'][number]): number {
+  const isPlain = (way === 'direct' || way === state) && (reaches === everybody || reaches === theRest);
+  if (!isPlain || waiting + carries !== '') return 2;
+  return state === 'online' ? 0 : 1;
+}
+
 export function rowOfCrew(name: string, given: readonly CrewLink[]): CrewRow {
   const all = given.toSorted(byLinkName);
   const withDevice = namesOf(all.filter(({ state }) => state === 'online' || state === 'offline'));
+  const unreached = unreachedAmong(withDevice, all);
   const members = all.map(({ name: site, state, via, backlog, crewReport: report }) => {
     const others = withDevice.filter((other) => other !== site);
     const wayOnline = via === undefined ? 'direct' : `through ${via}`;
@@ -78,13 +100,19 @@ export function rowOfCrew(name: string, given: readonly CrewLink[]): CrewRow {
       name: site,
       state,
       way: state === 'online' ? wayOnline : state,
-      reaches: report === undefined ? '' : reachInWords(report.reaches, others),
+      reaches: report === undefined ? '' : reachInWords(report.reaches, others, unreached),
       waiting: countsInWords([{ to: hubName, messages: backlog.incoming ?? 0 }, ...(report?.waiting ?? [])]),
       carries: countsInWords(report?.carried),
       reportedAt: report?.at,
     };
   });
-  return { name, summary: membersInWords(all), hubCarries: carriedFor(all), members };
+  if (members.length > maxByName) members.sort((a, b) => oddityOf(b) - oddityOf(a));
+  const carried = carriedFor(all);
+  const notes = [
+    unreached.size > 0 && `No site that is online reaches ${listed([...unreached], maxUnreached)}.`,
+    carried !== '' && `The hub carries ${carried}.`,
+  ].filter((note) => note !== false);
+  return { name, summary: membersInWords(all), notes, members };
 }
 
 /** At a hub: the crews that have sites. Those with more than their states to tell come first. */

@@ -158,7 +158,8 @@ export interface LinkRow {
 export interface CrewRow {
   readonly name: string;
   readonly summary: string;
-  readonly hubCarries: string;
+  /** Sentences on whom no site reaches, and on what the hub carries. */
+  readonly notes: readonly string[];
   readonly members: readonly {
     readonly name: string;
     readonly state: LinkState;

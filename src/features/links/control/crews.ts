@@ -113,7 +113,7 @@ export const crews: CommandGroup = {
 };
 
 function describeCrew({ name, grant, links }: ListedCrew): string {
-  const { summary, hubCarries, members } = rowOfCrew(name, links);
+  const { summary, notes, members } = rowOfCrew(name, links);
   const rows = members.map(({ name: site, way, reaches, waiting, carries, reportedAt: at }) => {
     const changed = at === undefined ? '' : `${duration(Math.max(0, Date.now() - at))} ago`;
     return [site, way, reaches, waiting, carries, changed].map((cell) => cell || '–');
@@ -121,7 +121,7 @@ function describeCrew({ name, grant, links }: ListedCrew): string {
   return [
     table(['SITE', 'HUB', 'REACHES', 'WAITING', 'CARRIES', 'CHANGED'], rows),
     paint.dim(summary),
-    ...(hubCarries === '' ? [] : [`The hub carries ${hubCarries}.`]),
+    ...notes,
     `${paint.dim('grant')} ${toJson(grant)}\n`,
   ].join('\n');
 }

@@ -148,7 +148,7 @@ function describeReport(link: LinkStatus): string {
 /** Unlike the tables, this names every site. */
 function describeCrew({ crew, crewReport: report, carried = [] }: LinkStatus): string {
   const fromOthers = carried.map(
-    ({ from, messages, bytes, since }) => `${messages} from ${from} (${byteSize(bytes)}, taken ${ago(since)})`,
+    ({ from, messages, bytes, since }) => `${messages} from ${from} (${byteSize(bytes)}, first taken ${ago(since)})`,
   );
   const facts = Object.entries({
     reaches: report && `${report.reaches.join(', ') || 'nobody'} (last changed ${ago(report.at)})`,
