@@ -2,7 +2,7 @@
 import { MockLanguageModelV4 } from 'ai/test';
 import { expect, it } from 'vitest';
 import { chatAgent } from '../../../src/ai-sdk.ts';
-import { hostOffice, hostShop, type Till } from '../../../src/cli/demo/story/chain.ts';
+import { hostOffice, hostTill, type Till } from '../../../src/cli/demo/story/chain.ts';
 import type { Services } from '../../../src/cli/demo/story/services.ts';
 import { connect } from '../../../src/client.ts';
 import { httpHandler } from '../../../src/http.ts';
@@ -162,7 +162,7 @@ it('a chat at a site that is cut off finishes its answer after a crash, and the 
 it('sales wait neither for the office nor for earlier reports, through a long cut', async () => {
   await using sim = await chain();
   const open = (mesh: Mesh) => {
-    hostShop(mesh);
+    hostTill(mesh);
     return mesh.agents.get<Till>('till', 'shop');
   };
   const booked: string[] = [];
