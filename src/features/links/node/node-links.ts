@@ -147,6 +147,10 @@ export class NodeLinks implements Links {
     return this.couriers?.carried ?? [];
   }
 
+  get nearby(): Links['nearby'] {
+    return this.#side?.nearby;
+  }
+
   get isInCrew(): boolean {
     return this.#side?.isInCrew ?? false;
   }

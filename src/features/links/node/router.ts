@@ -17,7 +17,7 @@ import type { SideParts } from './side.ts';
 
 export interface Routes extends ChunkRoutes {
   /** Returns this node's connection to a peer. */
-  sessionOf(peer: string): LinkSession | undefined;
+  sessionOf(peer: string, device?: string): LinkSession | undefined;
   holderOf(peer: string): NodeId | undefined;
   /** Rereads the stored connections. Another node may relay a request before this one has read its admission. */
   refresh?(): Promise<void>;
@@ -54,11 +54,11 @@ export class LinkRouter implements Pick<Links, 'ask' | 'follow' | 'preload'> {
     peer: string,
     request: LinkRequest<Input, Reply>,
     input: Input,
-    { signal, inOrder = false, maxReplyBytes }: LinkCallOptions = {},
+    { signal, inOrder = false, maxReplyBytes, device }: LinkCallOptions = {},
   ): AsyncIterable<Reply> {
     try {
       const replies =
-        this.#routes.sessionOf(peer)?.follow(request.name, input, { signal, inOrder, maxReplyBytes }) ??
+        this.#routes.sessionOf(peer, device)?.follow(request.name, input, { signal, inOrder, maxReplyBytes }) ??
         (await this.#relayTo(peer, signal)).follow('forward', [peer, request.name, input, inOrder], {
           signal,
           inOrder,

@@ -48,6 +48,15 @@ export interface LinkCallOptions {
   readonly inOrder?: boolean | undefined;
   /** Replaces the link's limit on the size of a reply. Only for the node that holds the connection. */
   readonly maxReplyBytes?: number | undefined;
+  /** One of a neighbour's `devicesOf`. Default: that of the newest connection. */
+  readonly device?: string | undefined;
+}
+
+/** A site may have several devices. Each calls itself by a random word, which is new at each start. */
+export interface Nearby {
+  readonly device: string;
+  /** Returns the devices of a neighbour to which this one is connected. `onChange` reports a change. */
+  devicesOf(site: string): string[];
 }
 
 export interface Links extends KnownLinks {
@@ -56,6 +65,8 @@ export interface Links extends KnownLinks {
   peer(name: string): LinkPeer | undefined;
   /** At a site with a roster: its crew, and what it may do at the other members, which are among the peers. */
   readonly crew?: { readonly name: string; readonly grant: AccessGrant } | undefined;
+  /** Set on a device with `link.neighbours`. */
+  readonly nearby?: Nearby | undefined;
   /** At a site: it has a roster, or its invitation or options let it expect one. */
   readonly isInCrew?: boolean;
   /** True at a site until its first attempt to connect has ended. `onChange` reports that. */

@@ -89,7 +89,7 @@ export class SiteSide implements Side {
       onChange: () => this.#onChange(),
     });
     this.router = new LinkRouter(parts, {
-      sessionOf: (peer) => this.#sessionOf(peer),
+      sessionOf: (peer, device) => this.#sessionOf(peer, device),
       holderOf: (peer) => (peer === hubName ? this.#dialer.holder : undefined),
       possibleHolders: () => parts.entries.nodes(),
       isGone: (peer) => (peer === hubName ? this.#stored.isBanned : crew.peer(peer) === undefined),
@@ -126,6 +126,10 @@ export class SiteSide implements Side {
   get crew(): Side['crew'] {
     const { roster, ownGrant: grant } = this.#crew;
     return roster && grant && { name: roster.crew, grant };
+  }
+
+  get nearby(): Side['nearby'] {
+    return this.#neighbours;
   }
 
   get isInCrew(): boolean {
@@ -181,8 +185,8 @@ export class SiteSide implements Side {
     return [...this.#uplinkFindings(), ...this.#crew.findings(), ...(this.#neighbours?.findings() ?? [])];
   }
 
-  #sessionOf(peer: string): LinkSession | undefined {
-    return peer === hubName ? this.#dialer.session : this.#neighbours?.sessionOf(peer);
+  #sessionOf(peer: string, device?: string): LinkSession | undefined {
+    return peer === hubName ? this.#dialer.session : this.#neighbours?.sessionOf(peer, device);
   }
 
   #whyApart(neighbour: string): string {

@@ -45,11 +45,11 @@ export interface NeighboursParts extends SideParts, WithChunks {
 }
 
 export class Neighbours {
+  readonly device: string;
   transport: LinkTransport | undefined;
   readonly uplinks: Uplinks;
   readonly #parts: NeighboursParts;
   readonly #options: NeighbourOptions;
-  readonly #device: string;
   /** By site, the newest last. */
   readonly #connections = new Map<string, Connection[]>();
   #finder: Finder | undefined;
@@ -62,10 +62,10 @@ export class Neighbours {
     const { links, crew, rng } = parts;
     this.#parts = parts;
     this.#options = options;
-    this.#device = randomWord(rng);
+    this.device = randomWord(rng);
     this.uplinks = new Uplinks({
       ...parts,
-      device: this.#device,
+      device: this.device,
       connectionsWith: (name) => this.#connections.get(name) ?? [],
       offerTunnel: (to) => this.transport?.offerTunnel(to),
     });
@@ -95,8 +95,12 @@ export class Neighbours {
     await this.transport?.stop();
   }
 
-  sessionOf(name: string): LinkSession | undefined {
-    return this.#connections.get(name)?.at(-1)?.session;
+  sessionOf(name: string, device?: string): LinkSession | undefined {
+    return this.#connections.get(name)?.findLast((one) => device === undefined || one.device === device)?.session;
+  }
+
+  devicesOf(name: string): string[] {
+    return [...new Set(this.#connections.get(name)?.map(({ device }) => device))];
   }
 
   /** Returns where a connected neighbour says that it listens. */
@@ -145,7 +149,7 @@ export class Neighbours {
   }
 
   #handshakeOn({ binding }: LinkConnection): Handshake {
-    const introduce = () => ({ device: this.#device, addresses: ownAddresses(this.transport) });
+    const introduce = () => ({ device: this.device, addresses: ownAddresses(this.transport) });
     return new Handshake({ ...this.#parts, introduce }, binding);
   }
 
