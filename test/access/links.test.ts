@@ -40,6 +40,7 @@ const crewGrant: Grant = {
     ...['till/ada', 'till/cy', 'ledger/'].map((prefix) => ({ prefix, can: ['manage' as const] })),
     { name: 'till/bob/open', methods: ['clear'] },
   ],
+  documents: [{ prefix: 'open/', can: ['manage'] }],
 };
 const inCrew = { crew: 'all', neighbours: true };
 
@@ -102,6 +103,9 @@ const bobsAtHub = await thingsOf(hub, 'ledger/of-bob', 'own/bob', bob);
 const ofAda = await thingsOf(ada, 'till/ada/carol', 'private');
 const ofBob = await thingsOf(bob, 'till/bob/carol', 'private');
 const ofCy = await thingsOf(cy, 'till/cy/carol', 'private');
+
+for (const site of [ada, bob]) for (const prefix of ['open/', 'private']) site.documents.keep({ prefix });
+await sim.advance(500);
 
 type Send = (input: unknown) => Promise<unknown>;
 
@@ -208,6 +212,16 @@ async function tryReceipts(send: Send): Promise<void> {
 const forgery = new Y.Doc();
 forgery.getText().insert(0, 'forged');
 
+const deviceOf = (site: string) => linksOf((site === 'ada' ? ada : bob).links).nearby?.device;
+
+async function tryMeeting(send: Send, { name }: Victim, from: string): Promise<void> {
+  const meet = (request: object) => send({ device: deviceOf(from), request, keeps: [{ start: '', isExact: false }] });
+  const changes = { update: Y.encodeStateAsUpdate(forgery), vector: Uint8Array.of(0), validThrough: 0, digest: 0 };
+  expect(await meet({ kind: 'compare', ranges: [['', null, true]] })).toEqual([{ items: [], isCut: false }]);
+  await isRefused(meet({ kind: 'offer', name, generation: 1 }));
+  await isRefused(meet({ kind: 'swap', name, changes }));
+}
+
 /** Ada's offer lacks `operate`. Bob's site finds only its own. */
 const selecting =
   (fields: object, nothing: object) =>
@@ -268,6 +282,12 @@ const attempts: Record<string, (send: Send, victim: Victim, from: string, to: st
   'documents.fetch': onName({ validThrough: 0, vector: Uint8Array.of(0) }),
   'documents.sync': onName({ validThrough: 0, after: 0, update: Y.encodeStateAsUpdate(forgery) }),
   'documents.delete': onName({}),
+  async 'documents.card'(send, _, from) {
+    expect(await send({ device: deviceOf(from) })).toHaveProperty('keeps', [{ start: 'open/', isExact: false }]);
+    await onDevicesOfOthers(send, {});
+  },
+  'documents.news': (send) => onDevicesOfOthers(send, {}),
+  'documents.meet': tryMeeting,
   // Bob's site shares its users with the hub, and each site has sent work for a Carol of its own. The last test names her.
   'users.export': (send, _, __, to) => isRefused(send({ user: to === 'bob' ? 'link:hub' : 'carol' })),
   async 'users.end'(send) {

@@ -39,6 +39,9 @@ export const mainTests: Readonly<Record<string, MainTest>> = {
   'A search names each neighbour': ['simulation/crews/search', 'names those who are absent'],
   'only if the hub grants it': ['simulation/documents/links', 'stays where it is, and health names it'],
   'An edit that the hub refuses': ['simulation/documents/links', 'refused edits stay'],
+  "only if both keep it and the crew's grant names it": ['simulation/crews/documents', 'lets only names cross'],
+  'A neighbour that has missed a deletion': ['simulation/crews/documents', 'does not undo one that it has missed'],
+  'Only the hub can confirm': ['simulation/crews/documents', 'its word does not count'],
 
   'a replay neither repeats it': ['simulation/agents/teamwork', 'at any point changes no outcome'],
   'its locks are freed': contract,

@@ -31,7 +31,7 @@ export interface SharedDocument extends Doc, DocumentCounters, AsyncDisposable {
   saved(options?: DocumentSaveOptions): Promise<void>;
   /**
    * Resolves when this node and the holders to which it is linked have each other's changes so far. At a site, that
-   * includes the hub. Offline, it resolves at once. Rejects with `TIMED_OUT`, or with `PAYLOAD_TOO_LARGE`, `CONFLICT` or
+   * includes the hub and the neighbours. Offline, it resolves at once. Rejects with `TIMED_OUT`, or with `PAYLOAD_TOO_LARGE`, `CONFLICT` or
    * the hub's error if changes were refused.
    */
   synced(options?: DocumentSyncOptions): Promise<void>;
@@ -56,7 +56,8 @@ export interface OpenDocumentOptions {
    * storage is full. Without it, nodes continue with their own copies, which may be behind, and hand in their edits
    * later, even after a restart. An agent's empty document then has `isSynced` false.
    *
-   * For a document that a site keeps, the validators are the hub's. The calls then wait for the link for 30 s.
+   * For a document that a site keeps, the validators are the hub's. The calls then wait for the link for 30 s. If
+   * only the crew's grant names the document, they reject with `NOT_PERMITTED` at once.
    */
   readonly durable?: boolean | undefined;
   /**
@@ -91,12 +92,12 @@ export interface KeepDocumentsOptions {
 export interface KeptDocuments extends Disposable {
   readonly prefix: string;
   /**
-   * Resolves when this node has exchanged all changes with the holders, the validators and the hub that it can reach.
-   * Offline, it resolves as soon as it has found that out. Health names the documents that were refused. Rejects with
-   * `TIMED_OUT`.
+   * Resolves when this node has exchanged all changes with the holders, the validators, the hub and the neighbours that
+   * it can reach. Offline, it resolves as soon as it has found that out. Health names the documents that were refused.
+   * Rejects with `TIMED_OUT`.
    */
   synced(options?: DocumentSyncOptions): Promise<void>;
-  /** Fetches no further documents, and lets none cross the link. The copies stay until `forget`. Idempotent. */
+  /** Fetches no further documents, and lets none cross a link. The copies stay until `forget`. Idempotent. */
   stop(): void;
 }
 
@@ -184,7 +185,8 @@ export interface Documents {
   /**
    * Makes this node a holder of all documents with a prefix, without opening them. It fetches them from other holders
    * and the validators, follows their changes, and passes them on to each holder that it meets. At a site, it also
-   * exchanges them with the hub, as far as the grant's `documents` allow. Call it at each start.
+   * exchanges them with the hub and the neighbours, as far as the `documents` of its own grant and of its crew's allow.
+   * Call it at each start.
    *
    * Throws `INVALID_ARGUMENT`, `LIMIT_EXCEEDED` or `STOPPED`.
    *
@@ -222,7 +224,9 @@ export interface Documents {
    * but its edits are lost. With `durable: true`, such an edit is never confirmed. Earlier backups keep the text, and
    * so does a file `documents.damaged`.
    *
-   * A site deletes a document that it keeps at the hub. That needs `manage` in its grant, and its link.
+   * A site deletes a document that it keeps at the hub. That needs `manage` in its grant, and its link. If only
+   * its crew's grant names the document, it needs `manage` there, and the neighbours pass the deletion on. A copy that the
+   * hub has all the same comes back through a site that may read it.
    */
   delete(name: string, options?: OrderingOptions): Promise<boolean>;
 }

@@ -8,22 +8,21 @@
  *
  * Invariants: at most `maxNeighbours`; if all know the same holders, the choice is mutual and connects them all.
  */
-import type { NodeId } from '../../base/identity/node-id.ts';
 
 const rings = [1, 2, 3];
 export const maxNeighbours = 2 * rings.length;
 
-export function neighboursOf(self: NodeId, others: readonly NodeId[]): readonly NodeId[] {
+export function neighboursOf<Id extends string>(self: Id, others: readonly Id[]): readonly Id[] {
   if (others.length <= maxNeighbours) return others;
   const chosen = rings.flatMap((ring) => {
     const order = around(self, others, ring);
-    return [order[0], order.at(-1)] as NodeId[];
+    return [order[0], order.at(-1)] as Id[];
   });
   return [...new Set(chosen)];
 }
 
 /** Returns `others` in the order in which they follow `self` on a ring. */
-export function around(self: NodeId, others: readonly NodeId[], ring = 1): NodeId[] {
+export function around<Id extends string>(self: Id, others: readonly Id[], ring = 1): Id[] {
   const positioned = [self, ...others].map((id) => ({ id, position: positionOf(id, ring) }));
   const order = positioned.sort((a, b) => a.position - b.position || (a.id < b.id ? -1 : 1)).map(({ id }) => id);
   const own = order.indexOf(self);
@@ -31,7 +30,7 @@ export function around(self: NodeId, others: readonly NodeId[], ring = 1): NodeI
 }
 
 /** FNV-1a of the ring's number and the id. Ids are random already, so the hash need not be strong. */
-function positionOf(id: NodeId, ring: number): number {
+function positionOf(id: string, ring: number): number {
   let hash = Math.imul(0x811c9dc5 ^ ring, 0x01000193);
   for (let index = 0; index < id.length; index++) hash = Math.imul(hash ^ id.charCodeAt(index), 0x01000193);
   return hash >>> 0;

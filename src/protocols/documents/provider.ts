@@ -109,6 +109,7 @@ export class Provider {
       ...parts,
       store: this.store,
       standings: this.#standings,
+      visitors: this.visitors,
       borrow: (key, act) => this.#borrow(key, act),
       drop: (key) => this.#drop(key),
       remove: (key) => this.#remove(key),

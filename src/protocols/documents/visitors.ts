@@ -52,7 +52,7 @@ export class Visitors {
       }
       signal?.throwIfAborted();
       if (!document.isDestroyed)
-        return new Visit(room, { subject, signal, leave, charge: (work) => this.#charge(subject, work) });
+        return new Visit(room, { subject, signal, leave, charge: (work) => this.charge(subject, work) });
     } catch (error) {
       leave();
       throw error;
@@ -92,7 +92,8 @@ export class Visitors {
     throw new QuorateError('RATE_LIMITED', text, { reason: 'client-limit', retryAfterMs });
   }
 
-  #charge<T>(subject: string, work: () => T): T {
+  /** Counts the time of some work against a subject. Throws `RATE_LIMITED`. */
+  charge<T>(subject: string, work: () => T): T {
     const budget = this.#budgetOf(subject);
     const began = this.#clock.now();
     try {

@@ -47,7 +47,7 @@ async function copiesOf(world: World, devices: readonly Device[], names: readonl
   return (await Promise.all(devices.flatMap((device) => names.map((name) => read(device, name))))).flat();
 }
 
-/** `devices` are those of one realm without the validators and the hub, or all. */
+/** `devices` are those of one realm or of the crew, without the validators and the hub, or all. */
 export async function audit(
   world: World,
   history: History,
@@ -57,8 +57,8 @@ export async function audit(
   const isAll = devices.length === world.devices.length;
   const health = new Map(devices.map((device) => [device, problemsOf(device)]));
   const copies = await copiesOf(world, devices, names);
-  const crosses = (name: string, from: string, to: string): boolean =>
-    from === to || (history.may(from, 'write', name) && history.may(to, 'read', name));
+  const realms = devices.map(({ realm }) => realm);
+  const crosses = (name: string, from: string, to: string): boolean => history.reach(name, [from], realms).has(to);
 
   function faultsOf(copy: Copy): string[] {
     const { device, name, markers } = copy;
@@ -66,15 +66,18 @@ export async function audit(
     const others = copies.filter((other) => other.name === name);
     const lacked = others.filter((other) => crosses(name, other.device.realm, realm) && !includes(copy, other));
     const isDue = (edit: Edit): boolean =>
-      isAll ? crosses(name, edit.realm, realm) : realm !== hub && edit.realm === realm;
+      (isAll || realm !== hub) && realms.includes(edit.realm) && crosses(name, edit.realm, realm);
     const isRefused = isAll && others.some((other) => other.device.realm === hub && !includes(other, copy));
     const isNamed = health.get(device)?.includes(`'${name}'`) === true;
-    const isLevel = isAll && history.may(realm, 'write', name);
+    const isOfCrew = history.mayInCrew(realm, 'read', name) && !history.may(realm, 'read', name);
+    const isLevel = isAll && (isOfCrew ? history.mayInCrew(realm, 'write', name) : history.may(realm, 'write', name));
+    const writers = others.filter((other) => history.mayInCrew(other.device.realm, 'write', name));
+    const isWithheld = isAll && isOfCrew && writers.some((writer) => !includes(writer, copy));
     return [
       ...history.faultsOf(name, markers, realm, cleanFrom(device, name)),
       ...history.lossesOf(name, markers, realm, isDue),
       ...lacked.map((other) => `lacks edits of ${other.device.name}: [${markers}] and [${other.markers}]`),
-      ...(isRefused && !isLevel && history.may(realm, 'read', name) && !isNamed
+      ...(((isRefused && history.may(realm, 'read', name)) || isWithheld) && !isLevel && !isNamed
         ? ['has refused edits, and health does not name them']
         : []),
       ...(isLevel && isNamed ? [`is named by health: ${health.get(device)}`] : []),

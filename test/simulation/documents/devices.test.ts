@@ -1,6 +1,7 @@
 /**
  * Devices and lines are switched on and off at random, also for days, while people edit and delete documents and the
- * hub changes a grant. All copies converge, no saved edit is lost, and nothing leaves its grant.
+ * hub changes a grant. All copies converge, no saved edit is lost, and nothing leaves its grant. In a crew, the sites
+ * also merge with each other, while the hub is off and lines between them are cut.
  *
  * `QUORATE_TRACE=1` prints the steps of a failed seed.
  */
@@ -19,48 +20,71 @@ const settleMs = 2 * minute;
 
 const deletable = ['all/draft', 'crew/draft'];
 const names = [...deletable, 'all/stock', 'prices/tea', 'orders/open', 'plans/week', 'crew/tour'];
+/** Only the crew's grant names these. */
+const ofCrew = { deletable: ['local/draft'], others: ['tips/shop/monday'] };
 const both: readonly Verb[] = ['read', 'write'];
 /** No site is granted `crew/`, and the kiosk's rights to `plans/` change. */
 const rights = {
   shop: { 'all/': [...both, 'manage'], 'prices/': ['read'], 'orders/': both, 'plans/': both },
   kiosk: { 'all/': both, 'prices/': ['read'] },
+  cart: { 'orders/': both },
 } satisfies Record<string, Rights>;
+const crewRights: Rights = {
+  'all/': both,
+  'prices/': both,
+  'local/': [...both, 'manage'],
+  'tips/': ['read'],
+  'tips/{site}/': both,
+};
 const kioskRights: readonly Rights[] = [
   rights.kiosk,
   { ...rights.kiosk, 'plans/': ['read'] },
   { ...rights.kiosk, 'plans/': both },
 ];
-const neverGranted: Record<string, readonly string[]> = { shop: ['crew/'], kiosk: ['crew/', 'orders/'] };
+const neverGranted: Record<string, readonly string[]> = {
+  shop: ['crew/', 'local/draft', 'tips/shop/m'],
+  kiosk: ['crew/', 'orders/', 'local/draft', 'tips/shop/m'],
+  cart: ['crew/', 'plans/', 'all/stock', 'local/draft', 'tips/shop/m'],
+};
+const neverInCrew = ['crew/', 'orders/', 'plans/'];
 
 const notDone = ['NO_QUORUM', 'NOT_DELIVERED', 'NOT_PERMITTED'] as const;
 const unknown = ['UNKNOWN_OUTCOME', 'TIMED_OUT'] as const;
 
 class Run {
-  readonly history = new History();
+  readonly history: History;
   readonly faults: string[] = [];
   readonly trace: string[] = [];
   /** The markers that links have carried. */
-  readonly carried = { up: new Set<string>(), down: new Set<string>() };
+  readonly carried = { up: new Set<string>(), down: new Set<string>(), across: new Set<string>() };
   world!: World;
   readonly #rng: Rng;
+  readonly #isCrew: boolean;
+  readonly #deletable: readonly string[];
+  readonly #names: readonly string[];
   /** The names with a deletion that may yet take effect. */
   readonly #inDoubt = new Set<string>();
 
-  constructor(seed: number) {
+  constructor(seed: number, crew: Rights | undefined) {
+    this.history = new History(crew);
+    this.#isCrew = crew !== undefined;
+    this.#deletable = crew ? [...deletable, ...ofCrew.deletable] : deletable;
+    this.#names = crew ? [...names, ...ofCrew.deletable, ...ofCrew.others] : names;
     this.#rng = seededRng(seed);
-    for (const [site, first] of Object.entries(rights)) this.history.setGrants(site, [first]);
+    for (const [site, first] of Object.entries(rights))
+      if (crew || site !== 'cart') this.history.setGrants(site, [first]);
   }
 
   /** A site may send edits that the hub then refuses, because it hears late of a changed grant. */
-  readonly onFrame = ({ site, direction, text }: Frame): void => {
+  readonly onFrame = ({ from, to, text }: Frame): void => {
     const markers = markersIn(text);
+    const direction = to === hub ? 'up' : from === hub ? 'down' : 'across';
     for (const marker of markers) this.carried[direction].add(marker);
     const isBarred = (marker: string): boolean =>
-      direction === 'down'
-        ? !this.history.mayReach(marker, site)
-        : !this.history.mayReach(marker, hub) && !marker.includes('plans/');
-    const barred = [...markers.filter(isBarred), ...(neverGranted[site] ?? []).filter((one) => text.includes(one))];
-    for (const what of barred) this.faults.push(`The link of ${site} has carried ${what} ${direction}`);
+      !this.history.mayReach(marker, to) && !(to === hub && marker.includes('plans/'));
+    const never = direction === 'across' ? neverInCrew : (neverGranted[to === hub ? from : to] ?? []);
+    const barred = [...markers.filter(isBarred), ...never.filter((one) => text.includes(one))];
+    for (const what of barred) this.faults.push(`A link has carried ${what} from ${from} to ${to}`);
   };
 
   async step(): Promise<void> {
@@ -77,6 +101,7 @@ class Run {
     else if (dice < 29) await this.#delete(device);
     else if (dice < 32) await this.#changeGrant(this.#pick(kioskRights));
     else if (dice < 40) await this.#close(device, this.#pick([...device.handles]));
+    else if (dice < 45 && this.#isCrew) await this.#disturbCrew();
     else await this.#work(device);
     await sim.advance(this.#pick([0, 0, 1, 3, 10, 105, 105, 1_000, 2_500]));
   }
@@ -108,6 +133,24 @@ class Run {
     await this.#audit(group);
   }
 
+  /** The sites meet in a chain, in any order, while the hub is off. */
+  async meetAsCrew(): Promise<void> {
+    const { sim, devices } = this.world;
+    const tills = devices.filter(({ kind }) => kind === 'till');
+    const [first, , last] = this.#shuffled(Object.keys(rights));
+    this.#heal();
+    for (const device of devices) if (device.realm === hub) await this.#switchOff(device);
+    for (const { mesh } of tills) sim.throttle(mesh, {});
+    await this.#switchOn(tills);
+    this.#cutBetween(first, last);
+    await sim.advance(settleMs);
+    // The shop alone writes its tips, so they get no further than its own lines.
+    await this.#audit(
+      tills,
+      this.#names.filter((name) => !ofCrew.others.includes(name)),
+    );
+  }
+
   async meetAll(): Promise<void> {
     const { history, world } = this;
     const { sim, devices } = world;
@@ -122,7 +165,7 @@ class Run {
     await sim.advance(settleMs);
     this.#inDoubt.clear();
     for (const device of devices) {
-      for (const name of deletable.filter((one) => history.may(device.realm, 'read', one))) {
+      for (const name of this.#deletableAt(device)) {
         device.purged.set(name, history.eraOf(name));
         // A device hears of a deletion when that takes its copy.
         if (keeps(device, name) && device.held.get(name) === history.eraOf(name) - 1) this.#hear(device, name);
@@ -135,16 +178,16 @@ class Run {
     for (const device of this.world.devices) for (const handle of device.handles) await this.#close(device, handle);
   }
 
-  async #audit(devices: readonly Device[]): Promise<void> {
+  async #audit(devices: readonly Device[], audited = this.#names): Promise<void> {
     this.#note(`audit of ${devices.map(({ name }) => name)}`);
-    this.faults.push(...(await audit(this.world, this.history, devices, names)));
+    this.faults.push(...(await audit(this.world, this.history, devices, audited)));
     this.#heal();
   }
 
   async #work(device: Device): Promise<void> {
     for (const handle of device.handles) if (handle.doc.isDestroyed) device.handles.delete(handle);
     const open = this.#rng.below(2) === 0 ? this.#pick([...device.handles]) : undefined;
-    await this.#edit(device, open ?? (await this.#open(device, this.#pick([...names, ...deletable]))));
+    await this.#edit(device, open ?? (await this.#open(device, this.#pick([...this.#names, ...this.#deletable]))));
   }
 
   async #edit(device: Device, handle: Handle | undefined): Promise<void> {
@@ -204,12 +247,21 @@ class Run {
     return isSaved;
   }
 
+  /** The hub's nodes have documents of their own under the names of the crew. */
+  #deletableAt({ realm }: Device): string[] {
+    const { history } = this;
+    return this.#deletable.filter(
+      (name) =>
+        history.mayInCrew(realm, 'read', name) || (deletable.includes(name) && history.may(realm, 'read', name)),
+    );
+  }
+
   async #delete(device: Device): Promise<void> {
-    const name = this.#pick(deletable.filter((one) => this.history.may(device.realm, 'read', one)));
+    const name = this.#pick(this.#deletableAt(device));
     const outcome = await outcomeOf(device.mesh.documents.delete(name, { timeoutMs: 3_000 }));
     this.#note(`${device.name} deletes ${name}: ${outcome}`);
     if (outcome === 'refused') return;
-    if (!this.history.may(device.realm, 'manage', name)) {
+    if (!this.history.may(device.realm, 'manage', name) && !this.history.mayInCrew(device.realm, 'manage', name)) {
       if (outcome === 'confirmed') this.faults.push(`${device.name} has deleted '${name}' without the right`);
       return;
     }
@@ -255,6 +307,19 @@ class Run {
     this.world.cutOff(devices);
   }
 
+  async #disturbCrew(): Promise<void> {
+    const [one, other] = this.#shuffled(Object.keys(rights));
+    if (this.#rng.below(3) > 0) return this.#cutBetween(one, other);
+    for (const device of this.world.devices) if (device.kind === 'server') await this.#switchOff(device);
+  }
+
+  #cutBetween(one: string | undefined, other: string | undefined): void {
+    const { sim, devices } = this.world;
+    const nodesOf = (site: string | undefined) => devices.filter(({ realm }) => realm === site).map(({ mesh }) => mesh);
+    this.#note(`cut between ${one} and ${other}`);
+    sim.partition(nodesOf(one), nodesOf(other));
+  }
+
   #heal(): void {
     this.#note('heal');
     this.world.sim.heal();
@@ -298,9 +363,9 @@ async function outcomeOf(command: Promise<unknown>): Promise<'confirmed' | 'refu
   }
 }
 
-it.each(seeds(6))('documents converge, keep saved edits and stay within their grants (seed %i)', async (seed) => {
-  const run = new Run(seed);
-  await using world = await World.start({ seed, servers: seed % 2 === 1 ? 3 : 1, rights, onFrame: run.onFrame });
+async function play(seed: number, servers: number, crew?: Rights): Promise<void> {
+  const run = new Run(seed, crew);
+  await using world = await World.start({ seed, servers, rights, crew, onFrame: run.onFrame });
   run.world = world;
   const steps = async (count: number): Promise<void> => {
     for (let step = 0; step < count; step++) await run.step();
@@ -317,7 +382,7 @@ it.each(seeds(6))('documents converge, keep saved edits and stay within their gr
     await steps(50);
     await run.absence();
     await steps(50);
-    await run.meetApart();
+    await (crew ? run.meetAsCrew() : run.meetApart());
     check();
     await steps(30);
     if (round === 2) await run.closeAll();
@@ -326,5 +391,12 @@ it.each(seeds(6))('documents converge, keep saved edits and stay within their gr
   }
   // A run in which nothing is saved, or whose links cannot be read, would pass every check.
   expect(run.history.edits.filter(({ isSaved }) => isSaved).length).toBeGreaterThan(20 * rounds);
-  expect(Math.min(run.carried.up.size, run.carried.down.size)).toBeGreaterThan(5);
-});
+  expect(Math.min(run.carried.up.size, run.carried.down.size)).toBeGreaterThan(crew ? 2 : 5);
+  if (crew) expect(run.carried.across.size).toBeGreaterThan(5);
+}
+
+it.each(seeds(6))('documents converge, keep saved edits and stay within their grants (seed %i)', (seed) =>
+  play(seed, seed % 2 === 1 ? 3 : 1),
+);
+
+it.each(seeds(6))('they do so too among the sites of a crew (seed %i)', (seed) => play(seed, 1, crewRights));

@@ -6,7 +6,7 @@
 export const hub = 'hub';
 
 export type Verb = 'read' | 'write' | 'manage';
-/** What a site may do, by prefix. */
+/** What a site may do, by prefix. In a crew's, `{site}` stands for the site. */
 export type Rights = Readonly<Record<string, readonly Verb[]>>;
 
 export const markersIn = (text: string): string[] => text.match(/«[^«»]{1,60}»/g) ?? [];
@@ -25,8 +25,10 @@ export interface Edit {
   isSaved: boolean;
 }
 
-const allows = (rights: Rights, verb: Verb, name: string): boolean =>
-  Object.entries(rights).some(([prefix, verbs]) => name.startsWith(prefix) && verbs.includes(verb));
+const allows = (rights: Rights, site: string, verb: Verb, name: string): boolean =>
+  Object.entries(rights).some(
+    ([prefix, verbs]) => name.startsWith(prefix.replace('{site}', site)) && verbs.includes(verb),
+  );
 
 export class History {
   readonly edits: Edit[] = [];
@@ -36,6 +38,11 @@ export class History {
   readonly #eras = new Map<string, number>();
   /** The era that the last confirmed deletion of a name has begun. */
   readonly #confirmed = new Map<string, number>();
+  readonly #crew: Rights;
+
+  constructor(crew: Rights = {}) {
+    this.#crew = crew;
+  }
 
   grantsOf(site: string): readonly Rights[] {
     return this.#grants.get(site) ?? [];
@@ -47,7 +54,22 @@ export class History {
   }
 
   may(realm: string, verb: Verb, name: string): boolean {
-    return realm === hub || this.grantsOf(realm).some((rights) => allows(rights, verb, name));
+    return realm === hub || this.grantsOf(realm).some((rights) => allows(rights, realm, verb, name));
+  }
+
+  mayInCrew(realm: string, verb: Verb, name: string): boolean {
+    return realm !== hub && allows(this.#crew, realm, verb, name);
+  }
+
+  /** Returns the realms that the grants let a document get to from some, if it passes only through those `among`. */
+  reach(name: string, from: Iterable<string>, among: readonly string[] = [hub, ...this.#grants.keys()]): Set<string> {
+    const passes = (one: string, other: string): boolean =>
+      one === hub || other === hub
+        ? this.may(one, 'write', name) && this.may(other, 'read', name)
+        : this.mayInCrew(one, 'write', name) && this.mayInCrew(other, 'read', name);
+    const reached = new Set(from);
+    for (const one of reached) for (const other of among) if (passes(one, other)) reached.add(other);
+    return reached;
   }
 
   eraOf(name: string): number {
@@ -107,9 +129,7 @@ export class History {
     return isInformed && era === this.eraOf(name);
   }
 
-  #spread({ name, realm, mayReach }: Edit): void {
-    if (this.may(realm, 'write', name)) mayReach.add(hub);
-    if (!mayReach.has(hub)) return;
-    for (const site of this.#grants.keys()) if (this.may(site, 'read', name)) mayReach.add(site);
+  #spread({ name, mayReach }: Edit): void {
+    for (const realm of this.reach(name, mayReach)) mayReach.add(realm);
   }
 }

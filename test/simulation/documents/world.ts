@@ -1,8 +1,11 @@
-/** A hub with three vans as hybrid members, a kiosk of one device and a shop of three. It has their switches and lines. */
+/**
+ * A hub with three vans as hybrid members, a kiosk of one device and a shop of three. It has their switches and lines.
+ * The sites may be a crew, and a cart then takes the place of two vans.
+ */
 import { vi } from 'vitest';
 import type { LinkGrant, Mesh, SharedDocument } from '../../../src/index.ts';
 import { SimulatedLinkTransport } from '../../../src/p2p/link/simulated-transport.ts';
-import type { LinkConnection } from '../../../src/p2p/link/transport.ts';
+import type { LinkConnection, LinkTransport } from '../../../src/p2p/link/transport.ts';
 import { SimulatedMachine } from '../../../src/testing/simulated-machine.ts';
 import { type SimulatedMesh, type SimulatedNodeOptions, simulateMesh } from '../../../src/testing.ts';
 import { type Edit, hub, type Rights } from './history.ts';
@@ -32,15 +35,18 @@ export interface Device {
 }
 
 export interface Frame {
-  readonly site: string;
-  readonly direction: 'up' | 'down';
+  /** The realms of the two ends. */
+  readonly from: string;
+  readonly to: string;
   readonly text: string;
 }
 
 export interface WorldOptions {
   readonly seed: number;
   readonly servers: number;
-  readonly rights: Readonly<Record<'kiosk' | 'shop', Rights>>;
+  readonly rights: Readonly<Record<'kiosk' | 'shop' | 'cart', Rights>>;
+  /** What the sites may do at each other, if they are a crew. */
+  readonly crew: Rights | undefined;
   readonly onFrame: (frame: Frame) => void;
 }
 
@@ -56,14 +62,19 @@ export const cleanFrom = ({ heard, purged }: Device, name: string): number =>
 
 type Plan = Pick<Device, 'name' | 'kind' | 'realm' | 'prefixes'>;
 
+const cart: Plan = { name: 'cart', kind: 'till', realm: 'cart', prefixes: [''] };
+const moreVans: readonly Plan[] = [
+  { name: 'van-1', kind: 'van', realm: hub, prefixes: ['all/', 'crew/'] },
+  { name: 'van-2', kind: 'van', realm: hub, prefixes: [] },
+];
+
 /** The sites keep more than they are granted. */
-const plansFor = (servers: number): Plan[] => [
+const plansFor = (servers: number, isCrew: boolean): Plan[] => [
   ...[[], ['all/'], []]
     .slice(0, servers)
     .map((prefixes, at): Plan => ({ name: `server-${at}`, kind: 'server', realm: hub, prefixes })),
   { name: 'van-0', kind: 'van', realm: hub, prefixes: [''] },
-  { name: 'van-1', kind: 'van', realm: hub, prefixes: ['all/', 'crew/'] },
-  { name: 'van-2', kind: 'van', realm: hub, prefixes: [] },
+  ...(isCrew ? [cart] : moreVans),
   { name: 'kiosk', kind: 'till', realm: 'kiosk', prefixes: [''] },
   ...[0, 1, 2].map((at): Plan => ({ name: `till-${at}`, kind: 'till', realm: 'shop', prefixes: [''] })),
 ];
@@ -72,18 +83,32 @@ const plansFor = (servers: number): Plan[] => [
 function tapLinks(onFrame: WorldOptions['onFrame']): Disposable {
   const stack = new DisposableStack();
   const machines = stack.use(vi.spyOn(SimulatedMachine.prototype, 'renew')).mock.contexts as SimulatedMachine[];
-  const { dial } = SimulatedLinkTransport.prototype;
-  stack.defer(() => Object.assign(SimulatedLinkTransport.prototype, { dial }));
-  SimulatedLinkTransport.prototype.dial = async function (...given) {
-    const site = machines.find(({ linkTransport }) => linkTransport === this)?.site as string;
-    const up = (await dial.apply(this, given)) as LinkConnection & { readonly other: LinkConnection };
-    for (const [direction, end] of [['up', up] as const, ['down', up.other] as const]) {
+  const { dial, dialThrough } = SimulatedLinkTransport.prototype;
+  stack.defer(() => Object.assign(SimulatedLinkTransport.prototype, { dial, dialThrough }));
+  const realmOf = (isIt: (transport: LinkTransport) => boolean): string =>
+    machines.find(({ linkTransport }) => linkTransport !== undefined && isIt(linkTransport))?.site ?? hub;
+  /** By the binding of a connection. One that a neighbour dials for another site is that site's. */
+  const diallers = new WeakMap<Uint8Array, string>();
+  SimulatedLinkTransport.prototype.dial = async function (address, signal) {
+    const site = realmOf((transport) => transport === this);
+    const up = (await dial.call(this, address, signal)) as LinkConnection & { readonly other: LinkConnection };
+    const far = realmOf((transport) => transport.addresses().some((one) => `${address}/`.startsWith(`${one}/`)));
+    diallers.set(up.binding, site);
+    for (const end of [up, up.other]) {
       const send = end.send.bind(end);
       end.send = (frame) => {
-        onFrame({ site, direction, text: new TextDecoder().decode(frame) });
+        const near = diallers.get(up.binding) as string;
+        const [from, to] = end === up ? [near, far] : [far, near];
+        onFrame({ from, to, text: new TextDecoder().decode(frame) });
         send(frame);
       };
     }
+    return up;
+  };
+  SimulatedLinkTransport.prototype.dialThrough = async function (...given) {
+    const site = realmOf((transport) => transport === this);
+    const up = await dialThrough.apply(this, given);
+    diallers.set(up.binding, site);
     return up;
   };
   return stack;
@@ -96,18 +121,29 @@ export class World implements AsyncDisposable {
   readonly errors: readonly string[];
   readonly #tap: Disposable;
 
-  static async start({ seed, servers, rights, onFrame }: WorldOptions): Promise<World> {
+  static async start({ seed, servers, rights, crew, onFrame }: WorldOptions): Promise<World> {
     const { errors, logger } = recorder();
-    const plans = plansFor(servers);
+    const plans = plansFor(servers, crew !== undefined);
     const optionsOf = ({ name, kind, realm }: Plan): SimulatedNodeOptions => {
       const common = { name, logger };
       if (kind !== 'till') return { ...common, mode: kind === 'server' ? 'cluster' : 'hybrid' };
       const coordination = realm === 'shop' ? { keepAtLeast: 3 } : {};
-      return { ...common, coordination, zone: realm, link: { grant: grantOf(rights[realm as keyof typeof rights]) } };
+      const grant = grantOf(rights[realm as keyof typeof rights]);
+      return {
+        ...common,
+        coordination,
+        zone: realm,
+        link: { grant, ...(crew && { crew: 'market', neighbours: true }) },
+      };
     };
     const tap = tapLinks(onFrame);
     return new World(
-      await simulateMesh({ seed, validators: servers, nodes: plans.map(optionsOf) }),
+      await simulateMesh({
+        seed,
+        validators: servers,
+        crews: crew ? { market: grantOf(crew) } : {},
+        nodes: plans.map(optionsOf),
+      }),
       plans,
       errors,
       tap,

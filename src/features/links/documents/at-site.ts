@@ -1,9 +1,9 @@
 /**
  * Keeps the documents that a device keeps and that its grant names level with the hub's. Each device does so by itself,
- * through whichever one holds the link, so no validator of the site takes part.
+ * through whichever one holds the link, so no validator of the site takes part. It leaves the neighbours to `crew/`.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { allows, defaultLimits } from '../../../base/access/grant.ts';
+import { allows } from '../../../base/access/grant.ts';
 import { ignoring, isOneOf, reportUnless } from '../../../base/catching.ts';
 import { asError, isQuorateError, messageOf, QuorateError, stopped } from '../../../base/errors.ts';
 import { hubName } from '../../../base/links/links.ts';
@@ -12,7 +12,6 @@ import { Backoff } from '../../../base/runtime/backoff.ts';
 import { delay, pause } from '../../../base/runtime/clock.ts';
 import { Condition } from '../../../base/runtime/condition.ts';
 import type { Runtime } from '../../../base/runtime/runtime.ts';
-import { TokenBucket } from '../../../base/runtime/token-bucket.ts';
 import { Deadline, firstOf, untilAborted } from '../../../base/runtime/waiting.ts';
 import { byName, differences, type Item, tagOf } from '../../../crdt/documents/comparison.ts';
 import { covers, intersection, type Names } from '../../../crdt/documents/names.ts';
@@ -25,7 +24,9 @@ import { mostSummedByValidators, unavailable } from '../../../protocols/document
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import type { Links } from '../wire/links.ts';
 import { readableIn } from '../wire/readable.ts';
-import { type AskHub, HubExchange, OfHub } from './exchange.ts';
+import { CrewDocuments } from './crew/crew-documents.ts';
+import { HubExchange, OfHub } from './exchange.ts';
+import { PacedLink } from './paced-link.ts';
 import { compareRequest, deleteRequest, followRequest } from './requests.ts';
 import { Strays } from './strays.ts';
 
@@ -48,9 +49,16 @@ function notGranted(verb: 'read' | 'write', name: string): QuorateError {
   return new QuorateError('NOT_PERMITTED', text, { reason: 'not-granted', name });
 }
 
+function notDurable(name: string): QuorateError {
+  const text = `Only the crew's grant names '${name}', so the hub does not keep it. Add it to the documents of this site's grant at the hub, or leave out durable: true.`;
+  return new QuorateError('NOT_PERMITTED', text, { reason: 'not-granted', name });
+}
+
 export class SiteDocuments implements Hub {
   readonly #parts: SiteDocumentsParts;
   readonly #copies: SiteCopies;
+  readonly #link: PacedLink;
+  readonly #crew: CrewDocuments;
   readonly #exchange: HubExchange;
   readonly #reconciler: Reconciler;
   readonly #strays: Strays;
@@ -61,12 +69,13 @@ export class SiteDocuments implements Hub {
   /** What is both kept and granted. */
   #shared: readonly Names[] = [];
   #following: AbortController | undefined;
-  #pace: TokenBucket | undefined;
 
   constructor(parts: SiteDocumentsParts, copies: SiteCopies) {
     this.#parts = parts;
     this.#copies = copies;
-    this.#exchange = new HubExchange(copies, this.#ask);
+    this.#link = new PacedLink(parts, hubName, { signal: this.#stopping.signal, maxReplyBytes: maxStep2Bytes });
+    this.#crew = new CrewDocuments(parts, copies);
+    this.#exchange = new HubExchange(copies, this.#link.ask);
     this.#strays = new Strays(copies, parts);
     const counterpart = { differences: () => this.#differences(), exchange: (name: string) => this.#run(name), isAway };
     this.#reconciler = new Reconciler(counterpart, parts);
@@ -74,6 +83,10 @@ export class SiteDocuments implements Hub {
   }
 
   async exchange(name: string): Promise<void> {
+    await Promise.all([this.#exchangeWithHub(name), this.#crew.exchange(name)]);
+  }
+
+  async #exchangeWithHub(name: string): Promise<void> {
     await this.#until(() => this.#parts.links.isStarting !== true, this.#stopping.signal);
     if (this.#isUp && this.#isShared(name)) await this.#reconciler.exchange(name).catch(ignoring(isAway));
   }
@@ -82,6 +95,7 @@ export class SiteDocuments implements Hub {
     const { clock, rng, links } = this.#parts;
     const backoff = new Backoff(rng, againMs.first, againMs.most);
     while (this.#copies.held.notesOf(name)?.position === undefined) {
+      if (this.#crew.scope.isOfCrewAlone(name)) throw notDurable(name);
       await this.#until(() => this.#isUp && links.grantAt(hubName) !== undefined, signal);
       if (!this.#isShared(name)) throw notGranted('read', name);
       this.#refusedEdits.delete(name);
@@ -92,10 +106,32 @@ export class SiteDocuments implements Hub {
 
   async catchUp(signal: AbortSignal): Promise<void> {
     await this.#until(() => this.#parts.links.isStarting !== true, signal);
-    if (this.#isUp) await this.#reconciler.catchUp(signal);
+    await Promise.all([this.#isUp && this.#reconciler.catchUp(signal), this.#crew.catchUp(signal)]);
   }
 
-  async delete(name: string, { signal, timeoutMs = deleteMs }: OrderingOptions, user?: string): Promise<boolean> {
+  async delete(name: string, options: OrderingOptions): Promise<boolean> {
+    if (await this.#isOfHub(name, options)) return this.#deleteAtHub(name, options);
+    await this.#crew.delete(name);
+    return false;
+  }
+
+  async erase(name: string, user: string, options: OrderingOptions): Promise<void> {
+    const notDone = ignoring('NOT_DELIVERED', 'NOT_PERMITTED', 'WRONG_VERSION');
+    const isOfHub = await this.#isOfHub(name, options);
+    const isDeleted = isOfHub && (await this.#deleteAtHub(name, options, user).catch(notDone));
+    // Otherwise the neighbours would bring it back.
+    if (!isDeleted) await this.#crew.erase(name);
+  }
+
+  /** Soon after its start, a device may not have read its grants yet. */
+  async #isOfHub(name: string, options: OrderingOptions): Promise<boolean> {
+    const { links } = this.#parts;
+    if (links.isInCrew === true) await links.ready(options);
+    return !this.#crew.scope.isOfCrewAlone(name);
+  }
+
+  /** With `user`, the hub deletes a document only if it is that user's alone. */
+  async #deleteAtHub(name: string, { signal, timeoutMs = deleteMs }: OrderingOptions, user?: string): Promise<boolean> {
     const { links, clock } = this.#parts;
     const text = `The hub has not confirmed the deletion of '${name}' in ${timeoutMs} ms. Delete it again.`;
     using deadline = new Deadline(clock, timeoutMs, () => new QuorateError('UNKNOWN_OUTCOME', text, { name }));
@@ -110,6 +146,7 @@ export class SiteDocuments implements Hub {
   onUpdate(change: Change): void {
     const { key, origin } = change;
     const name = nameIn(key);
+    this.#crew.onUpdate(name, origin);
     if (origin instanceof OfHub) return;
     if (!this.#isShared(name)) {
       this.#exchange.forget(key);
@@ -123,8 +160,13 @@ export class SiteDocuments implements Hub {
   onRemoved(key: string): void {
     this.#exchange.forget(key);
     this.#refusedEdits.delete(nameIn(key));
+    this.#crew.onRemoved(nameIn(key));
     this.#strays.check(nameIn(key));
     if (this.#reconciler.isRefused(nameIn(key))) this.#reconciler.add(nameIn(key), sendAfterMs.own);
+  }
+
+  onDeletion(name: string): void {
+    this.#crew.onUpdate(name, undefined);
   }
 
   onKept(): void {
@@ -145,6 +187,7 @@ export class SiteDocuments implements Hub {
       if (name === undefined) yield `The documents are not compared with the hub's. ${messageOf(error)}`;
       else if (this.#isShared(name)) yield `Document '${name}' is not merged with the hub's. ${messageOf(error)}`;
     }
+    yield* this.#crew.problems();
     yield* this.#strays.problems();
   }
 
@@ -153,6 +196,7 @@ export class SiteDocuments implements Hub {
     this.#unsubscribe();
     this.#following?.abort();
     this.#reconciler.stop();
+    this.#crew.stop();
   }
 
   get #isUp(): boolean {
@@ -173,7 +217,8 @@ export class SiteDocuments implements Hub {
     const grant = this.#parts.links.grantAt(hubName);
     const readable = grant && readableIn(grant, 'documents');
     const shared = intersection(this.#copies.kept(), readable ?? []);
-    this.#strays.setGranted(readable);
+    this.#crew.review();
+    this.#strays.setGranted(readable && [...readable, ...this.#crew.scope.readable]);
     this.#linkChange.notify();
     if (!this.#isUp || !isDeepStrictEqual(shared, this.#shared)) {
       this.#following?.abort();
@@ -207,7 +252,7 @@ export class SiteDocuments implements Hub {
 
   #onNotice(changed: readonly (readonly [name: string, last: number])[] | undefined): void {
     if (changed === undefined) {
-      this.#pace = undefined;
+      this.#link.refill();
       this.#refusedEdits.clear();
       this.#reconciler.resume();
       this.#reconciler.compare();
@@ -229,7 +274,7 @@ export class SiteDocuments implements Hub {
       });
       yield* differences(
         own.sort(byName),
-        (ranges) => this.#ask(compareRequest, { names, ranges }),
+        (ranges) => this.#link.ask(compareRequest, { names, ranges }),
         mostSummedByValidators,
       );
     }
@@ -257,22 +302,4 @@ export class SiteDocuments implements Hub {
     if (!(await this.#exchange.run(name, false))) throw refusal;
     this.#refusedEdits.delete(name);
   }
-
-  /** Documents take at most half of the link's requests, so that calls and messages are not refused meanwhile. */
-  readonly #ask: AskHub = async (request, input) => {
-    const { links, clock } = this.#parts;
-    const { signal } = this.#stopping;
-    const rate = (links.grantAt(hubName)?.limits?.requestsPerSecond ?? defaultLimits.requestsPerSecond) / 2;
-    this.#pace ??= new TokenBucket({ rate, capacity: 10 * rate, tokens: 10 * rate, now: clock.now() });
-    if (this.#isUp) this.#pace.spend(1, clock.now());
-    for (let waitMs = this.#pace.waitMs(0, 0, clock.now()); ; ) {
-      if (waitMs > 0) await pause(clock, waitMs, signal);
-      try {
-        return await links.ask(hubName, request, input, { signal, maxReplyBytes: maxStep2Bytes });
-      } catch (error) {
-        if (!isQuorateError(error, 'RATE_LIMITED')) throw error;
-        waitMs = Math.min(Math.max(Number(error.data['retryAfterMs']) || 0, againMs.first), againMs.most);
-      }
-    }
-  };
 }

@@ -1,11 +1,12 @@
-/** The requests with which a site exchanges documents with its hub (docs/protocol/meetings.md). */
+/** The requests with which a site exchanges documents with its hub and its neighbours (docs/protocol/meetings.md). */
 import * as v from 'valibot';
 import { subjectSchema } from '../../../base/access/grant.ts';
 import { rangesSchema, summariesSchema } from '../../../crdt/documents/comparison.ts';
 import { namesSchema } from '../../../crdt/documents/names.ts';
+import { requestSchema } from '../../../protocols/documents/closed/meeting.ts';
 import { nameOfDocument as name } from '../../../protocols/documents/parts.ts';
 import { linkRequest } from '../wire/links.ts';
-import { count, listOf } from '../wire/shapes.ts';
+import { count, listOf, word } from '../wire/shapes.ts';
 
 /** A notice with more names is replaced by one without any. */
 export const maxNoticed = 256;
@@ -58,6 +59,40 @@ export const deleteRequest = linkRequest({
   servedBy: ['hub'],
   input: v.object({ name, user }),
   reply: v.object({ generation, wasThere: v.boolean() }),
+});
+
+/** Each request between neighbours says which device of its site has sent it. */
+const sender = { device: word };
+const keeps = listOf(namesSchema, maxFollowed);
+/** A crew of the largest size, with 32 devices at each site. */
+const maxReached = 8_192;
+
+/**
+ * A device's *card*: what it keeps of the names that both sides may read, and the devices that it reaches. `revision`
+ * rises when it keeps other names or has another grant.
+ */
+export const cardRequest = linkRequest({
+  name: 'documents.card',
+  servedBy: ['neighbour'],
+  input: v.object(sender),
+  reply: v.object({ revision: count, keeps, reaches: listOf(v.pipe(v.string(), v.maxLength(129)), maxReached) }),
+});
+export type Card = ReplyOf<typeof cardRequest>;
+
+/** Says that the sender's card has changed. */
+export const newsRequest = linkRequest({
+  name: 'documents.news',
+  servedBy: ['neighbour'],
+  input: v.object(sender),
+  reply: v.unknown(),
+});
+
+/** Carries a request of a meeting, whose kind decides the reply. A comparison has what the sender `keeps`. */
+export const meetRequest = linkRequest({
+  name: 'documents.meet',
+  servedBy: ['neighbour'],
+  input: v.object({ ...sender, request: requestSchema, keeps: v.optional(keeps) }),
+  reply: v.unknown(),
 });
 
 export type InputOf<Request extends { readonly input: v.GenericSchema }> = v.InferOutput<Request['input']>;

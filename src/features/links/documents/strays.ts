@@ -1,6 +1,6 @@
 /**
- * The documents of a site that look shared and are not: kept but not granted, or granted but not kept. A document that
- * is neither is the site's own. The log says that once, because the hub and other sites may use the same name.
+ * The documents of a site that look shared and are not: kept but not granted, or granted but not kept. Its crew's grant
+ * counts too. A document that is neither is the site's own. The log says that once, because others may use the same name.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Logger } from '../../../base/reporting/log.ts';

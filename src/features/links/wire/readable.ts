@@ -1,13 +1,22 @@
-import type { AccessGrant } from '../../../base/access/access.ts';
+import type { AccessGrant, Need } from '../../../base/access/access.ts';
 import { allows } from '../../../base/access/grant.ts';
 import type { Names } from '../../../crdt/documents/names.ts';
 
+type Resource = 'agents' | 'maps' | 'variables' | 'documents';
+
 /** Returns the names that each permission lets a peer read. */
-export function readableIn(grant: AccessGrant, resource: 'agents' | 'maps' | 'variables' | 'documents'): Names[] {
+export const readableIn = (grant: AccessGrant, resource: Resource): Names[] =>
+  namesIn(grant, { verb: 'read', resource, name: undefined });
+
+export const documentsIn = (grant: AccessGrant | undefined, verb: 'read' | 'write'): Names[] =>
+  grant === undefined ? [] : namesIn(grant, { verb, resource: 'documents', name: undefined });
+
+function namesIn(grant: AccessGrant, need: Need): Names[] {
+  const { resource } = need;
   return (grant[resource] ?? []).flatMap((permission) => {
     const { name, prefix = '' }: { name?: string; prefix?: string } =
       typeof permission === 'string' ? { name: permission } : permission;
-    const isRead = allows({ ...grant, [resource]: [permission] }, { verb: 'read', resource, name: undefined });
-    return isRead ? [{ start: name ?? prefix, isExact: name !== undefined }] : [];
+    const isAllowed = allows({ ...grant, [resource]: [permission] }, need);
+    return isAllowed ? [{ start: name ?? prefix, isExact: name !== undefined }] : [];
   });
 }

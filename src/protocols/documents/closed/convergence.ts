@@ -1,18 +1,19 @@
 /** Brings this node's copies level with all others, whether or not they are open: with members, validators and the hub. */
 import { isNamedAfter } from '../../../base/access/owned-ids.ts';
-import { ignoring } from '../../../base/catching.ts';
 import type { OrderingOptions } from '../../store/options.ts';
 import { editorOf, wasEditedBy } from '../editors.ts';
 import type { ConnectHub, Hub } from '../hub.ts';
 import { nameIn } from '../keys.ts';
 import type { DocumentsParts } from '../parts.ts';
-import { HeldDocuments, type HeldParts } from './held-documents.ts';
+import type { Visitors } from '../visitors.ts';
+import { generationAt, HeldDocuments, type HeldParts } from './held-documents.ts';
 import { KeptDurables, type KeptDurablesParts } from './kept-durables.ts';
 import { Meetings } from './meetings.ts';
 
 export type ConvergenceParts = DocumentsParts &
   HeldParts &
   Omit<KeptDurablesParts, 'held'> & {
+    readonly visitors: Visitors;
     /** Set at a site. */
     readonly connectHub: ConnectHub | undefined;
   };
@@ -35,6 +36,7 @@ export class Convergence {
     this.hub = parts.connectHub?.({
       held,
       store,
+      visitors: parts.visitors,
       kept: () => keeping.declared,
       keeps: (name) => holders.keeps(name),
       mayCross: (name) => !updateLog.isOfThisMesh(name),
@@ -42,10 +44,16 @@ export class Convergence {
     store.onUpdate = (change) => {
       for (const part of [this.meetings, this.durables, this.hub]) part?.onUpdate(change);
     };
-    // A site cannot ask whether a name was ever deleted, so it goes by its date. Generations are dates too.
+    // The devices of a site have no validators that would tell them of a deletion in their crew.
+    held.onDeletion = (name) => {
+      if (this.hubOf(name) === undefined) return;
+      this.meetings?.onUpdate({ key: held.keyOf(name), origin: undefined });
+      this.hub?.onDeletion(name);
+    };
+    // A site cannot ask whether a name was ever deleted, so it goes by its date.
     store.validityOfNew = (key) => {
       if (!holders.keeps(key)) return undefined;
-      return this.hubOf(nameIn(key)) === undefined ? 0 : Math.max(0, Math.floor(clock.wallNow())) * 1_000;
+      return this.hubOf(nameIn(key)) === undefined ? 0 : generationAt(clock.wallNow());
     };
     this.onKept();
   }
@@ -82,7 +90,7 @@ export class Convergence {
 
   /** Erases such a document. Without the link, it removes this node's copy, and the stored notice reaches the hub's. */
   async erase(name: string, user: string, options: OrderingOptions): Promise<void> {
-    await this.hub?.delete(name, options, user).catch(ignoring('NOT_DELIVERED', 'NOT_PERMITTED', 'WRONG_VERSION'));
+    await this.hub?.erase(name, user, options);
     await this.held.remove(name);
   }
 

@@ -33,6 +33,9 @@ export interface HeldParts {
   readonly remove: (key: string) => Promise<unknown>;
 }
 
+/** Generations are dates. This is the one that a deletion at a date begins. */
+export const generationAt = (date: number): number => Math.max(0, Math.floor(date)) * 1_000;
+
 const validityOf = (key: string, notes: Notes | undefined): number =>
   Math.max(generationIn(key), notes?.validThrough ?? 0);
 
@@ -60,6 +63,8 @@ export function changesOf(copy: DocumentCopy, vector: Uint8Array): Changes {
 }
 
 export class HeldDocuments {
+  /** Hears of each deletion of a kept name that is news to this node. */
+  onDeletion: (name: string) => void = () => undefined;
   readonly #parts: HeldParts;
   readonly #settling = new Map<string, Promise<void>>();
 
@@ -128,7 +133,10 @@ export class HeldDocuments {
   async learn(name: string, generation: number): Promise<void> {
     const { store, holders } = this.#parts;
     const latest = Math.max(generation, this.generationOf(name));
-    if (holders.keeps(name) && latest > store.generationOf(name)) await store.noteDeletion(name, latest);
+    if (holders.keeps(name) && latest > store.generationOf(name)) {
+      await store.noteDeletion(name, latest);
+      this.onDeletion(name);
+    }
     if (this.#ownKeys(name).every((key) => generationIn(key) >= latest)) return;
     const settling = whenSettled(this.#settling.get(name)).then(() => this.#settle(name, latest));
     this.#settling.set(name, settling);

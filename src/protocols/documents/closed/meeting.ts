@@ -4,7 +4,6 @@
  */
 import * as v from 'valibot';
 import { QuorateError } from '../../../base/errors.ts';
-import type { NodeId } from '../../../base/identity/node-id.ts';
 import {
   differences,
   type Item,
@@ -13,7 +12,7 @@ import {
   summariesSchema,
   summarize,
 } from '../../../crdt/documents/comparison.ts';
-import { Valid } from '../copies/document-copy.ts';
+import { type DocumentCopy, Valid } from '../copies/document-copy.ts';
 import { nameOfDocument } from '../parts.ts';
 import { applyTo, type Changes, changesOf, type HeldDocuments } from './held-documents.ts';
 
@@ -43,29 +42,30 @@ export type Ask = <Reply>(request: Request, reply: v.GenericSchema<unknown, Repl
 
 /** The origin of the changes that a meeting has brought. */
 export class OfHolder extends Valid {
-  readonly peer: NodeId;
+  readonly peer: string;
 
-  constructor(peer: NodeId, validThrough: number) {
+  constructor(peer: string, validThrough: number) {
     super(validThrough);
     this.peer = peer;
   }
 }
 
-export interface MeetingParts {
+export interface MeetingParts<Peer> {
   readonly held: HeldDocuments;
   /** Whether both nodes may hold a document. */
-  readonly isAllowed: (peer: NodeId, name: string) => boolean;
+  readonly isAllowed: (peer: Peer, name: string) => boolean;
   /** Whether the peer has said that it has a copy, or would take one. */
-  readonly isWanted: (peer: NodeId, name: string) => boolean;
+  readonly isWanted: (peer: Peer, name: string) => boolean;
 }
 
-export class Meeting {
-  readonly #peer: NodeId;
-  readonly #parts: MeetingParts;
+/** It trusts its peer, as members do. A subclass for another peer guards `learn`, `give` and `take`. */
+export class Meeting<Peer extends string> {
+  readonly #peer: Peer;
+  readonly #parts: MeetingParts<Peer>;
   /** The digests from which the peer's present comparison is answered. */
   #compared: Promise<readonly Item[]> | undefined;
 
-  constructor(peer: NodeId, parts: MeetingParts) {
+  constructor(peer: Peer, parts: MeetingParts<Peer>) {
     this.#peer = peer;
     this.#parts = parts;
   }
@@ -82,12 +82,12 @@ export class Meeting {
       { kind: 'offer', name, generation: held.generationOf(name), digest },
       offered,
     );
-    await held.learn(name, generation);
+    await this.learn(name, generation);
     if (vector === undefined || !this.#takes(name)) return;
-    const ours = await held.read(name, (copy) => changesOf(copy, vector));
+    const ours = await held.read(name, (copy) => this.give(name, copy, vector));
     const theirs = await ask({ kind: 'swap', name, changes: ours }, swapped);
-    await held.learn(name, theirs.generation);
-    if (theirs.changes !== undefined) await this.#take(name, theirs.changes);
+    await this.learn(name, theirs.generation);
+    if (theirs.changes !== undefined) await this.#write(name, theirs.changes);
   }
 
   async answer(request: Request): Promise<unknown> {
@@ -101,16 +101,31 @@ export class Meeting {
     const { name } = request;
     if (!isAllowed(this.#peer, name)) return { generation: 0 };
     if (request.kind === 'offer') {
-      await held.learn(name, request.generation);
+      await this.learn(name, request.generation);
       const differs = held.wants(name) && (await held.digestOf(name)) !== request.digest;
       const vector = differs ? await held.read(name, (copy) => copy.vector()) : undefined;
       return { generation: held.generationOf(name), vector } satisfies v.InferOutput<typeof offered>;
     }
-    await this.#take(name, request.changes);
+    await this.#write(name, request.changes);
     const ours = held.wants(name)
-      ? await held.read(name, (copy) => changesOf(copy, request.changes.vector))
+      ? await held.read(name, (copy) => this.give(name, copy, request.changes.vector))
       : undefined;
     return { generation: held.generationOf(name), changes: ours } satisfies v.InferOutput<typeof swapped>;
+  }
+
+  protected learn(name: string, generation: number): Promise<void> {
+    return this.#parts.held.learn(name, generation);
+  }
+
+  protected give(_name: string, copy: DocumentCopy, vector: Uint8Array): Changes {
+    return changesOf(copy, vector);
+  }
+
+  protected take(_name: string, copy: DocumentCopy, { update, digest, position }: Changes, origin: OfHolder): void {
+    if (!applyTo(copy, update, origin))
+      throw new QuorateError('REJECTED', 'The copy was replaced during the exchange, which begins again.');
+    // So the validators need not be asked what the peer has found out already.
+    if (position !== undefined && copy.digest === digest) copy.notePosition(position);
   }
 
   #takes(name: string): boolean {
@@ -123,13 +138,8 @@ export class Meeting {
     return held.digests(held.names().filter((name) => isWanted(this.#peer, name) && isAllowed(this.#peer, name)));
   }
 
-  async #take(name: string, { update, validThrough, digest, position }: Changes): Promise<void> {
-    const origin = new OfHolder(this.#peer, validThrough);
-    await this.#parts.held.write(name, origin, (copy) => {
-      if (!applyTo(copy, update, origin))
-        throw new QuorateError('REJECTED', 'The copy was replaced during the exchange, which begins again.');
-      // So the validators need not be asked what the peer has found out already.
-      if (position !== undefined && copy.digest === digest) copy.notePosition(position);
-    });
+  async #write(name: string, changes: Changes): Promise<void> {
+    const origin = new OfHolder(this.#peer, changes.validThrough);
+    await this.#parts.held.write(name, origin, (copy) => this.take(name, copy, changes, origin));
   }
 }

@@ -36,11 +36,11 @@ export class Meetings {
   readonly #parts: DocumentsParts;
   readonly #holders: Holders;
   readonly #held: HeldDocuments;
-  readonly #meeting: MeetingParts;
+  readonly #meeting: MeetingParts<NodeId>;
   readonly #partners = new Map<NodeId, Partner>();
   readonly #served = new Set<MeetingChannel>();
   /** The keys that have changed, each with the one partner that has all of the change, if any. */
-  readonly #changed = new Map<string, NodeId | undefined>();
+  readonly #changed = new Map<string, string | undefined>();
   /** The keys that have changed while open here. A holder that does not keep them gets that when they are closed. */
   readonly #changedWhileOpen = new Set<string>();
   readonly #offering: Alarm;
@@ -68,7 +68,7 @@ export class Meetings {
     this.#chooseIn(chooseMs.node);
   }
 
-  onUpdate({ key, origin }: Change): void {
+  onUpdate({ key, origin }: Pick<Change, 'key' | 'origin'>): void {
     const source = origin instanceof OfHolder ? origin.peer : undefined;
     const isOnlySource = !this.#changed.has(key) || this.#changed.get(key) === source;
     this.#changed.set(key, isOnlySource ? source : undefined);
@@ -192,7 +192,7 @@ class Partner {
   #hasStopped = false;
 
   /** `isLive` says whether a session carries the changes of a document anyway. */
-  constructor(peer: NodeId, parts: DocumentsParts, ofMeeting: MeetingParts, isLive: (name: string) => boolean) {
+  constructor(peer: NodeId, parts: DocumentsParts, ofMeeting: MeetingParts<NodeId>, isLive: (name: string) => boolean) {
     const meeting = new Meeting(peer, ofMeeting);
     this.#peer = peer;
     this.#parts = parts;

@@ -26,13 +26,16 @@ import { generationIn } from '../keys.ts';
 import { type Change, type CopyStore, DocumentCopy } from './document-copy.ts';
 import { DurableCopies } from './durable-copies.ts';
 import {
+  type CrewNotes,
   forgetVersions,
   idOf,
   type Kept,
   type Notes,
+  readCrewNotes,
   readGenerations,
   readKept,
   readNotes,
+  writeCrewNotes,
   writeGeneration,
   writeKept,
   writeNotes,
@@ -202,6 +205,16 @@ export class DocumentStore {
   async writeKept(kept: Kept): Promise<void> {
     this.#checkRunning();
     await this.#unlessHung(this.#enqueue(() => this.#use((store) => writeKept(store, kept))));
+  }
+
+  async readCrewNotes(): Promise<CrewNotes | undefined> {
+    this.#checkRunning();
+    return this.#unlessHung(this.#enqueue(() => this.#use(readCrewNotes)));
+  }
+
+  async writeCrewNotes(notes: CrewNotes | undefined): Promise<void> {
+    this.#checkRunning();
+    await this.#unlessHung(this.#enqueue(() => this.#use((store) => writeCrewNotes(store, notes))));
   }
 
   /** Deletes this node's copy of a closed document. Returns whether there was one. */

@@ -5,7 +5,9 @@
  *     v/ID    its `validThrough`
  *     g/ID    the generation of a kept name that was deleted. ID is the start of the hash of that name
  *     kept    `Kept`, as JSON
+ *     crew    `CrewNotes`, as JSON
  */
+import type { Names } from '../../../crdt/documents/names.ts';
 import { type ChunkStore, type ChunkView, hashOf } from '../../../storage/chunk-store.ts';
 import { keysIn, listDocuments, readDigest, writeDigest } from '../../../storage/document-records.ts';
 
@@ -29,6 +31,15 @@ export interface Kept {
 }
 
 export const nothingKept: Kept = { prefixes: [], checkedThrough: 0 };
+
+/** At a site whose crew shares documents. */
+export interface CrewNotes {
+  /** What the crew's grant and the hub's let the site read. They are here for a process that has only the directory. */
+  readonly ofCrew: readonly Names[];
+  readonly ofHub: readonly Names[];
+  /** The documents that were edited here although the crew's grant lacks `write`. */
+  readonly withheld: readonly string[];
+}
 
 export const idOf = (key: string): string => hashOf(new TextEncoder().encode(key)).slice(0, 32);
 
@@ -74,6 +85,11 @@ export const readGenerations = (store: ChunkView): (readonly [id: string, genera
 
 export const writeGeneration = (store: ChunkStore, id: string, generation: number | undefined): void =>
   writeJson(store, `g/${id}`, generation);
+
+export const readCrewNotes = (store: ChunkView): CrewNotes | undefined => readJson(store, 'crew');
+
+export const writeCrewNotes = (store: ChunkStore, notes: CrewNotes | undefined): void =>
+  writeJson(store, 'crew', notes);
 
 export const readKept = (store: ChunkView): Kept => readJson(store, 'kept') ?? nothingKept;
 
