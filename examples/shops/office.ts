@@ -1,11 +1,12 @@
-// The office: the hub that the shops dial, and the host of their ledgers and their stock.
+// The office: the hub that the devices dial, and the host of the ledgers and the stock.
 import { createMesh } from 'quorate';
 import { serveControl } from 'quorate/admin';
-import { ledger, pricesIn } from './agents.ts';
+import { crewGrant, ledger, pricesIn } from './agents.ts';
 
 const { OFFICE = '127.0.0.1:4710' } = process.env;
 const mesh = await createMesh({ mode: 'cluster', mesh: 'example-office', name: 'office', acceptLinks: [OFFICE] });
 mesh.agents.host(ledger);
+await mesh.links.crews.set('north', crewGrant);
 await serveControl(mesh); // For `quorate enrolment` and `quorate map set`.
 
 const prices = { Tea: 3, Coffee: 4, Cake: 5 };

@@ -1,10 +1,10 @@
-// The page of a till. It talks only to its own shop.
+// The page of a till. It talks only to its own device.
 import { connect } from 'quorate/client';
 import { openDocument } from 'quorate/client-documents';
 import type { Till } from './agents.ts';
 
 const get = (id: string): HTMLElement => document.getElementById(id) as HTMLElement;
-const { shop, prices } = await (await fetch('shop.json')).json();
+const { site, prices } = await (await fetch('till.json')).json();
 const token = () => fetch('token', { method: 'POST' });
 const client = connect(`ws://${location.host}`, { token, keepTrying: true });
 let problem: string | undefined;
@@ -17,7 +17,7 @@ client.onStatus((_, error) => {
 async function sell(item: string): Promise<void> {
   get('note').textContent = 'Selling…';
   try {
-    await client.agents.get<Till>('till', shop).sell(item);
+    await client.agents.get<Till>('till', site).sell(item);
     get('note').textContent = `${item} is sold.`;
   } catch (error) {
     get('note').textContent = `${error}`;
@@ -28,7 +28,7 @@ const button = (textContent: string, onclick: () => void): HTMLButtonElement =>
   Object.assign(document.createElement('button'), { textContent, onclick });
 
 const stock = await openDocument(client, 'stock');
-get('shop').textContent = shop;
+get('site').textContent = site;
 for (const [item, price] of prices) {
   get('items').append(button(`${item} €${price}`, () => sell(item)));
 
@@ -45,7 +45,7 @@ for (const [item, price] of prices) {
   get('stock').append(shelf);
 }
 
-for await (const { sold, counted } of client.agents.watch<{ sold: number; counted: number }>(`till/${shop}`)) {
+for await (const { sold, counted } of client.agents.watch<{ sold: number; counted: number }>(`till/${site}`)) {
   get('sold').textContent = `${sold}`;
   get('counted').textContent = `${counted}`;
 }

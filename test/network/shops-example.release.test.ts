@@ -1,4 +1,4 @@
-/** examples/shops with each shop behind a NAT, with a real cut, a real kill, and the till's page in a real browser. */
+/** examples/shops with each till behind a NAT of its own, with a real cut, a real kill, and the till's page in a real browser. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -15,18 +15,18 @@ import { Hosts, whyNoHosts } from './hosts.ts';
 
 const reason = chromiumProgram === undefined ? 'it needs Chromium' : await whyNoHosts();
 const patiently = { timeout: 120_000, interval: 100 };
-const [office, north, south] = [0, 1, 2];
+const [office, first, second] = [0, 1, 2];
 const routers = [3, 4] as const;
 const example = join(import.meta.dirname, '../../examples/shops');
 
 it.skipIf(reason !== undefined)(
-  `a shop sells at its last prices through a cut and a kill, and the office and the stock count each sale once (skipped where ${reason ?? 'there are no such hosts'})`,
+  `a till sells at its last prices through a cut and a kill, and the office and the stock count each sale once (skipped where ${reason ?? 'there are no such hosts'})`,
   async () => {
     const folder = mkdtempSync(join(tmpdir(), 'quorate-shops-'));
     onTestFinished(() => rmSync(folder, { recursive: true, maxRetries: 5 }));
     const hosts = await Hosts.create(5);
     onTestFinished(() => hosts.stop());
-    await Promise.all([hosts.hide(north, routers[0]), hosts.hide(south, routers[1])]);
+    await Promise.all([hosts.hide(first, routers[0]), hosts.hide(second, routers[1])]);
     const counted: Record<string, string> = {};
 
     function run(host: number, program: string, given: readonly string[], link?: string) {
@@ -42,11 +42,11 @@ it.skipIf(reason !== undefined)(
     async function start(host: number, file: string, link?: string, ...given: string[]): Promise<ChildProcess> {
       const child = run(host, join(example, file), given, link);
       const lines = createInterface(child.stdout).on('line', (line) => {
-        const [shop = '', count] = line.split(': ');
-        if (count !== undefined) counted[shop] = count;
+        const [site = '', count] = line.split(': ');
+        if (count !== undefined) counted[site] = count;
       });
-      const [first] = await Promise.race([once(lines, 'line'), once(child, 'exit')]);
-      expect(first, `the first line of ${file}`).toMatch(/open/i);
+      const [opening] = await Promise.race([once(lines, 'line'), once(child, 'exit')]);
+      expect(opening, `the first line of ${file}`).toMatch(/open/i);
       return child;
     }
 
@@ -85,12 +85,12 @@ it.skipIf(reason !== undefined)(
 
     await start(office, 'office.ts');
     const grant = join(example, 'grant.json');
-    const key = await quorate('enrolment', 'create', 'shops', '--max-sites', '2', '--grant', grant);
-    const [shop, page, other] = await Promise.all([
-      start(north, 'shop.ts', key, 'north'),
-      pageOn(north),
-      pageOn(south),
-      start(south, 'shop.ts', key, 'south'),
+    const key = await quorate('enrolment', 'create', 'north', '--crew', 'north', '--max-sites', '2', '--grant', grant);
+    const [till, page, other] = await Promise.all([
+      start(first, 'till.ts', key, 'north.1'),
+      pageOn(first),
+      pageOn(second),
+      start(second, 'till.ts', key, 'north.2'),
       // Without a build, the example cannot bundle its page.
       isBuilt || bundleApplication('examples/shops/page.ts', join(folder, 'page')),
     ]);
@@ -99,11 +99,11 @@ it.skipIf(reason !== undefined)(
     await shows(page, 1, 1);
     await Promise.all([page, other].map((one) => hasInStock(one, 20, 20, 19)));
 
-    expect(await hosts.listening(north)).toEqual(['127.0.0.1:8001']);
+    expect((await hosts.listening(first)).sort()).toEqual(['0.0.0.0:4712', '127.0.0.1:8001']);
     await quorate('map', 'set', 'prices', 'Tea', '6');
     await offers(page, 'Cake €5', 'Coffee €4', 'Tea €6');
 
-    await hosts.cut([north], [office, south]);
+    await hosts.cut([first], [office, second]);
     await quorate('map', 'set', 'prices', 'Tea', '9');
     await sell(page, 'Coffee');
     await sell(page, 'Cake');
@@ -112,19 +112,19 @@ it.skipIf(reason !== undefined)(
     await other.getByRole('button', { name: 'Receive 10' }).first().click();
     await Promise.all([hasInStock(page, 19, 19, 19), hasInStock(other, 29, 20, 19)]);
 
-    shop.kill('SIGKILL');
-    await once(shop, 'exit');
-    await start(north, 'shop.ts', key, 'north');
+    till.kill('SIGKILL');
+    await once(till, 'exit');
+    await start(first, 'till.ts', key, 'north.1');
     await offers(page, 'Cake €5', 'Coffee €4', 'Tea €6');
     await sell(page, 'Tea');
     await shows(page, 4, 1);
     await hasInStock(page, 19, 19, 18);
-    expect(counted).toEqual({ north: '1 sold for €3', south: '1 sold for €5' });
+    expect(counted).toEqual({ 'north.1': '1 sold for €3', 'north.2': '1 sold for €5' });
 
-    await hosts.mend([north], [office, south]);
+    await hosts.mend([first], [office, second]);
     await shows(page, 4, 4);
     await Promise.all([page, other].map((one) => hasInStock(one, 28, 19, 18)));
-    await expect.poll(() => counted, patiently).toEqual({ north: '4 sold for €18', south: '1 sold for €5' });
+    await expect.poll(() => counted, patiently).toEqual({ 'north.1': '4 sold for €18', 'north.2': '1 sold for €5' });
     await offers(page, 'Cake €5', 'Coffee €4', 'Tea €9');
   },
 );

@@ -7,80 +7,85 @@ import { execArgv } from '../../programs.ts';
 
 const program = `
 import { simulateMesh } from 'quorate/testing';
-import { ledger, pricesIn, tillIn } from './agents.ts';
+import { crewGrant, kitchen, ledger, pricesIn, tillIn } from './agents.ts';
 import grant from './grant.json' with { type: 'json' };
 
-const sim = await simulateMesh({ nodes: [{ acceptLinks: true }, { zone: 'member', mode: 'hybrid' }] });
-const [office, member] = sim.nodes;
-const site = await sim.add({ zone: 'site', link: await office.links.enrolment.createKey('shops', { grant, maxSites: 1 }) });
+const sim = await simulateMesh({ nodes: [{ acceptLinks: true }], crews: { north: crewGrant } });
+const [office] = sim.nodes;
 office.agents.host(ledger);
 await pricesIn(office).set('Tea', 3);
 const stock = await office.documents.open('stock', { durable: true });
 stock.getCounter('Tea').add(20);
-await sim.advance(5_000);
+const invitation = await office.links.enrolment.createKey('north', { grant, crew: 'north', maxSites: 3 });
+const add = (zone) => sim.add({ zone, link: { invitation, neighbours: true } });
 const left = (copy) => copy.getCounter('Tea').value;
-async function start(shop) {
-  shop.documents.keep({ prefix: 'stock' });
-  const copy = await shop.documents.open('stock');
-  return { copy, till: shop.agents.host(tillIn(shop, copy)).get(shop.status().home) };
+async function start(mesh) {
+  mesh.documents.keep({ prefix: 'stock' });
+  const copy = await mesh.documents.open('stock');
+  return { mesh, copy, till: mesh.agents.host(tillIn(mesh, copy)).get(mesh.links.site) };
 }
-const shops = [];
-for (const shop of [site, member]) {
-  const { copy, till } = await start(shop);
-  shops.push({ copy, till });
-  await till.sell('Tea');
-  await sim.advance(20_000);
-  console.log(till.id, (await shop.agents.inspect(till.id)).state.counted, left(copy), left(stock));
-}
+(await add('north.kitchen')).agents.host(kitchen);
+const [first, second] = [await start(await add('north.1')), await start(await add('north.2'))];
+await sim.advance(5_000);
+await first.till.sell('Tea');
+await sim.advance(5_000);
+console.log('counted', (await first.mesh.agents.inspect(first.till.id)).state.counted, left(second.copy), left(stock));
 
+const { agents } = first.mesh;
 const misuses = {
-  'books for another': () => site.agents.get(ledger, 'member').count(1),
-  'watches another': () => Array.fromAsync(site.agents.watch('ledger/member')),
-  'inspects another': () => site.agents.inspect('ledger/member'),
-  'sells at another': () => site.agents.get('till', 'member').sell('Tea'),
-  'sets a price': () => pricesIn(site).set('Tea', 0),
+  'books for another': () => agents.get(ledger, 'north.2').count(1),
+  'watches another': () => Array.fromAsync(agents.watch('ledger/north.2')),
+  'inspects another': () => agents.inspect('ledger/north.2'),
+  'sells at another': () => agents.get('till', 'north.2').sell('Tea'),
+  'sets a price': () => pricesIn(first.mesh).set('Tea', 0),
 };
 for (const [what, misuse] of Object.entries(misuses)) console.log(what, await misuse().catch(({ code }) => code));
 
-// The shop is offline, and dies when a sale is in its stock but the step has not ended.
-sim.partition([site]);
-const [{ copy, till }] = shops;
-const saved = copy.saved;
+// The till is alone, and dies when a sale is in its stock but the step has not ended.
+sim.partition([office]);
+sim.partition([first.mesh]);
+const saved = first.copy.saved;
 await new Promise((resolve) => {
-  copy.saved = () => saved().then(() => new Promise(() => resolve()));
-  till.sell('Tea').catch(() => {});
+  first.copy.saved = () => saved().then(() => new Promise(() => resolve()));
+  first.till.sell('Tea').catch(() => {});
 });
-await sim.crash(site);
-const restarted = await sim.restart(site);
-const again = await start(restarted);
+await sim.crash(first.mesh);
+const again = await start(await sim.restart(first.mesh));
 await again.till.sell('Tea');
-console.log('offline', (await restarted.agents.inspect(till.id)).state.sold, left(again.copy), left(stock));
+console.log('alone', (await again.mesh.agents.inspect(again.till.id)).state.sold, left(again.copy), left(second.copy));
 stock.getCounter('Tea').add(10);
 sim.heal();
+sim.partition([office]);
+await sim.advance(60_000);
+console.log('in the shop', left(again.copy), left(second.copy), left(stock));
+sim.heal();
 await sim.advance(90_000);
-console.log('online', left(again.copy), left(shops[1].copy), left(stock));
+console.log('online', left(again.copy), left(second.copy), left(stock));
 await sim.stop();
 `;
 
-it('runs the agents of examples/shops at a linked site and at a hybrid member, keeps the site to its own ledger, and takes each sale from the stock once', async () => {
+it('runs the agents of examples/shops in a crew, keeps each till to its own ledger, and takes each sale from the stock once', async () => {
   const cwd = join(import.meta.dirname, '../../../examples/shops');
   const printed = await promisify(execFile)(process.execPath, [...execArgv, '--input-type=module', '-e', program], {
     cwd,
   });
   expect(printed.stderr).toBe('');
-  expect(printed.stdout.trim().split('\n')).toEqual([
-    'site: 1 sold for €3',
-    'till/site 1 19 19',
-    'member: 1 sold for €3',
-    'till/member 1 18 18',
+  // The first order and the first count race each other.
+  const [one, other, ...later] = printed.stdout.trim().split('\n');
+  expect([one, other].sort()).toEqual(['Order 1: Tea', 'north.1: 1 sold for €3']);
+  expect(later).toEqual([
+    'counted 1 19 19',
     'books for another NOT_PERMITTED',
     'watches another NOT_PERMITTED',
     'inspects another NOT_PERMITTED',
     'sells at another NOT_PERMITTED',
     'sets a price NOT_PERMITTED',
-    'offline 3 16 18',
-    'site: 2 sold for €6',
-    'site: 3 sold for €9',
-    'online 26 26 26',
+    'alone 3 17 19',
+    'Order 2: Tea',
+    'Order 3: Tea',
+    'in the shop 17 17 29',
+    'north.1: 2 sold for €6',
+    'north.1: 3 sold for €9',
+    'online 27 27 27',
   ]);
 });

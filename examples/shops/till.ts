@@ -1,4 +1,4 @@
-// One shop: a site that is linked to the office. It serves the page of its till, and grants that page's token.
+// A till: a site of its own, in the shop's crew. It serves its page, and grants that page's token.
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
@@ -9,12 +9,13 @@ import { serveClients } from 'quorate/http';
 import { pricesIn, tillIn } from './agents.ts';
 
 const [name, port = '8001'] = process.argv.slice(2);
-const mesh = await createMesh({ mesh: 'example-shops', link: { name } }); // The key is in QUORATE_LINK.
-mesh.documents.keep({ prefix: 'stock' }); // Only what a shop keeps crosses its link.
+// The key is in QUORATE_LINK. At this level, the log tells of each neighbour and uplink that comes or goes.
+const mesh = await createMesh({ mesh: 'example-shops', link: { name, neighbours: true }, logLevel: 'info' });
+mesh.documents.keep({ prefix: 'stock' }); // Only what a site keeps crosses to the office and the neighbours.
 mesh.agents.host(tillIn(mesh, await mesh.documents.open('stock')));
 
-const shop = mesh.links.site;
-const cashier = { subject: 'cashier', agents: [`till/${shop}`], documents: ['stock'] };
+const site = mesh.links.site;
+const cashier = { subject: 'cashier', agents: [`till/${site}`], documents: ['stock'] };
 const prices = () => Array.fromAsync(pricesIn(mesh).entries(), ({ key, value }) => [key, value]);
 
 const here = (file: string) => join(import.meta.dirname, file);
@@ -22,8 +23,8 @@ const bundle = () => build({ entryPoints: [here('page.ts')], bundle: true, forma
 const routes: Record<string, () => Promise<[type: string, content: string | undefined]>> = {
   'GET /': async () => ['text/html', await readFile(here('index.html'), 'utf8')],
   'GET /page.js': async () => ['text/javascript', (await bundle()).outputFiles[0]?.text],
-  'GET /shop.json': async () => ['application/json', JSON.stringify({ shop, prices: await prices() })],
-  // Put your login in front of this. The shop signs its own tokens, so it needs no link to grant one.
+  'GET /till.json': async () => ['application/json', JSON.stringify({ site, prices: await prices() })],
+  // Put your login in front of this. The till signs its own tokens, so it needs no link to grant one.
   'POST /token': async () => ['text/plain', await mesh.access.grant(cashier)],
 };
 
