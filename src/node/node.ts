@@ -155,6 +155,7 @@ export class Node<Custom> {
             health: this.health(),
             homes: this.homes.list(),
             sites: this.#running.links.sites(),
+            crew: this.#running.links.crewReadings(),
             runs: this.#running.runReadings?.(),
           })),
         );

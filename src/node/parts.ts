@@ -6,6 +6,7 @@ import type { Access } from '../base/access/access-control.ts';
 import { didYouMean } from '../base/checks/known-names.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
+import type { CrewReadings } from '../base/links/crew-report.ts';
 import type { RunForPeer } from '../base/links/operations.ts';
 import type { Reporting } from '../base/links/site-report.ts';
 import type { LoadControl } from '../base/load/load-control.ts';
@@ -167,6 +168,7 @@ export interface MeshParts<Custom> extends PlatformReport {
     readonly api: FeatureMesh['links'];
     status(): MeshStatus['links'];
     sites(): readonly Reporting[] | undefined;
+    crewReadings(): CrewReadings | undefined;
   };
   readonly outbox: Outbox;
   readonly documents: Documents;

@@ -128,3 +128,19 @@ it.each([
 ])('explains the mistake in: %s', async (line, hint) => {
   expect(await run(...line.split(' '))).toMatchObject({ code: exitCodes.usage, err: expect.stringContaining(hint) });
 });
+
+it('the devices of a crew find each other at the addresses in their flags', async () => {
+  const runtime = runtimeFolder('quorate-links-');
+  onTestFinished(() => runtime.remove());
+  await up('--name', 'office', '--validators', 'self', '--accept-links', '127.0.0.1:0');
+  await out('crews set shop --grant {}');
+  const quiet = ['--no-multicast', '--accept-neighbours', '127.0.0.1:0'];
+  const invite = (site: string) => out(`invite ${site} --grant {} --crew shop`);
+  const { banner } = await up('--link', await invite('a'), '--neighbours', ...quiet);
+  const [, port] = /links at +\/ip4\/127\.0\.0\.1\/tcp\/(\d+)/.exec(banner) ?? [];
+  const line = await invite('b');
+  expect((await run('up', '--link', line, ...quiet)).err).toContain('need --neighbours');
+  await up('--link', line, '--neighbours', `127.0.0.1:${port}`, ...quiet);
+  await expect.poll(() => out('status', 'a')).toMatch(/crew +shop: reaches b$/m);
+  expect(await out('crews', 'a')).toContain('Use a node of its hub');
+});

@@ -30,5 +30,12 @@ export interface CarriedMessages {
   readonly since: number;
 }
 
+/** What a node's metrics say of crews. */
+export interface CrewReadings {
+  /** At a site of a crew: the state of each neighbour that has a device, and is not banned. */
+  readonly neighbours: readonly ('online' | 'offline')[] | undefined;
+  readonly carriedBytes: number;
+}
+
 export const messagesIn = (all: readonly { readonly messages: number }[] = []): number =>
   all.reduce((sum, { messages }) => sum + messages, 0);

@@ -3,6 +3,7 @@
  * Names follow the OpenTelemetry semantic conventions where one exists, and otherwise begin with `quorate`.
  */
 
+import type { CrewReadings } from '../../base/links/crew-report.ts';
 import { type Reporting, troubles, troublesOf } from '../../base/links/site-report.ts';
 import type { ChannelStatus } from '../../base/reporting/channel-status.ts';
 import type { NodeHealth } from '../../base/reporting/finding.ts';
@@ -31,6 +32,7 @@ export interface Now extends MeshStatus {
   readonly homes: readonly HomeStatus[];
   readonly sites?: readonly Reporting[] | undefined;
   readonly runs?: RunReadings | undefined;
+  readonly crew?: CrewReadings | undefined;
 }
 
 export type RunReadings = Readonly<Record<'ended' | 'open' | 'waiting' | 'queued' | 'retrying', readonly Reading[]>>;
@@ -273,6 +275,18 @@ export const figures: readonly Figure[] = [
     '{site}',
     "A hub's sites by the `quorate.trouble` in their last reports; `unknown` counts those that do not report",
     ({ sites }) => tally(sites?.flatMap(troublesOf), 'quorate.trouble', troubles),
+  ),
+  gauge(
+    'quorate.neighbours',
+    '{site}',
+    "The other sites of this device's crew, by whether it reaches them",
+    ({ crew }) => tally(crew?.neighbours, 'quorate.state', ['online', 'offline']),
+  ),
+  gauge(
+    'quorate.carried',
+    'By',
+    'Size of the sealed messages that this hub or site stores for its crews',
+    ({ crew }) => crew?.carriedBytes,
   ),
   ofChannels(
     'quorate.channel.backlog',

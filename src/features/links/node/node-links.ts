@@ -3,6 +3,7 @@
 import type { AccessGrant } from '../../../base/access/access.ts';
 import { reportUnless, whenSettled } from '../../../base/catching.ts';
 import { QuorateError, stopped } from '../../../base/errors.ts';
+import type { CrewReadings } from '../../../base/links/crew-report.ts';
 import { hubName } from '../../../base/links/links.ts';
 import type { Reporting } from '../../../base/links/site-report.ts';
 import type { Fill } from '../../../base/reporting/caps.ts';
@@ -219,6 +220,15 @@ export class NodeLinks implements Links {
 
   sites(): readonly Reporting[] | undefined {
     return this.#side?.sites?.();
+  }
+
+  crewReadings(): CrewReadings | undefined {
+    if (this.#side === undefined) return undefined;
+    const names = this.crew && [...this.names()].filter((name) => this.peer(name)?.role === 'neighbour');
+    return {
+      neighbours: names?.map((name) => (this.isUp(name) ? 'online' : 'offline')),
+      carriedBytes: this.carried().reduce((sum, { bytes }) => sum + bytes, 0),
+    };
   }
 
   sitesWithoutBrakes(variable: string): readonly string[] {

@@ -9,6 +9,7 @@ import type { Channel } from '../../../p2p/network.ts';
 import { isExpected } from '../../../protocols/store/store.ts';
 import type { Replies } from '../session/responder.ts';
 import type { LinkSession } from '../session/session.ts';
+import { type Heard, heardSchema } from '../wire/crew-news.ts';
 import type { LinkCallOptions, LinkRequest, Links } from '../wire/links.ts';
 import { type ChunkRoutes, LinkChunks } from './link-chunks.ts';
 import { Relay } from './relay.ts';
@@ -25,6 +26,8 @@ export interface Routes extends ChunkRoutes {
   whyDown(peer: string): string;
   /** Returns how many messages wait at each peer that is connected to this node, by its last report. */
   backlogs?(): readonly (readonly [peer: string, backlog: number])[];
+  /** Returns what the members of crews have told this node. */
+  crewReports?(): readonly Heard[];
 }
 
 const preloaded = v.tuple([v.string(), v.instance(Uint8Array)]);
@@ -99,6 +102,12 @@ export class LinkRouter implements Pick<Links, 'ask' | 'follow' | 'preload'> {
     return v.parse(backlogsReply, await session.ask('backlogs', undefined, { signal }));
   }
 
+  async crewReportsAt(node: NodeId, signal: AbortSignal): Promise<readonly Heard[]> {
+    if (node === this.#self) return this.#routes.crewReports?.() ?? [];
+    const session = await this.#relay.sessionWith(node, signal);
+    return v.parse(v.array(heardSchema), await session.ask('crews', undefined, { signal }));
+  }
+
   accept(channel: Channel): void {
     this.#relay.accept(channel);
   }
@@ -117,6 +126,7 @@ export class LinkRouter implements Pick<Links, 'ask' | 'follow' | 'preload'> {
 
   #serveNode(name: string, input: unknown, signal: AbortSignal): Replies | undefined {
     if (name === 'backlogs') return this.backlogsAt(this.#self, signal);
+    if (name === 'crews') return this.crewReportsAt(this.#self, signal);
     if (name === 'partials') return this.chunks.serveKeys(input);
     if (name === 'chunks') return this.chunks.serve(input);
     if (name === 'preload') {

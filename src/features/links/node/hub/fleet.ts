@@ -5,6 +5,7 @@ import { ignoring } from '../../../../base/catching.ts';
 import { checkCall, invalid, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import { createIdentity } from '../../../../base/identity/identity.ts';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { MirrorAge } from '../../../../base/links/mirror-age.ts';
 import { type Reporting, type SiteReport, troublesOf } from '../../../../base/links/site-report.ts';
 import type { Finding } from '../../../../base/reporting/finding.ts';
@@ -12,10 +13,11 @@ import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
 import type { OrderingOptions } from '../../../../protocols/store/options.ts';
 import { orderingArguments, orderingOptions } from '../../../../protocols/store/store.ts';
 import type { InviteOptions, LinkGrant, LinkStatus, MeshLinks } from '../../api/mesh-links.ts';
-import { backlogsByLink } from '../../mail/backlogs.ts';
+import { backlogsByLink, carriedByLink } from '../../mail/backlogs.ts';
 import { stateOfInvitation } from '../../validator/admission.ts';
 import { type Hub, keyOf, maxInvitationMs } from '../../validator/rows.ts';
 import type { StoredReport } from '../../wire/condition.ts';
+import { crewReportOf, type Heard } from '../../wire/crew-news.ts';
 import { successionOf } from '../../wire/keys.ts';
 import { label, secretBytes, siteName } from '../../wire/shapes.ts';
 import { pendingErasures } from '../calls/notices.ts';
@@ -55,6 +57,13 @@ function reportOf(stored: StoredReport, lastSeenAt: number, now: number): SiteRe
     return { ageMs: Math.max(0, now - asOf), asOf };
   };
   return { at, releases, findings, storage, mirror: age() };
+}
+
+/** A report counts only for the crew that the site is in now. */
+function standingOf({ state, crew }: LinkStatus, heard: Heard | undefined): Pick<LinkStatus, 'via' | 'crewReport'> {
+  if (heard === undefined || heard.state.crew !== crew) return {};
+  const { via } = heard.state;
+  return { crewReport: crewReportOf(heard.state, heard.at), ...(state === 'online' && via !== undefined && { via }) };
 }
 
 interface FleetParts extends HubParts {
@@ -114,17 +123,27 @@ export class Fleet {
   }
 
   async list(options?: OrderingOptions): Promise<LinkStatus[]> {
-    const { directory, homes, links } = this.#parts;
+    const { directory, homes, links, router } = this.#parts;
     checkCall('list', orderingArguments, options);
     // This also refreshes the directory.
     const pending = await this.#parts.enrolment.pending(options);
-    const [outgoing, reported] = await Promise.all([backlogsByLink(homes, links, options), this.#reportedBacklogs()]);
+    const [outgoing, reported, heard] = await Promise.all([
+      backlogsByLink(homes, links, options),
+      this.#fromListeners((node, signal) => router.backlogsAt(node, signal)).then((all) => new Map(all)),
+      this.#crewReports(),
+    ]);
+    const carried = carriedByLink(links);
     const erasures = await pendingErasures(homes, options);
     const sites = [...links.names()].map((name) => {
       const site = directory.sites.get(name) as Entry;
       const incoming = reported.get(name) ?? site.device?.backlog;
       const backlog = { outgoing: outgoing.get(name) ?? 0, incoming };
-      return { ...this.#statusOf(name, site), backlog, pendingErasures: erasures.get(name) };
+      const status = { ...this.#statusOf(name, site), backlog, pendingErasures: erasures.get(name) };
+      return {
+        ...status,
+        ...standingOf(status, heard.get(name)),
+        ...(carried.has(name) && { carried: carried.get(name) }),
+      };
     });
     return withPending(sites, pending);
   }
@@ -188,12 +207,21 @@ export class Fleet {
     };
   }
 
-  async #reportedBacklogs(): Promise<ReadonlyMap<string, number>> {
-    const { listeners, router, clock } = this.#parts;
+  /** Resolves with the latest report of each site. One that is off may have told several nodes. */
+  async #crewReports(): Promise<ReadonlyMap<string, Heard>> {
+    const { directory, router } = this.#parts;
+    if (!directory.sites.values().some(({ crew }) => crew !== undefined)) return new Map();
+    const all = await this.#fromListeners((node, signal) => router.crewReportsAt(node, signal));
+    return new Map(all.sort((a, b) => a.at - b.at).map((heard) => [heard.site, heard]));
+  }
+
+  /** Gathers what the nodes that accept links have in memory. */
+  async #fromListeners<Item>(ask: (node: NodeId, signal: AbortSignal) => Promise<readonly Item[]>): Promise<Item[]> {
+    const { listeners, clock } = this.#parts;
     using deadline = new Deadline(clock, reportsMs);
-    const isAbsent = ignoring('NOT_DELIVERED', 'UNKNOWN_OUTCOME', DOMException);
-    const asked = listeners.nodes().map((node) => router.backlogsAt(node, deadline.signal).catch(isAbsent));
-    return new Map((await Promise.all(asked)).flatMap((backlogs) => backlogs ?? []));
+    const isAbsent = ignoring('NOT_DELIVERED', 'UNKNOWN_OUTCOME', 'WRONG_VERSION', DOMException);
+    const asked = listeners.nodes().map((node) => ask(node, deadline.signal).catch(isAbsent));
+    return (await Promise.all(asked)).flatMap((items) => items ?? []);
   }
 
   get #hub(): Hub {

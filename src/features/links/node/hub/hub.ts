@@ -81,6 +81,7 @@ export class HubSide implements Side {
       refresh: () => this.refresh(),
       whyDown: (name) => this.#whyDown(name),
       backlogs: () => this.#connections.backlogs(),
+      crewReports: () => crewReports.all(),
     });
     const hubParts = { ...parts, directory: this.#directory, listeners: this.#listeners };
     this.ofHub = { grants: namedGrantsOf(hubParts), enrolment: new HubEnrolment(hubParts), crews: crewsOf(hubParts) };

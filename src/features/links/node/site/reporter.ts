@@ -1,16 +1,17 @@
-/** Tells the hub when the site's backlog, kinds or condition have changed. An idle site sends nothing. */
+/** Tells the hub when the site's backlog, kinds, condition or neighbours have changed. An idle site sends nothing. */
 import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
 import { ignoring, reportUnless } from '../../../../base/catching.ts';
 import { QuorateError } from '../../../../base/errors.ts';
+import { messagesIn } from '../../../../base/links/crew-report.ts';
 import { hubName } from '../../../../base/links/links.ts';
 import { within } from '../../../../base/runtime/waiting.ts';
-import type { OrderingOptions } from '../../../../protocols/store/options.ts';
 import { hasOneCopy } from '../../../../protocols/store/status.ts';
 import { type Home, servedBy } from '../../../../work/homes/homes.ts';
-import { backlogsByLink } from '../../mail/backlogs.ts';
+import { backlogsByLink, carriedByLink } from '../../mail/backlogs.ts';
 import type { LinkSession } from '../../session/session.ts';
 import type { SiteCondition } from '../../wire/condition.ts';
+import { type CrewState, isNotable, newsOf, type Standing } from '../../wire/crew-news.ts';
 import { kind, maxKinds } from '../../wire/shapes.ts';
 import { offerOf, operatesAll } from '../peer.ts';
 import { checkReply, diagnose, type Report, report } from '../requests.ts';
@@ -21,18 +22,31 @@ import { SteadyCondition } from './condition.ts';
 const reportMs = 10_000;
 const readMs = 3_000;
 
+type Backlogs = ReadonlyMap<string, number>;
+
+/** One connection to the hub. */
+interface Line {
+  readonly session: LinkSession;
+  /** What the hub is sure to know of the crew. */
+  toldOfCrew?: CrewState | undefined;
+}
+
 export class Reporter {
   readonly #parts: SideParts;
+  readonly #via: () => string | undefined;
   readonly #checkup: Checkup;
   readonly #condition = new SteadyCondition();
   /** What the hub has been told on this connection. */
   #told: Report = { backlog: 0, kinds: [] };
+  /** By peer, as last read. */
+  #backlogs: Backlogs = new Map();
   #tellsCondition = false;
   /** The open connection, while this device has one. */
   #session: LinkSession | undefined;
 
-  constructor(parts: SideParts) {
+  constructor(parts: SideParts, via: () => string | undefined) {
     this.#parts = parts;
+    this.#via = via;
     this.#checkup = new Checkup(parts);
     parts.homes.own?.onRoleChange?.(() => this.#tellOfOneCopy());
     parts.links.serve(diagnose, async () => {
@@ -43,13 +57,9 @@ export class Reporter {
     });
   }
 
-  async backlog(options?: OrderingOptions): Promise<number> {
-    const { homes, links } = this.#parts;
-    return (await backlogsByLink(homes, links, options)).get(hubName) ?? 0;
-  }
-
   async forHello(): Promise<Report> {
-    this.#told = { backlog: await this.backlog(), kinds: this.#kinds() };
+    this.#backlogs = await backlogsByLink(this.#parts.homes, this.#parts.links);
+    this.#told = { backlog: this.#backlogs.get(hubName) ?? 0, kinds: this.#kinds() };
     return this.#told;
   }
 
@@ -59,12 +69,13 @@ export class Reporter {
     this.#tellsCondition = this.#hasConsent;
     this.#session = session;
     this.#tellOfOneCopy();
+    const line: Line = { session };
     let due = Promise.withResolvers<void>();
     const unsubscribe = homes.onChange(() => due.resolve());
     void session.closed.then(() => due.resolve());
     while (session.isOpen) {
       due = Promise.withResolvers();
-      await this.#report(session).catch(reportUnless(onError, 'reporting to the hub', QuorateError));
+      await this.#report(line).catch(reportUnless(onError, 'reporting to the hub', QuorateError));
       await within(clock, reportMs, due.promise);
     }
     unsubscribe();
@@ -90,28 +101,48 @@ export class Reporter {
       .catch(reportUnless(this.#parts.onError, 'reporting to the hub', QuorateError));
   }
 
-  async #report(session: LinkSession): Promise<void> {
-    const [backlog, condition] = await Promise.all([this.#latestBacklog(), this.#latestCondition()]);
+  async #report(line: Line): Promise<void> {
+    const [backlogs, condition] = await Promise.all([this.#latestBacklogs(), this.#latestCondition()]);
+    const backlog = backlogs.get(hubName) ?? 0;
     const { condition: toldCondition, ...told } = this.#told;
     const now = { backlog, kinds: this.#kinds(), ...(this.#hasOneCopy && { hasOneCopy: true }) };
     // Only a condition ends the hub's finding about the copies.
     const isNews = condition !== toldCondition || now.hasOneCopy !== told.hasOneCopy;
     const news = condition !== undefined && isNews ? { ...now, condition } : now;
-    if (isDeepStrictEqual(news, told)) return;
-    const reply = checkReply(report, await session.ask(report.name, news));
+    const ofCrew = this.#crewState(backlogs);
+    const crew = ofCrew && newsOf(line.toldOfCrew, ofCrew);
+    if (crew === undefined && isDeepStrictEqual(news, told)) return;
+    // A request that fails may have arrived, so the next one then tells all.
+    line.toldOfCrew = undefined;
+    const reply = checkReply(report, await line.session.ask(report.name, { ...news, ...(crew && { crew }) }));
+    line.toldOfCrew = ofCrew;
     this.#told = { ...now, condition };
     this.#tellsCondition &&= reply?.keepsCondition === true;
   }
 
-  async #latestBacklog(): Promise<number> {
-    const { homes, entries, channels } = this.#parts;
+  #crewState(backlogs: Backlogs): CrewState | undefined {
+    const { links } = this.#parts;
+    if (links.crew === undefined || !this.#hasConsent) return undefined;
+    const carried = carriedByLink(links);
+    const peers = Array.from(links.names(), (peer): Standing => {
+      const count = messagesIn(carried.get(peer));
+      return peer === hubName ? [peer, false, 0, count] : [peer, links.isUp(peer), backlogs.get(peer) ?? 0, count];
+    });
+    const via = this.#via();
+    return { crew: links.crew.name, ...(via !== undefined && { via }), peers: peers.filter(isNotable) };
+  }
+
+  async #latestBacklogs(): Promise<Backlogs> {
+    const { homes, links, entries, channels } = this.#parts;
     const isValidator = ({ coordination }: Home): boolean => coordination.status().validators.includes(entries.self);
     // A validator knows without a query that nothing waits.
     const isIdle =
       servedBy(homes).every(isValidator) && channels().every(({ backlog, refused }) => backlog === 0 && !refused);
-    if (isIdle && this.#told.backlog === 0) return 0;
+    if (isIdle && this.#backlogs.values().every((count) => count === 0)) return this.#backlogs;
     // A site that has lost its validators must still report that.
-    return (await this.backlog({ timeoutMs: readMs }).catch(ignoring(QuorateError))) ?? this.#told.backlog;
+    const read = await backlogsByLink(homes, links, { timeoutMs: readMs }).catch(ignoring(QuorateError));
+    this.#backlogs = read ?? this.#backlogs;
+    return this.#backlogs;
   }
 
   async #latestCondition(): Promise<SiteCondition | undefined> {

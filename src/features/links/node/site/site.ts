@@ -9,6 +9,7 @@ import { type Finding, fail, warn } from '../../../../base/reporting/finding.ts'
 import { orderingArguments } from '../../../../protocols/store/store.ts';
 import type { Home } from '../../../../work/homes/homes.ts';
 import type { LinkStatus } from '../../api/mesh-links.ts';
+import { backlogsByLink, carriedByLink } from '../../mail/backlogs.ts';
 import type { LinkSession } from '../../session/session.ts';
 import type { Uplink } from '../../validator/rows.ts';
 import { decodeInvitation } from '../../wire/invitation.ts';
@@ -21,6 +22,7 @@ import { LinkRouter } from '../router.ts';
 import { onlyAtHub, type Side, type SideParts } from '../side.ts';
 import { Crew } from './crew/crew.ts';
 import { Neighbours } from './crew/neighbours.ts';
+import { Outlook } from './crew/outlook.ts';
 import { partiesOfSite } from './crew/parties.ts';
 import { Dialer } from './dialer.ts';
 import { withTerms } from './handshake.ts';
@@ -43,6 +45,7 @@ export class SiteSide implements Side {
   readonly #dialer: Dialer;
   readonly #crew: Crew;
   readonly #neighbours: Neighbours | undefined;
+  readonly #outlook: Outlook;
   readonly #expectsCrew: boolean;
   #peer: Peer | undefined;
   #grant: AccessGrant | undefined;
@@ -58,13 +61,14 @@ export class SiteSide implements Side {
     encodeGrant(offer);
     this.#parts = parts;
     this.#link = link;
-    this.#reporter = new Reporter(parts);
+    this.#reporter = new Reporter(parts, () => this.#dialer.via);
     this.#stored = new StoredUplink((parts.homes.own as Home).store, () => this.#onStored());
     const { invitation: line, neighbours } = link;
     const invitation = decodeInvitation(line);
     const chunksOf: WithChunks['chunksOf'] = (...peer) => this.router.chunks.of(...peer);
     const crew = new Crew(parts, name, this.#stored, () => this.#neighbours?.review());
     this.#crew = crew;
+    this.#outlook = new Outlook(parts, crew, this.#stored);
     this.parties = partiesOfSite(name, crew, this.#stored);
     this.#expectsCrew = (neighbours ?? invitation.crew) !== undefined;
     const onDetour = (): void => this.#dialer.hurry();
@@ -182,7 +186,12 @@ export class SiteSide implements Side {
   }
 
   findings(): readonly Finding[] {
-    return [...this.#uplinkFindings(), ...this.#crew.findings(), ...(this.#neighbours?.findings() ?? [])];
+    return [
+      ...this.#uplinkFindings(),
+      ...this.#crew.findings(),
+      ...this.#outlook.findings(),
+      ...(this.#neighbours?.findings() ?? []),
+    ];
   }
 
   #sessionOf(peer: string, device?: string): LinkSession | undefined {
@@ -222,26 +231,36 @@ export class SiteSide implements Side {
     },
     list: async (options) => {
       checkCall('list', orderingArguments, options);
-      const [row, outgoing] = await Promise.all([this.#stored.read(options), this.#reporter.backlog(options)]);
-      const isUp = this.isUp(hubName);
-      const { via } = this.#dialer;
-      const whileDown = this.#stored.isBanned ? 'banned' : 'offline';
-      const status: LinkStatus = {
-        name: hubName,
-        state: isUp ? 'online' : whileDown,
-        lastSeenAt: isUp ? this.#parts.clock.wallNow() : this.#lastSeenAt,
-        version: row?.enrolment?.version,
-        key: row?.enrolment?.hubKey,
-        backlog: { outgoing, incoming: undefined },
-        pendingErasures: (await pendingErasures(this.#parts.homes, options)).get(hubName),
-        grant: structuredClone(offerOf(this.#link.offer, this.#parts.homes)),
-        invitationExpiresAt: undefined,
-        problem: isUp ? undefined : this.#dialer.problem?.message,
-        ...(via !== undefined && { via }),
-      };
-      return [status];
+      const { homes, links } = this.#parts;
+      const [row, outgoing] = await Promise.all([this.#stored.read(options), backlogsByLink(homes, links, options)]);
+      const [erasures, carried] = [await pendingErasures(homes, options), carriedByLink(links)];
+      const neighbours = this.#crew.names().map((name) => this.#outlook.statusOf(name));
+      return [this.#statusOfHub(row), ...neighbours].map((status) => ({
+        ...status,
+        backlog: { outgoing: outgoing.get(status.name) ?? 0, incoming: undefined },
+        pendingErasures: erasures.get(status.name),
+        ...(links.crew && { crew: links.crew.name }),
+        ...(carried.has(status.name) && { carried: carried.get(status.name) }),
+      }));
     },
   };
+
+  #statusOfHub(row: Uplink | undefined): Omit<LinkStatus, 'backlog'> {
+    const isUp = this.isUp(hubName);
+    const { via } = this.#dialer;
+    const whileDown = this.#stored.isBanned ? 'banned' : 'offline';
+    return {
+      name: hubName,
+      state: isUp ? 'online' : whileDown,
+      lastSeenAt: isUp ? this.#parts.clock.wallNow() : this.#lastSeenAt,
+      version: row?.enrolment?.version,
+      key: row?.enrolment?.hubKey,
+      grant: structuredClone(offerOf(this.#link.offer, this.#parts.homes)),
+      invitationExpiresAt: undefined,
+      problem: isUp ? undefined : this.#dialer.problem?.message,
+      ...(via !== undefined && { via }),
+    };
+  }
 
   /** Applies the stored link. The hub's open requests go on, because the offer cannot change in one process. */
   #onStored(): void {
