@@ -23,6 +23,7 @@ await buildPrograms(folder, join(import.meta.dirname, 'crew/node.ts'));
 const shop = await Shop.open(folder, 0);
 if (only === 'speed') await shop.addTills(2);
 const idleFigures = only === 'speed' ? {} : await measureIdleCrews();
+if (only !== 'speed') report('idle', idleFigures, false);
 
 console.error(`A till calls the office and a neighbour in turn, ${calls} times after as many to warm up.`);
 await shop.timeCalls(calls);
