@@ -198,15 +198,15 @@ async function onDevicesOfOthers(send: Send, fields: object): Promise<void> {
 /** Offers false receipts for Ada's messages to Cy. A courier that took one would stop asking for those. */
 async function tryReceipts(send: Send): Promise<void> {
   const forger = createIdentity(new Uint8Array(32));
-  const series = { from: 'ada', to: 'cy', id: 'x', fromKey: await ada.links.key(), series: 1, terms: 'x' };
+  const series = { from: 'ada', to: 'cy', id: 'x', fromKey: (await ada.links.key()) as NodeId, series: 1, terms: 'x' };
   const offer = (toKey: NodeId, items: unknown[]) =>
     send({ streams: [{ ...series, toKey, end: 1, isStuck: false, hasMessages: false }], items });
   const receiptBy = (toKey: NodeId) =>
     seal({ ...series, kind: 'receipt', toKey, through: 1, isStuck: false }, {}, forger, new Uint8Array(32));
-  const ofCy = await cy.links.key();
-  expect(await offer(ofCy, [receiptBy(ofCy)])).toMatchObject({ error: { code: 'INVALID_ARGUMENT' } });
+  const keyOfCy = (await cy.links.key()) as NodeId;
+  expect(await offer(keyOfCy, [receiptBy(keyOfCy)])).toMatchObject({ error: { code: 'INVALID_ARGUMENT' } });
   await offer(forger.id, [receiptBy(forger.id)]);
-  expect(await offer(ofCy, [])).toMatchObject([{ batches: {} }]);
+  expect(await offer(keyOfCy, [])).toMatchObject([{ batches: {} }]);
 }
 
 const forgery = new Y.Doc();
@@ -290,6 +290,14 @@ const attempts: Record<string, (send: Send, victim: Victim, from: string, to: st
   'documents.meet': tryMeeting,
   // Bob's site shares its users with the hub, and each site has sent work for a Carol of its own. The last test names her.
   'users.export': (send, _, __, to) => isRefused(send({ user: to === 'bob' ? 'link:hub' : 'carol' })),
+  // The hub may erase what any neighbour has brought, and a site only what it has brought itself.
+  async 'users.relay'(send, _, from) {
+    for (const site of ['hub', 'nobody', from || 'cy']) {
+      const reply = await send({ site, user: 'carol' });
+      expect(reply).toMatchObject(from ? { error: { code: expect.any(String) } } : {});
+    }
+    if (from) expect(await send({ site: 'cy', user: 'carol' })).toEqual({ erased: 0, kept: [], isDone: true });
+  },
   async 'users.end'(send) {
     for (const user of ['link:ada', 'link:bob/carol', '../bob/carol'])
       for (const act of ['erase', 'ban'])

@@ -35,6 +35,9 @@ export const mainTests: Readonly<Record<string, MainTest>> = {
   'waits at its sender': ['simulation/links/messages', 'arrives once the grant is corrected'],
 
   'come to have the same content': ['simulation/documents/closed', 'between two that never meet'],
+  'stops only the agents that live on it': ['simulation/crews/subsets', 'each running device sells'],
+  'whichever couriers carry it': ['simulation/crews/exactly-once', 'seed %i'],
+  'A courier can neither read nor change it': ['simulation/crews/couriers', 'between devices that never meet'],
   "A neighbour has only its crew's grant": ['access/links', 'shows and changes nothing of others'],
   'A search names each neighbour': ['simulation/crews/search', 'names those who are absent'],
   'only if the hub grants it': ['simulation/documents/links', 'stays where it is, and health names it'],

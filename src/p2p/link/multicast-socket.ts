@@ -15,7 +15,7 @@ import {
   questionOf,
 } from './beacon-packets.ts';
 
-const maxPacketBytes = 1_500;
+const maxDatagramBytes = 1_500;
 /** RFC 6762, 6. */
 const answerEveryMs = 1_000;
 /** Bound to the group, a socket takes no unicast from the system's own responder. Only Linux can send from there. */
@@ -98,7 +98,7 @@ export class MulticastSocket {
 
   /** A socket also receives the packets of other interfaces. Only their source tells them apart (RFC 6762, 11). */
   #admits(packet: Buffer, { address }: RemoteInfo): boolean {
-    if (packet.length > maxPacketBytes || !packet.includes(this.#parts.self.group)) return false;
+    if (packet.length > maxDatagramBytes || !packet.includes(this.#parts.self.group)) return false;
     return this.#subnet.check(address) && this.#packetsBySource.of(address).allows() && this.#packets.allows();
   }
 

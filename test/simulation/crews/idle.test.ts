@@ -27,10 +27,10 @@ it('an idle crew writes nothing, also while some are off and couriers carry mess
   expect(await idleAfter(13 * minute)).toEqual({ flushes: 0, requests: [] });
   for (const lost of [office, c]) sim.crash(lost);
   await sim.advance(minute);
-  await Promise.all([tell(a, 'till/c', 1), tell(b, 'ledger/b', 1)]);
+  await Promise.all([tell(a, 'till/c', 1), tell(b, 'till/c', 1)]);
   expect(flushes).toHaveBeenCalled();
-  // The runs that have ended are deleted within the hour, and a checkpoint then erases them.
-  const apart = await idleAfter(70 * minute);
+  // The runs that have ended are deleted meanwhile, and a checkpoint then erases them.
+  const apart = await idleAfter(20 * minute);
   expect(seam(b).carried()).toHaveLength(2);
   expect(apart).toEqual({ flushes: 0, requests: ['crew.addresses'] });
 });

@@ -61,15 +61,55 @@ it("an erasure at a site reaches its neighbours without the hub, and spares thei
   expect([await subjectsAt(c), await subjectsAt(office)]).toEqual([[], []]);
 });
 
+it('an erasure goes through the hub to a neighbour that the site never meets, also if they are never on together', async () => {
+  await using world = await lasting(['a', 'b', offering('c')]);
+  const { sim, office } = world;
+  const [a, b, c] = world.devices;
+  for (const site of ['b', 'c']) for (const user of ['ada', 'bob', 'cy']) await send(a, site, user);
+  await agent(b, 'till/b/own').note(1, { subject: 'ada' });
+  sim.partition([a], [b, c]);
+  await until(sim, () => !reaches(a, 'b') && !reaches(a, 'c'));
+  await a.access.erase('ada');
+  expect(await subjectsAt(b)).toEqual(['ada', 'link:a/bob', 'link:a/cy']);
+
+  sim.crash(c);
+  await until(sim, () => !reaches(office, 'c'));
+  await office.access.erase('bob', { onAbsent: () => undefined });
+  await expect(a.access.erase('cy')).rejects.toMatchObject({ code: 'NO_QUORUM', data: { absent: ['c'] } });
+  await until(sim, async () => (await noticesAt(a)).length === 0);
+  expect((await office.links.list()).map(({ pendingErasures }) => pendingErasures ?? 0)).toEqual([0, 0, 4]);
+  sim.crash(a);
+  const again = world.deploy(await sim.restart(c));
+  await until(sim, async () => (await office.links.list()).every(({ pendingErasures }) => !pendingErasures));
+  expect(await Promise.all([b, again].map(subjectsAt))).toEqual([['ada'], []]);
+});
+
+it('a hub keeps only so many erasures of one site, and the rest follow', async () => {
+  await using world = await lasting(['a', 'b']);
+  const { sim, office } = world;
+  const [a, b] = world.devices;
+  await send(a, 'b', 'last');
+  sim.partition([b], [a, office]);
+  await until(sim, () => !reaches(a, 'b') && !reaches(office, 'b'));
+  for (const user of [...Array(256).keys(), 'last']) await a.access.erase(`${user}`, { onAbsent: () => undefined });
+  expect(await noticesAt(a)).toEqual(['b']);
+  sim.heal();
+  sim.partition([b], [a]);
+  await until(sim, async () => (await subjectsAt(b)).length === 0);
+});
+
 it('a site drops its notices for a neighbour that the hub has forgotten', async () => {
   await using world = await lasting(['a', 'b']);
   const { sim, office } = world;
   const [a, b] = world.devices;
   sim.crash(b);
   await until(sim, () => !reaches(a, 'b') && !reaches(office, 'b'));
+  sim.partition([a], [office]);
+  await until(sim, () => !reaches(a, 'hub'));
   await a.access.erase('ada', { onAbsent: () => undefined });
-  expect(await noticesAt(a)).toEqual(['b']);
+  expect(await noticesAt(a)).toEqual(['b', 'h']);
   await office.homes.forget('b');
+  sim.heal();
   await until(sim, async () => (await noticesAt(a)).length === 0);
 });
 

@@ -72,7 +72,7 @@ export class Follower {
       while (this.#isDue) await this.#readPage();
     } catch (error) {
       reportUnless(onError, 'carrying sealed messages', QuorateError)(error);
-      // A peer of an earlier release, or a linked cluster, is no courier on this connection.
+      // A peer that lacks the request, such as a linked cluster, is no courier on this connection.
       if (isQuorateError(error, 'WRONG_VERSION') && error.data['request'] !== undefined) this.stop();
       this.#unsettledAfter ??= this.#cursor;
     }

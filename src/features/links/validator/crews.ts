@@ -11,7 +11,7 @@ import {
   bannedMember,
   digestOfRoster,
   maxCrewSize,
-  maxForgotten,
+  maxForgottenSites,
   type RosterContent,
   readRoster,
 } from '../wire/roster.ts';
@@ -61,7 +61,7 @@ export function enlist(name: string, former: string | undefined, site: Partial<S
   const revise = (of: string, by: number, forgotten: readonly string[]): void => {
     const row = rows.get(crews, [of]) as CrewRow;
     const others = row.forgotten.filter((one) => one !== name);
-    const changed = { size: row.size + by, forgotten: [...others, ...forgotten].slice(-maxForgotten) };
+    const changed = { size: row.size + by, forgotten: [...others, ...forgotten].slice(-maxForgottenSites) };
     rows.put(crews, [of], { ...row, ...changed, revision: context.nextToken() }, payer);
   };
   const hasLeft = former !== undefined && former !== crew;

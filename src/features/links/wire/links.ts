@@ -2,7 +2,7 @@
 import type { GenericSchema } from 'valibot';
 import type { AccessGrant, Principal } from '../../../base/access/access.ts';
 import type { KnownLinks } from '../../../base/links/links.ts';
-import type { Carried } from './parties.ts';
+import type { Carried, Parties } from './parties.ts';
 
 /** What one side of a link is to the other. Two sites of a crew are each other's neighbours. */
 export type Role = 'hub' | 'site' | 'neighbour';
@@ -65,6 +65,8 @@ export interface Links extends KnownLinks {
   peer(name: string): LinkPeer | undefined;
   /** At a site with a roster: its crew, and what it may do at the other members, which are among the peers. */
   readonly crew?: { readonly name: string; readonly grant: AccessGrant } | undefined;
+  /** Read it only on a hub or a site. */
+  readonly parties: Pick<Parties, 'crewOf'>;
   /** Set on a device with `link.neighbours`. */
   readonly nearby?: Nearby | undefined;
   /** At a site: it has a roster, or its invitation or options let it expect one. */

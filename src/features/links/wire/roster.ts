@@ -17,7 +17,7 @@ import { count, key, label, listOf, secret, signature, siteName, successionSchem
  */
 export const maxCrewSize = 256;
 /** With these, the largest roster still fits into a command. */
-export const maxForgotten = 64;
+export const maxForgottenSites = 64;
 const maxSuccessions = 16;
 const maxRosterBytes = 62 * 1024;
 
@@ -28,7 +28,7 @@ export const signedRoster = v.pipe(
   v.check(({ length }) => length <= maxRosterBytes),
 );
 
-const terms = { crew: label, revision: count, grant: bytes, forgotten: listOf(siteName, maxForgotten) };
+const terms = { crew: label, revision: count, grant: bytes, forgotten: listOf(siteName, maxForgottenSites) };
 
 /** Stands in place of the key of a member that the hub has banned. */
 export const bannedMember = 'banned';

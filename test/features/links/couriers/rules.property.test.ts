@@ -33,6 +33,8 @@ class World extends Crew {
   readonly senders: number[] = [];
   /** What the receivers have got that were replaced. */
   readonly ofFormer: number[] = [];
+  /** What the present receiver has got, and has lost to a restore. */
+  readonly #undone: number[] = [];
   #backups: { a: Uint8Array; b: Uint8Array; posted: number[] }[] = [];
 
   async take(step: Step, choice: number): Promise<void> {
@@ -52,11 +54,12 @@ class World extends Crew {
       await this.seal(true);
     } else if (step === 'refusals') this.refuses = (id) => choice % 3 > 0 && id % 5 === choice % 5;
     else if (step === 'replacement') {
-      this.ofFormer.push(...groups.b.ids);
+      this.ofFormer.push(...groups.b.ids, ...this.#undone.splice(0));
       [groups.b, keys.b, this.origin, this.#backups] = [new Group(), this.newKey(), `${this.origin}+`, []];
     } else if (step === 'backUp' || backup === undefined) {
       this.#backups.push({ a: groups.a.machine.snapshot(), b: groups.b.machine.snapshot(), posted: [...this.posted] });
     } else if (step === 'receiver') {
+      this.#undone.push(...groups.b.ids);
       groups.b.goBack(backup.b, 'restore');
       // A restored device gets a new key with its invitation. A restored hub keeps its own.
       if (choice % 2 === 0) keys.b = this.newKey();
@@ -92,11 +95,16 @@ class World extends Crew {
   }
 }
 
-it.each<Fault[]>(
-  [[], ['refusals'], ['receiver'], ['sender'], ['replacement'], ['receiver', 'sender', 'replacement']].map((one) => [
-    one,
-  ]) as never,
-)('each message runs once and in order, with no false loss (faults: %j)', async (faults: Fault[]) => {
+const faultSets: Fault[][] = [
+  [],
+  ['refusals'],
+  ['receiver'],
+  ['sender'],
+  ['replacement'],
+  ['receiver', 'sender', 'replacement'],
+];
+
+it.for(faultSets.map((faults) => ({ faults })))('each runs once and in order, despite $faults', async ({ faults }) => {
   const step = fc.tuple(fc.constantFrom<Step>(...ordinary, ...faults), fc.nat(99));
   const steps = fc.array(step, { maxLength: 60, size: 'max' });
   const property = fc.asyncProperty(steps, fc.constantFrom(1, 300, 16_384), async (plan, batchBytes) => {
@@ -107,9 +115,9 @@ it.each<Fault[]>(
     await world.settle();
 
     const { a, b } = world.groups;
-    const [received, posted, fresh] = [b.ids, world.posted, world.fresh].map((ids) =>
-      world.bySender(ids),
-    ) as number[][];
+    const received = world.bySender(b.ids);
+    const posted = world.bySender(world.posted);
+    const fresh = world.bySender(world.fresh);
     const has = (fault: Fault): boolean => faults.includes(fault);
     expect(a.state).toMatchObject({ backlog: 0, refused: undefined });
     expect(a.losses.filter(({ kind }) => kind !== 'forgotten' || !has('sender'))).toEqual([]);

@@ -11,7 +11,7 @@ import { successionOf } from '../../../../src/features/links/wire/keys.ts';
 import {
   bannedMember,
   maxCrewSize,
-  maxForgotten,
+  maxForgottenSites,
   type RosterContent,
   readRoster,
   signRoster,
@@ -352,7 +352,7 @@ it('takes 256 sites into a crew after any comings and goings, and the largest ro
   const crew = nameOf(0);
   const invite = (name: string) => hub.send('invite', { name, digest: name, grant, crew, expiresInMs, replace: true });
   unwrap(hub.send('defineCrew', { name: crew, grant: new Uint8Array(maxGrantBytes) }));
-  for (let number = 0; number <= maxForgotten; number++) {
+  for (let number = 0; number <= maxForgottenSites; number++) {
     const name = nameOf(-1 - number);
     unwrap(invite(name));
     unwrap(hub.send('assign', { name }));
@@ -370,7 +370,10 @@ it('takes 256 sites into a crew after any comings and goings, and the largest ro
   const successions = Array.from({ length: 100 }, (_, at) => successionOf(identity, node, at));
   const content = { ...(hub.roster(crew) as RosterContent), revision: Number.MAX_SAFE_INTEGER, hub: node };
   const roster = signRoster(content, { identity, generation: 100, successions });
-  expect([readRoster(roster)?.keys.size, readRoster(roster)?.forgotten.length]).toEqual([maxCrewSize, maxForgotten]);
+  expect([readRoster(roster)?.keys.size, readRoster(roster)?.forgotten.length]).toEqual([
+    maxCrewSize,
+    maxForgottenSites,
+  ]);
   expect(encodeValue({ kind: 'links.keepRoster', former: crew, roster }).length).toBeLessThan(maxCommandBytes);
   const site = new CoordinationMachine([new LinksReducer()]);
   const command = encodeValue({ kind: 'links.keepRoster', roster });

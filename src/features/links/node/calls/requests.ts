@@ -8,7 +8,7 @@ import type { Value } from '../../../../base/value.ts';
 import { maxFound } from '../../../../crdt/registry/search.ts';
 import { maxActivities } from '../../../../work/workflows/journal/commands.ts';
 import { type LinkRequest, linkRequest } from '../../wire/links.ts';
-import { home, listOf } from '../../wire/shapes.ts';
+import { home, listOf, siteName } from '../../wire/shapes.ts';
 
 export type InputOf<Request> = Request extends LinkRequest<infer Input, unknown> ? Input : never;
 export type ReplyOf<Request> = Request extends LinkRequest<unknown, infer Reply> ? Reply : never;
@@ -121,6 +121,17 @@ export const endUser = linkRequest({
     kept: listOf(v.object({ ...item, reason: v.picklist(['shared', 'open']) }), maxKept),
     isDone: v.boolean(),
   }),
+});
+
+/**
+ * Takes a site's erasure through the hub to a neighbour. `site` is the end that the request does not touch. The hub stores
+ * it first, and replies with null if the neighbour has not answered.
+ */
+export const relayErasure = linkRequest({
+  name: 'users.relay',
+  servedBy: ['hub', 'site'],
+  input: v.object({ ...ofUser, site: siteName }),
+  reply: v.nullable(endUser.reply),
 });
 
 export const exportUser = linkRequest({

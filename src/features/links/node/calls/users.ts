@@ -8,6 +8,7 @@ import type { Access } from '../../../../base/access/access-control.ts';
 import { isMessageId } from '../../../../base/access/owned-ids.ts';
 import type { Erasure, ExportedItem, SubjectDataOptions, SubjectItem } from '../../../../base/access/subjects.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
+import { hubName } from '../../../../base/links/links.ts';
 import { linkIn, subjectFrom } from '../../../../base/links/users.ts';
 import { firstOf } from '../../../../base/runtime/waiting.ts';
 import { eraseBrought, sumOfErasures } from '../../../../node/subjects/erase.ts';
@@ -17,7 +18,7 @@ import { answersPrefix } from '../../../../work/workflows/journal/rows/asked.ts'
 import type { LinkPeer } from '../../wire/links.ts';
 import { mayShareUsers, type Notice, Notices } from './notices.ts';
 import type { Peers } from './peers.ts';
-import { endUser, exportUser, maxKept, type ReplyOf } from './requests.ts';
+import { endUser, exportUser, maxKept, type ReplyOf, relayErasure } from './requests.ts';
 
 export type UserAccess = Pick<Access, 'erase' | 'export' | 'ban' | 'unban'>;
 
@@ -128,6 +129,14 @@ export function serveUsers({ links }: Peers, notices: Notices, parts: UsersParts
     kept: kept.slice(0, maxKept),
     isDone: kept.every(({ reason }) => reason !== 'open'),
   });
+  /** The peer has chosen the user's name, so no agent counts as named after it. */
+  const eraseFrom = async (peer: string, user: string, signal: AbortSignal): Promise<ReplyOf<typeof endUser>> => {
+    const reply = replyOf(await eraseBrought(parts, subjectFrom(peer, user), { signal }));
+    const isShown = ({ type, name }: (typeof reply.kept)[number]): boolean =>
+      (type === 'agent' || type === 'run') &&
+      links.peer(peer)?.principal.may({ verb: 'read', resource: `${type}s`, name }) === true;
+    return { ...reply, kept: reply.kept.filter(isShown) };
+  };
   links.serve(endUser, async ({ act, user, kinds, work, alarms }, { peer, signal }) => {
     if (act !== 'erase') {
       if (isShared(peer, user)) await (act === 'ban' ? access.ban(user, { work, alarms }) : access.unban(user));
@@ -138,11 +147,19 @@ export function serveUsers({ links }: Peers, notices: Notices, parts: UsersParts
       await notices.passOn({ act, user, kinds }, signal);
       return replyOf(erasure);
     }
-    // The peer has chosen the user's name, so no agent counts as named after it.
-    const reply = replyOf(await eraseBrought(parts, subjectFrom(peer.name, user), { signal }));
-    const isShown = ({ type, name }: (typeof reply.kept)[number]): boolean =>
-      (type === 'agent' || type === 'run') && peer.principal.may({ verb: 'read', resource: `${type}s`, name });
-    return { ...reply, kept: reply.kept.filter(isShown) };
+    return eraseFrom(peer.name, user, signal);
+  });
+  links.serve(relayErasure, async ({ user, kinds, site }, { peer, signal }) => {
+    if (peer.role === 'hub') {
+      const isNeighbour = links.isInCrew === true && site !== hubName && linkIn(links, subjectFrom(site, user));
+      return isNeighbour ? eraseFrom(site, user, signal) : replyOf({ erased: 0, kept: [] });
+    }
+    const crew = links.parties.crewOf(peer.name);
+    if (crew === undefined || crew !== links.parties.crewOf(site) || site === peer.name) {
+      const text = `'${site}' is no neighbour of this site, so the hub passes no erasure on to it.`;
+      throw new QuorateError('NOT_PERMITTED', text, { reason: 'not-granted' });
+    }
+    return (await notices.relay(site, { act: 'erase', user, kinds, from: peer.name }, signal)) ?? null;
   });
   links.serve(exportUser, async function* ({ user, kinds }, { peer, signal }) {
     if (!isShared(peer, user)) {
