@@ -37,7 +37,7 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    * line that `quorate invite` or `links.invite` has made, at every start. See docs/guide/sites.md.
    *
    * The site is the home that the invitation names. In `hybrid` mode, that is also the node's zone and default name,
-   * and the node opens no port unless it has `listen`. In `cluster` mode, the site has locks and kinds of its own besides.
+   * and the node opens no port unless it has `listen` or `neighbours`. In `cluster` mode, the site has locks and kinds of its own besides.
    * @defaultValue the value of `QUORATE_LINK`, except with `mode: 'local'`. Pass `false` to ignore that variable
    */
   readonly link?:

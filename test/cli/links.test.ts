@@ -142,5 +142,6 @@ it('the devices of a crew find each other at the addresses in their flags', asyn
   expect((await run('up', '--link', line, ...quiet)).err).toContain('need --neighbours');
   await up('--link', line, '--neighbours', `127.0.0.1:${port}`, ...quiet);
   await expect.poll(() => out('status', 'a')).toMatch(/crew +shop: reaches b$/m);
+  expect(await out('doctor', 'a')).toContain(`listens only for its crew, on /ip4/127.0.0.1/tcp/${port};`);
   expect(await out('crews', 'a')).toContain('Use a node of its hub');
 });

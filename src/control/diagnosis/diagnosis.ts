@@ -185,7 +185,10 @@ function checkListening({ addresses, mode, links }: Status, checkups: Checkups):
   if (mode === 'local') return ok('port', 'one process: listens nowhere');
   const direct = directOnes(addresses);
   if (direct.length === 0 && addresses.length > 0) return ok('port', 'listens nowhere; members relay for it');
-  if (direct.length === 0 && links?.site !== undefined) return ok('port', 'listens nowhere; a site dials its hub');
+  if (direct.length === 0 && links?.site !== undefined) {
+    const where = links.addresses.length === 0 ? 'nowhere' : `only for its crew, on ${links.addresses.join(', ')}`;
+    return ok('port', `listens ${where}; a site dials its hub`);
+  }
   if (direct.length === 0) {
     return fail('port', 'listens nowhere', 'No node can join through this one. Give it an address with --listen.');
   }
