@@ -50,6 +50,7 @@ it('a refusal of any part holds only codes, and texts that callers gave', () => 
     { kind: 'documents.delete', name: '' },
     { kind: 'standIns.hold', id: 'a' },
     { kind: 'links.grant', name: '' },
+    { kind: 'couriers.drop', crew: '' },
     { kind: 'invitees.add', id: 'a', agent: 'a', of: { home: '', id: 'a' } },
     { kind: 'channels.post', lane: 'calls', receiver: 'a', message: 1 },
     { kind: 'homes.forget', home: 'a' },
