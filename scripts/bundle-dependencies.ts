@@ -2,6 +2,8 @@
  * Bundles the packages that `dist` imports, for the processes that tests start. Most of a node's start is the loading
  * of their many small files. `dist` itself stays as it is published, and `test/use-bundle.mjs` redirects its imports.
  */
+// The packages are loaded in any order, and `@peculiar/x509` throws unless this has come before it.
+import 'reflect-metadata';
 import { globSync, rmSync, writeFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { join } from 'node:path';
