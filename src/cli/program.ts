@@ -176,8 +176,6 @@ export function createProgram({ terminal, interrupted }: Shell, exit: (code: num
   program.configureHelp({
     ...wrapping,
     subcommandTerm: (command) => command.name(),
-    // This leaves out `--help`, which the command `help` stands for.
-    visibleOptions: (command) => [...command.options],
     // The list of commands fits a screen only without blank lines.
     formatHelp: (command, help) => Help.prototype.formatHelp.call(help, command, help).replaceAll('\n\n', '\n'),
   });

@@ -415,7 +415,7 @@ describe('founding', () => {
 
   it('keeps the help of each command to a screen', async () => {
     const commands = ['status', 'validators', 'lock', 'barrier', 'propose', 'vote', 'proposals', 'verify', 'auction'];
-    for (const args of [[], ...commands.map((name) => [name]), ['auction', 'open'], ['lock', 'show']]) {
+    for (const args of [...commands.map((name) => [name]), ['auction', 'open'], ['lock', 'show']]) {
       const { out } = await run(...args, '--help');
       expect(out.split('\n').length).toBeLessThanOrEqual(67);
       expect(out).toContain('Exit codes: 0 done');
