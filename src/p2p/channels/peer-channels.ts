@@ -106,7 +106,7 @@ export class PeerChannels {
   #to(peer: NodeId): OutboundChannel {
     const known = this.#outbound.get(peer);
     if (known !== undefined) return known;
-    forgetClosed(this.#outbound);
+    this.#forgetClosed();
     const outbound: OutboundChannel = new OutboundChannel({
       ...this.#options,
       peer,
@@ -125,11 +125,16 @@ export class PeerChannels {
   #bulkTo(peer: NodeId): OutboundChannel {
     const known = this.#bulk.get(peer);
     if (known !== undefined) return known;
-    forgetClosed(this.#bulk);
+    this.#forgetClosed();
     const { onOpened, onUnreachable, ...options } = this.#options;
     const outbound = new OutboundChannel({ ...options, peer, onFrame: refuseFrame, onClosed: () => undefined });
     this.#bulk.set(peer, outbound);
     return outbound;
+  }
+
+  /** Bulk channels are opened too rarely to clean up after each other. */
+  #forgetClosed(): void {
+    for (const channels of [this.#outbound, this.#bulk]) forgetClosed(channels);
   }
 
   #accept(channel: Channel): void {
