@@ -90,6 +90,8 @@ export const mayBeIdle: Reasons = {
   'It grows with the decisions of an operator': [
     ...reducers('hosts'),
     ...tables('links.summary', 'links.namedGrant', 'links.grantUser', 'links.key', 'links.keyDigest', 'links.rejected'),
+    ...tables('links.crew', 'links.crewKey', 'links.crewMember', 'links.roster', 'links.rosterDigest'),
+    ...tables('links.leastRevision', 'links.formerSeed', 'links.neighbour'),
     ...tables('hosts.rule', 'hosts.vote', 'links.ban', 'operations.item', 'homes.retired'),
     ...tables('homes.stranded', 'homes.unset', 'homes.dissolved', 'homes.dissolver', 'homes.replaced', 'homes.closed'),
   ],
@@ -120,6 +122,10 @@ export const mayBeIdle: Reasons = {
     ...['channels.queue', 'channels.queued', 'channels.queuedParcel', 'channels.line', 'channels.inLine'],
     ...['channels.turn', 'channels.overtaker', 'channels.overtakerSweep'],
   ),
+  'Only in a crew, within a quota. The property test of couriers checks that no message is left': [
+    ...reducers('couriers'),
+    ...tables('couriers.stream', 'couriers.change', 'couriers.batch', 'couriers.load', 'couriers.used'),
+  ],
   'Only while a message with a large value waits. A property test checks its count': tables('backlog.value'),
   'It needs the requests of a light client, which no simulated node serves': tables(
     ...['states.answer', 'states.answerOf', 'due.keyed', 'journal.line', 'journal.place'],
