@@ -305,7 +305,7 @@ export async function buildPrograms(folder: string): Promise<void> {
 
 /** Makes `folder` a package that has the code for Node.js in `dist`, and the packages of this repository. */
 export async function buildPackageIn(folder: string): Promise<void> {
-  writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
+  writeFileSync(join(folder, 'package.json'), JSON.stringify({ type: 'module', browser: manifest.browser }));
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'), 'junction');
   await buildPrograms(join(folder, 'dist'));
 }
