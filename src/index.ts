@@ -48,6 +48,7 @@ export type {
   AgentApi,
   AnswerContext,
   DefineAgentOptions,
+  DeleteContext,
   Frozen,
   InvitedContext,
   LocalContext,

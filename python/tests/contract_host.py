@@ -161,7 +161,11 @@ class Member(quorate.Agent[State]):
 
 @quorate.agent("member-visitor", delete_after_idle=1, **in_python(json.loads(sys.argv[1])))
 class Visitor(Member):
-    pass
+    @quorate.on_delete
+    async def bequeath(self):
+        if self.state.team:
+            script = [["draw"], ["sleep", 500], ["flow.call", self.state.team, [["add", self.state.total]]]]
+            await play(self.flow, None, script)
 
 
 @quorate.workflow("chore")

@@ -93,6 +93,8 @@ def test_mistakes_are_told_at_once():
         "clients and in server_only": lambda: quorate.agent("a", clients=["expire"], server_only=["expire"])(Heir),
         "nothing to call": lambda: quorate.agent("a")(type("Empty", (quorate.Agent,), {})),
         "Use self.flow": lambda: quorate.action(lambda self, flow: None),
+        "gets no message": lambda: quorate.on_delete(lambda self, reason: None),
+        "no other role": lambda: quorate.on_delete(quorate.action(lambda self: None)),
         "topmost decorator": lambda: mesh.host(Heir),
         "must be @quorate.worker": lambda: mesh.tasks(typed_program.report),
         "exists for each key": lambda: mesh.agents.get(Account),

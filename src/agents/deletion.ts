@@ -47,7 +47,9 @@ export async function deleteAgent(parts: DeletionParts, id: AgentId, given: Opti
   const { replicator } = supervised.supervisor;
   const sleeps = durable.kinds.mayWake(id) || parts.homes.schemeOf(kindOfId(id)) !== undefined;
   if (!sleeps || supervised.knows(id)) had.push(await untilAborted(replicator.erase(id), options.signal));
-  if (sleeps) had.push(await durable.delete(id, options));
+  // Without a live host, only its record tells of a durable agent that has never saved.
+  const isLeft = !sleeps && mayOwn && !supervised.knows(id) && (await parts.records.get(id, options))?.bytes === 0;
+  if (sleeps || isLeft) had.push(await durable.delete(id, options));
   durable.sleep.lastErrors.forget(kindOfId(id), { id, isPrefix: false });
   await parts.settled();
   return wasRunning || had.includes(true);

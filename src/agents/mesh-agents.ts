@@ -66,6 +66,7 @@ import {
 import { type DeletionParts, deleteAgent, deleteAgents } from './deletion.ts';
 import { AgentPauses } from './durable/agent-pauses.ts';
 import { invitedMethods } from './durable/calls/invited.ts';
+import { Cleanups } from './durable/cleanups.ts';
 import { factsOf, hasMethod, kindOf } from './durable/definition/hosting.ts';
 import type { Deploys } from './durable/deploys/deploys.ts';
 import { DurableAgents, type DurableAgentsParts } from './durable/durable-agents.ts';
@@ -117,6 +118,7 @@ export class MeshAgents implements Agents {
   readonly #supervised: SupervisedAgents;
   readonly #durable: DurableAgents;
   readonly #pauses: AgentPauses;
+  readonly #cleanups: Cleanups;
   readonly #refs: RefParts;
   readonly #deletion: DeletionParts;
 
@@ -147,6 +149,7 @@ export class MeshAgents implements Agents {
     this.#durable = durable;
     this.#deletion = { ...parts, durable, supervised };
     this.#pauses = new AgentPauses({ ...parts, durable });
+    this.#cleanups = new Cleanups(parts);
     this.#refs = {
       explain: (id, error) => this.#pauses.explain(id, error),
       messaging: parts.messaging,
@@ -213,6 +216,7 @@ export class MeshAgents implements Agents {
       (factory as unknown as AgentFactory<AgentHandler, Value, Value>)({ ...plain, ...features.membersOf(plain) });
     const stopHosting = this[deploys].isCollecting ? undefined : this.#host(config, make);
     const forget = this[deploys].define({ config, factory: factory as never });
+    const stopCleaning = this.#cleanups.define(config);
     return {
       name: kind,
       start: (startOptions) => this.start<Api>(kind, startOptions),
@@ -220,7 +224,7 @@ export class MeshAgents implements Agents {
       watch: (key, watchOptions) => this.watch<View>(this.get(kind, key).id, watchOptions),
       [Symbol.asyncDispose]: async () => {
         forget();
-        await stopHosting?.();
+        await Promise.all([stopHosting?.(), stopCleaning()]);
       },
     };
   }

@@ -11,6 +11,10 @@ export const durableCode: unique symbol = Symbol.for('quorate.durable');
 /** The key under which a definition adds to the options of its kind. Applications cannot set it. */
 export const ofDefinition: unique symbol = Symbol('ofDefinition');
 
+/** The key of a kind's `onDelete` among its options. */
+export const onDeleteCode: unique symbol = Symbol('onDeleteCode');
+export type OnDelete<Flow> = (flow: Flow, agent: string, state: object) => unknown;
+
 /**
  * An adapter sets this in its definition of an agent if released programs run their callbacks inside its actions. Their
  * mistakes are then logged, and do not fail the call.

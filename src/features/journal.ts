@@ -1,6 +1,7 @@
 /** The parts that features add to the journal. */
 
 import { ListingJournalReducer } from '../migrate/noted-waits.ts';
+import { cleanupsPart } from '../work/workflows/journal/cleanups.ts';
 import { pausesPart } from '../work/workflows/journal/pauses/part.ts';
 import type { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import type { Declared } from '../work/workflows/journal/rows/change.ts';
@@ -11,7 +12,7 @@ import { waitKinds } from './waits.ts';
 
 /** Stored logs replay with the parts in this order, so a new one goes last. */
 export const declared: Declared = {
-  parts: [messagesPart, roundsPart, signedAnswersPart, pausesPart],
+  parts: [messagesPart, roundsPart, signedAnswersPart, pausesPart, cleanupsPart],
   waits: waitKinds,
 };
 

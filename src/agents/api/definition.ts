@@ -105,6 +105,14 @@ export interface AnswerContext<State, Local = unknown> extends CommonContext {
   readonly local: Local;
 }
 
+/** The argument of `onDelete`. The agent is gone, with its lists, alarms, streams and `local`. */
+export interface DeleteContext<State> extends Pick<CommonContext, 'id' | 'kind' | 'key' | 'agents'> {
+  /** What the last action had committed. */
+  readonly state: State;
+  /** As in a workflow. */
+  readonly flow: MeshFlow;
+}
+
 // biome-ignore lint/suspicious/noExplicitAny: nothing ties an asker to a definition, so its author gives the type.
 type Answering<Context> = (context: Context, question: any) => unknown;
 
@@ -209,6 +217,23 @@ export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action
     // biome-ignore lint/suspicious/noExplicitAny: as for `vote`.
     resource: any,
   ): number | undefined | Promise<number | undefined>;
+  /**
+   * Runs once after an agent was deleted, erased or has expired, to end what it has begun elsewhere. It is durable like
+   * an action, so side effects belong in `flow.step`. It cannot delay or prevent the deletion.
+   *
+   * @remarks
+   * - It does not run for an agent that was only queried or asked.
+   * - A new agent may have the key by then. So take the names of resources from the state, and not from the key.
+   * - It is a run of the workflow `KIND.onDelete`, without a subject, on a host of the kind. If it fails, the error is
+   *   logged, and the run keeps the state for a week, for a rerun. Otherwise the run is deleted after a minute.
+   * - The erasure of the agent's user deletes the run, and lets an open one go on until an hour after its start.
+   *
+   * @example
+   * async onDelete({ state, flow }) {
+   *   if (state.sandbox) await flow.step('end sandbox', () => sandboxes.end(state.sandbox), { retries: 10 });
+   * }
+   */
+  onDelete?(context: DeleteContext<NoInfer<State>>): unknown;
   /**
    * The methods that a client may call if its grant covers the agent. A grant with `methods` allows exactly those
    * instead. Members of the mesh may call all. Default: none.

@@ -9,7 +9,7 @@ const spellings = [
   ['/~51de8e0afa12230e4cca6a94cc4d9274:', '/bid:+'],
 ] as const;
 
-const hiddenMethod = /(?<=^|\.)\$(?=(?:vote|bid)(?:\.start)?$)/;
+const hiddenMethod = /(?<=^|\.)\$(?=(?:vote|bid|onDelete)(?:\.start)?$)/;
 
 /** Spells the ids in a text with the names of their methods, as in `judge/ada/vote:+3d4e…`. */
 export const withReadableIds = (text: string): string =>
@@ -25,4 +25,4 @@ export function storedRunId(id: string): string {
 export const nameOfWorkflow = (workflow: string): string => workflow.replace(hiddenMethod, '');
 
 /** The inverse of `nameOfWorkflow`. An action or a workflow may also have the given name itself. */
-export const hiddenWorkflow = (name: string): string => name.replace(/\.(?=vote$|bid$)/, '.$');
+export const hiddenWorkflow = (name: string): string => name.replace(/\.(?=vote$|bid$|onDelete$)/, '.$');

@@ -9,6 +9,8 @@ import {
   type InvitedMethods,
   invitedMethodsOf,
   ofDefinition,
+  onDeleteCode,
+  type RunControl,
 } from '../../base/forwarding.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { describedMethods, type Invoke, methodProxy, Running } from './agent-proxy.ts';
@@ -39,6 +41,7 @@ export function defineKind(mesh: Mesh, manifest: Manifest<'kind'>, workers: Work
     answers: _answers,
     votes: _votes,
     bids: _bids,
+    onDelete,
     name,
     methods,
     access,
@@ -54,7 +57,10 @@ export function defineKind(mesh: Mesh, manifest: Manifest<'kind'>, workers: Work
   }
   const factory = (context: Context) => new Instance(manifest, workers, context).handler(invitedMethodsOf(mesh));
   const actions = Object.keys(methods).filter((method) => methods[method]?.durable);
-  const kind = mesh.agents.define(name, Object.assign(factory, { [forwarded]: true, [copies]: workers.watchCopies }), {
+  const marks = { [forwarded]: true, [copies]: workers.watchCopies };
+  const cleanUp = (flow: Flow, agent: string, state: State) =>
+    Instance.cleanUp(flow, workers.pick(flow.id), { name, agent, state: stateForClient(state) });
+  const kind = mesh.agents.define(name, Object.assign(factory, marks), {
     ...options,
     ...migrationOf(manifest),
     initialState,
@@ -62,6 +68,7 @@ export function defineKind(mesh: Mesh, manifest: Manifest<'kind'>, workers: Work
     ...(access && { order: 'turns', [ofDefinition]: { ...access, actions, retryQueries, isStrict: true } }),
     ...(publish && { publish: fieldsIn(publish) }),
     ...(metadata && { metadata: fieldsIn(metadata) }),
+    ...(onDelete && { [onDeleteCode]: Object.assign(cleanUp, marks) }),
   });
   return () => kind[Symbol.asyncDispose]();
 }
@@ -87,8 +94,17 @@ class Instance {
       manifest.answers !== undefined ||
       manifest.votes ||
       manifest.bids ||
+      manifest.onDelete ||
       Object.values(manifest.methods).some(({ durable }) => durable);
     context.signal.addEventListener('abort', () => this.#worker?.send({ type: 'sleep', instance: this.#number }));
+  }
+
+  /** A deleted agent gets an instance of its own, and no services: those would reach the next agent with its id. */
+  static cleanUp(flow: Flow, worker: Worker | undefined, fields: object): Promise<unknown> {
+    const instance = ++Instance.#count;
+    const control: RunControl = Reflect.get(flow, forwarded);
+    control.over.listen(() => worker?.send({ type: 'sleep', instance }));
+    return forwardRun(flow, worker, { of: 'kind', start: { ...fields, method: '$onDelete', instance } });
   }
 
   handler(invitedMethods: InvitedMethods<Flow>) {

@@ -63,6 +63,7 @@ export const manifestSchema = v.variant('type', [
     answers: v.exactOptional(v.array(name)),
     votes: flag,
     bids: flag,
+    onDelete: flag,
   }),
   v.strictObject({
     type: v.literal('workflow'),

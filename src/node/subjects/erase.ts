@@ -9,6 +9,7 @@ import type { Scope } from '../../work/ended-work.ts';
 import { progressSchema } from '../../work/endings/commands.ts';
 import { redactEntries } from '../../work/operations-log/home-log.ts';
 import { eraseBulkChanges } from './bulk-changes.ts';
+import { cleanupsOf, eraseCleanup } from './cleanups.ts';
 import { type Found, groupsOf, Inventory, type InventoryOptions, type SubjectParts } from './inventory.ts';
 
 const atOnce = 64;
@@ -105,12 +106,20 @@ async function eraseFrom(inventory: Inventory): Promise<Erasure> {
   // The deletion of an agent would cut off the undoing of its calls.
   await drain(async () => (await Array.fromAsync(inventory.things('openRun'))).length);
   for await (const found of inventory.agents()) await erase(found);
+  const cleanups = new Set(await Array.fromAsync(cleanupsOf(inventory)));
+  erased += cleanups.size;
+  await drain(async () => {
+    await inPortions([...cleanups], async (id) => (await eraseCleanup(inventory, id)) && cleanups.delete(id));
+    return cleanups.size;
+  });
+  erased -= cleanups.size;
   await drain(async () => {
     open.length = 0;
     await inPortions(inventory.find('work'), erase);
     return open.length;
   });
   await inPortions(inventory.find('data'), erase);
+  for (const name of cleanups) open.push({ type: 'run', name });
   await noteEnd(inventory);
   await redactEntries(inventory.home.store, inventory.subject, inventory.options);
   const kept = (items: SubjectItem[], reason: 'shared' | 'open') => items.map((item) => ({ ...item, reason }));

@@ -106,12 +106,12 @@ export class Inventory {
   /** Yields the agents that the subject has used, and those that are named after it. */
   async *agents(): AsyncGenerator<Found, void> {
     const used = await Array.fromAsync(this.things('agent'), ([id]) => id);
-    const ownKinds = new Set([...this.#kinds, ...used.filter((id) => this.#isNamesake(id)).map(kindOf)]);
+    const ownKinds = new Set([...this.#kinds, ...used.filter((id) => this.isNamesake(id)).map(kindOf)]);
     // The used ones come last. If an erasure is cut off, they still tell its repeat the kinds.
     const unused = new Set(await Array.fromAsync(this.#namesakes(used))).difference(new Set(used));
     for (const name of [...unused, ...used]) {
       const item = { type: 'agent', name } as const;
-      const belongings = this.#isNamesake(name) && ownKinds.has(kindOf(name)) && (await this.#belongingsOf(name));
+      const belongings = this.isNamesake(name) && ownKinds.has(kindOf(name)) && (await this.#belongingsOf(name));
       const isOwn = belongings && !(await this.isShared(item, ...belongings));
       yield isOwn ? { item, isOwn, belongings } : { item, isOwn: false };
     }
@@ -140,7 +140,7 @@ export class Inventory {
     return agent.split('/', this.parts.homes.schemeOf(kindOf(agent)) === 'zone' ? 2 : 1).join('/');
   }
 
-  #isNamesake(agent: string): boolean {
+  isNamesake(agent: string): boolean {
     return spellingsOf(this.user).some((spelled) => `${agent}/`.startsWith(`${this.#stemOf(agent)}/${spelled}/`));
   }
 
@@ -153,7 +153,7 @@ export class Inventory {
       if (await this.hasAgent(id)) yield id;
       // An agent can be paused before it has a record.
       for await (const { target } of pausesIn(this.home.store, { of: 'agent', prefix: id }, this.options))
-        if (this.#isNamesake(target)) yield target;
+        if (this.isNamesake(target)) yield target;
       const below = { kind: 'states.records', of: kindOf(id), prefix: `${id}/` };
       for await (const { records } of this.pages(below, recordsSchema)) yield* records.map(([one]) => one);
     }

@@ -3,6 +3,7 @@
 import {
   byAgent,
   byRun,
+  internal,
   ofAdoption,
   ofName,
   ofPrefix,
@@ -23,6 +24,7 @@ import { Deadlocks } from '../../work/workflows/deadlocks/deadlocks.ts';
 import type { FlowServices } from '../../work/workflows/flow-services.ts';
 import { HoldUps } from '../../work/workflows/hold-ups.ts';
 import { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
+import type { CleanupCommand } from '../../work/workflows/journal/cleanups.ts';
 import type { JournalCommand } from '../../work/workflows/journal/commands.ts';
 import type { HomesIn } from '../../work/workflows/journal/reclaims.ts';
 import { findRun } from '../../work/workflows/journal/rows/run.ts';
@@ -36,7 +38,7 @@ import type { Needs } from '../service-parts.ts';
 import { runData, taskData } from '../subjects/data.ts';
 import { agentFactsIn } from './stuck-work.ts';
 
-const guards = guardsOf<JournalCommand>({
+const guards = guardsOf<JournalCommand | CleanupCommand>({
   'journal.start': {
     hosts: ({ id, agent, parent }, sender) =>
       ofRun(id, sender) ??
@@ -64,6 +66,8 @@ const guards = guardsOf<JournalCommand>({
   },
   'journal.follow': byAgent,
   'journal.drop': byAgent,
+  'journal.cleanUp': internal,
+  'journal.eraseCleanup': byRun,
   // The journal assigns the runs of an agent only to its hosts.
   'journal.attend': open,
   'journal.share': open,

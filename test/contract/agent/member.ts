@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import {
   type ActionContext,
   type Agents,
+  type DeleteContext,
   defineAgent,
   type HostOptions,
   type Mesh,
@@ -232,8 +233,13 @@ async function answer<T>(player: Omit<Player, OfAction> & { readonly id: string 
   return (await play(player, answers[player.id] ?? [])).at(-1) as T;
 }
 
+type MemberOptions = Omit<HostOptions, 'replace'> & {
+  readonly eager?: boolean;
+  readonly onDelete?: (context: DeleteContext<State>) => unknown;
+};
+
 /** Returns the definition of a kind. */
-export const member = (name: string, options: Omit<HostOptions, 'replace'> & { readonly eager?: boolean } = {}) =>
+export const member = (name: string, options: MemberOptions = {}) =>
   defineAgent({
     name,
     ...options,
@@ -255,10 +261,13 @@ export const member = (name: string, options: Omit<HostOptions, 'replace'> & { r
 
 export type Member = ReturnType<typeof member>;
 
-/** The hosts of a kind of members also host this one, whose agents expire. */
+/** The hosts of a kind of members also host this one, whose agents expire. Each leaves its total to the id in `team`. */
 export function visitorOf(kind: Member): Member {
   const { home, hosts, eager } = kind[definitionMark] as HostOptions & { readonly eager?: boolean };
-  return member(`${kind.name}-visitor`, { home, hosts, eager, idleMs: 200, deleteAfterIdleMs: 1_000 } as HostOptions);
+  const onDelete: MemberOptions['onDelete'] = ({ flow, agents, state: { team, total } }) =>
+    team && play({ flow, agents }, [['draw'], ['sleep', 500], ['flow.call', team, [['add', total]]]]);
+  const options = { home, hosts, eager, idleMs: 200, deleteAfterIdleMs: 1_000, onDelete };
+  return member(`${kind.name}-visitor`, options as MemberOptions);
 }
 
 export const defineVariable = ({ variables }: Mesh): Disposable =>

@@ -109,6 +109,7 @@ export const mayBeIdle: Reasons = {
     'journal.notedFor',
     'rounds.held',
   ),
+  'One row for each kind that has onDelete': tables('states.onDelete'),
   'Simulated validators have no disk to measure': tables('storage.quota'),
   'Only while a change is too large for one command': tables(
     ...['journal.dropping', 'journal.sweep', 'journal.staged', 'journal.release', 'documents.floor'],

@@ -16,7 +16,9 @@ from ._work import current
 Coroutines = TypeVar("Coroutines", bound=Callable[..., Awaitable[Any]])
 
 ANSWERS = "$answers."
+ON_DELETE = "$onDelete"
 _TWO_ROLES = "A method with @quorate.answers cannot also be an action or a query. Write two methods."
+_NO_OTHER_ROLE = "A method with @quorate.on_delete can have no other role. Write two methods."
 
 
 class _RunningFlow:
@@ -177,6 +179,22 @@ def bidder(method: Coroutines) -> Coroutines:
     return method
 
 
+def on_delete(method: Code) -> Code:
+    """Mark a method that runs once after its agent was deleted, erased or has expired, as to end a sandbox.
+
+    It takes no message. It has `self.key`, the last `self.state` to read, and `self.flow`, and survives its process as
+    an action does. The agent's lists, alarms, streams and other attributes are gone, and a new agent may have its key.
+    If it raises, the deletion stands, and the failed run can be rerun for a week. Callers cannot reach it.
+    """
+    if isinstance(method, TypedMethod) or is_durable(method):
+        raise TypeError(_NO_OTHER_ROLE)
+    if len(inspect.signature(method).parameters) != 1:
+        raise TypeError(f"{method} gets no message. Give it only the parameter self.")
+    _mark_as_action(method)
+    vars(method)["_answers"] = ON_DELETE
+    return method
+
+
 def is_invited(name: str) -> bool:
     return name.startswith("$")
 
@@ -198,11 +216,13 @@ def methods_of(kind: type, *, only_marked: bool) -> dict[str, Signature]:
                 raise TypeError(f"{kind.__name__}.{own_name} has a private or reserved name. Choose another.")
             if getattr(member._function, "_answers", "").startswith(ANSWERS):
                 raise TypeError(_TWO_ROLES)
+            if getattr(member._function, "_answers", "") == ON_DELETE:
+                raise TypeError(_NO_OTHER_ROLE)
             methods[own_name] = Signature(member._function, 1)
         elif inspect.isfunction(member):
             name = getattr(member, "_answers", own_name)
             if name in methods:
-                job = name.replace(ANSWERS, "answer ").removeprefix("$")
+                job = name.replace(ANSWERS, "answer ").replace(ON_DELETE, "clean up").removeprefix("$")
                 raise TypeError(f"{kind.__name__} has two methods that {job}. Keep one.")
             if is_invited(name) or not (only_marked or name.startswith("_") or member is Agent.save):
                 methods[name] = Signature(member, 1 if is_action(member) else 1 + is_durable(member))

@@ -10,7 +10,7 @@ from .._signature import Signature
 from .._storing import check_storable
 from .._types import convert
 from .._values import ordered
-from ._agents import ANSWERS, Agent, Coroutines, is_durable, is_invited, methods_of, require_async, state_type
+from ._agents import ANSWERS, ON_DELETE, Agent, Coroutines, is_durable, is_invited, methods_of, require_async, state_type
 
 
 class MessageRetries(TypedDict):
@@ -280,6 +280,7 @@ def _kind_fields(definition: Definition, options: AgentOptions) -> dict[str, Any
         answers=sorted(name.removeprefix(ANSWERS) for name in definition.methods if name.startswith(ANSWERS)) or None,
         votes="$vote" in definition.methods or None,
         bids="$bid" in definition.methods or None,
+        onDelete=ON_DELETE in definition.methods or None,
     )
 
 

@@ -22,6 +22,7 @@ const schema = v.strictObject({
   local: v.optional(functionOf<Defined['local']>()),
   vote: v.optional(functionOf<Defined['vote']>()),
   bid: v.optional(functionOf<Defined['bid']>()),
+  onDelete: v.optional(functionOf<Defined['onDelete']>()),
   answers: methods,
   actions: methods,
   queries: methods,

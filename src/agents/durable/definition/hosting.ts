@@ -7,7 +7,7 @@ import * as v from 'valibot';
 import { checkCall, invalid } from '../../../base/checks/arguments.ts';
 import { isChangeOfFrozen } from '../../../base/collections/frozen.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import { ofDefinition } from '../../../base/forwarding.ts';
+import { type OnDelete, ofDefinition, onDeleteCode } from '../../../base/forwarding.ts';
 import type { AgentHandler, CallContext, MethodHandler } from '../../../protocols/messaging/messaging.ts';
 import { callNames } from '../../../protocols/messaging/outgoing.ts';
 import { schemeOfOption } from '../../../work/homes/names.ts';
@@ -34,6 +34,7 @@ export interface Defined {
   readonly local: Code | undefined;
   readonly vote: Code | undefined;
   readonly bid: Code | undefined;
+  readonly onDelete?: Code | undefined;
   readonly answers?: Readonly<Record<string, Code>>;
   readonly actions: Readonly<Record<string, Code>>;
   readonly queries: Readonly<Record<string, Code>>;
@@ -66,6 +67,7 @@ export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKi
     local,
     vote: _vote,
     bid: _bid,
+    onDelete: _onDelete,
     answers: _answers,
     actions,
     queries,
@@ -128,7 +130,11 @@ export function kindOf(
     throw invalid('Nothing can be hosted', { definition: 'must be what defineAgent has returned' });
   const defined = definition[definitionMark] as Defined;
   const overrides = checkCall('host', hostArguments, options);
-  return [defined.name, (context) => handlerOf(defined, context, agents, verbs), kindOptionsOf(defined, overrides)];
+  const { name: kind, onDelete } = defined;
+  const cleanUp: OnDelete<Flow> | undefined =
+    onDelete && ((flow, id, state) => onDelete({ id, kind, key: id.slice(kind.length + 1), state, flow, agents }));
+  const ofKind = { ...kindOptionsOf(defined, overrides), [onDeleteCode]: cleanUp };
+  return [kind, (context) => handlerOf(defined, context, agents, verbs), ofKind];
 }
 
 async function handlerOf(

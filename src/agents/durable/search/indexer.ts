@@ -92,10 +92,12 @@ export class Indexer {
       void unwrap(await client.repeat({ ...command, of, edition }, { signal }));
     for (let hasDescribed = false; indexerAmong(hosts.serving(of, home))?.node === entries.self; ) {
       const stored = parseReply(backlogSchema, unwrap(await client.query({ kind: 'states.backlog', of }, { signal })));
-      if (stored.edition !== edition || !isSameBytes(stored.description, description)) {
+      const onDelete = hosts.serving(of, home).some((host) => host.onDelete);
+      const isNews = onDelete !== stored.onDelete && (await client.supports('cleanups', { signal }));
+      if (isNews || stored.edition !== edition || !isSameBytes(stored.description, description)) {
         // Two hosts that both take themselves for the last must not overwrite each other without a pause.
         if (hasDescribed) return this.#gather();
-        await send({ kind: 'states.describe', description });
+        await send({ kind: 'states.describe', description, ...(isNews && { onDelete }) });
         hasDescribed = true;
         continue;
       }

@@ -316,7 +316,8 @@ export class Host {
       const maxCrashes = isOrphan ? (config.maxFailures ?? defaultMaxCrashes) : undefined;
       const metadata = [config.metadataSource.edition, config.metadataSource.initial] as const;
       const options = { input: input as Value, onlyIfOrphan: isOrphan, merge: config.merge, maxCrashes, metadata };
-      const taking = await records.take(id, config.name, { ...options, send: first?.sendTake.bind(first, config) });
+      const send = first?.sendTake.bind(first, config);
+      const taking = await records.take(id, config.name, { ...options, hasOnDelete: !!config.onDelete, send });
       if (taking.outcome === 'taken') return taking.record;
       return taking.outcome === 'held' ? { is: 'elsewhere', node: taking.node } : { is: 'absent' };
     } catch (error) {

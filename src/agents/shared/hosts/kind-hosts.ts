@@ -51,6 +51,7 @@ const kindSchema = v.object({
   retryQueries: v.optional(names),
   staysDeleted: v.optional(v.boolean()),
   deleteAfterIdleMs: v.optional(expiryMs),
+  onDelete: v.optional(v.boolean()),
   /** A mistake of a caller is an error. */
   isStrict: v.optional(v.boolean()),
 });

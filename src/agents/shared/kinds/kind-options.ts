@@ -11,7 +11,7 @@ import {
   wholeFrom,
 } from '../../../base/checks/arguments.ts';
 import { copyPayload } from '../../../base/encoding/payload-copy.ts';
-import { ofDefinition } from '../../../base/forwarding.ts';
+import { type OnDelete, ofDefinition, onDeleteCode } from '../../../base/forwarding.ts';
 import { isPlainObject } from '../../../crdt/registry/record.ts';
 import { fieldNames } from '../../../crdt/registry/record-fields.ts';
 import type { AgentHandler } from '../../../protocols/messaging/messaging.ts';
@@ -84,6 +84,7 @@ const schema = v.strictObject({ name: text(128), ...metadata, ...own });
 
 interface DefinitionOptions {
   readonly [ofDefinition]?: Definition & Pick<KindHost, 'actions' | 'firstCalls'>;
+  readonly [onDeleteCode]?: OnDelete<unknown>;
 }
 
 export type KindConfig = ReturnType<typeof kindConfig>;
@@ -98,7 +99,7 @@ export function kindConfig(name: string, options: object, newMark: () => number)
   const { requires, placement, ...config } = checkOptions('kind of agents', schema, { ...options, name }, problemsOf);
   const { timeoutMs, version } = metadataOf(config) as { readonly timeoutMs?: number; readonly version?: string };
   const sleeps = config.idleMs !== undefined;
-  const definition = (options as DefinitionOptions)[ofDefinition];
+  const { [ofDefinition]: definition, [onDeleteCode]: onDelete } = options as DefinitionOptions;
   const metadataSource = new MetadataSource(name, config.metadata, copyPayload(config.initialState), [
     config.stateVersion,
     version,
@@ -110,6 +111,7 @@ export function kindConfig(name: string, options: object, newMark: () => number)
     /** A mistake is an error. Other kinds keep working, with a warning. */
     isStrict: definition?.isStrict === true,
     firstCalls: definition?.firstCalls ?? [],
+    onDelete,
     initialState: copyPayload(config.initialState),
     merge: config.merge && mergeOfStored(config, config.merge),
     stopTimeoutMs: config.stopTimeoutMs ?? 5_000,
@@ -128,6 +130,7 @@ export function kindConfig(name: string, options: object, newMark: () => number)
           ...(config.initialState && { mayBeDurable: true }),
           ...(config.staysDeleted && { staysDeleted: true }),
           ...(config.deleteAfterIdleMs !== undefined && { deleteAfterIdleMs: config.deleteAfterIdleMs }),
+          ...(onDelete && { onDelete: true }),
           ...definition,
         }
       : {},

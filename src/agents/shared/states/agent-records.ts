@@ -57,6 +57,8 @@ export interface TakeOptions extends OrderingOptions {
   readonly maxCrashes?: number | undefined;
   /** The metadata by which the agent is found, if this creates the record. Default: none. */
   readonly metadata?: Made | undefined;
+  /** The kind has `onDelete`. Default false. */
+  readonly hasOnDelete?: boolean;
   /** Default: the command is submitted as it is. */
   readonly send?: SendTake | undefined;
 }
@@ -99,7 +101,7 @@ export interface RecordListOptions extends OrderingOptions {
   readonly after?: AgentId | undefined;
 }
 
-type Wanted = Pick<CommandOf<'take'>, 'id' | 'of' | 'mode' | 'input' | 'token' | 'maxLosses'> & {
+type Wanted = Pick<CommandOf<'take'>, 'id' | 'of' | 'mode' | 'input' | 'token' | 'maxLosses' | 'onDelete'> & {
   readonly listing?: Listing;
 };
 
@@ -132,7 +134,8 @@ export class AgentRecords {
     const { onlyIfExists, onlyIfOrphan, maxCrashes, metadata, signal, timeoutMs } = options;
     const wait = { signal, timeoutMs };
     const mode = onlyIfOrphan === true ? 'orphan' : onlyIfExists === true ? 'existing' : 'create';
-    const wanted = { id, of: kind, mode, input: encodeInput(id, options.input) } as const;
+    const onDelete = options.hasOnDelete && (await this.#startsCleanups(kind, wait)) && ({ onDelete: true } as const);
+    const wanted = { id, of: kind, mode, input: encodeInput(id, options.input), ...onDelete } as const;
     const listing = metadata && listingOf(this.#store, metadata);
     const extras = { ...(maxCrashes !== undefined && { maxLosses: maxCrashes }), ...(listing && { listing }) };
     const result = await this.hold({ ...wanted, ...extras }, wait, options.send).catch(async (error: unknown) => {
@@ -157,6 +160,15 @@ export class AgentRecords {
       throw error;
     }
     return { outcome: 'taken', record };
+  }
+
+  async #startsCleanups(kind: string, wait: OrderingOptions): Promise<boolean> {
+    const { client, warn } = this.#store;
+    if (client.isKnownToSupport('cleanups') || (await client.supports('cleanups', wait))) return true;
+    warn?.(
+      `onDelete of the kind '${kind}' does not run yet, because it needs the newest format. Finish the upgrade: 'quorate doctor' says what is left.`,
+    );
+    return false;
   }
 
   /** Like `take`, but leaves the saves to the caller. */

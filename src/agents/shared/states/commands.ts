@@ -130,6 +130,8 @@ const ofRecords = v.variant('kind', [
     /** The call that wakes the agent, and the date at which its sender has sent it. Its start gets the new token. */
     call: since(9, v.optional(v.strictObject({ start: startCommand, sentAt: whole() }))),
     readsPatches,
+    /** The taker's kind has `onDelete`. This covers an agent that is deleted before its kind is described. */
+    onDelete: since(11, v.optional(v.literal(true))),
   }),
   v.strictObject({
     kind: v.literal('states.write'),
@@ -182,6 +184,8 @@ const ofIndex = v.variant('kind', [
     of: name,
     edition: whole(),
     description: v.optional(bytes(maxValueBytes)),
+    /** Whether a host has `onDelete`. Default: as before. */
+    onDelete: since(11, v.optional(v.boolean())),
   }),
   /** Each agent is [id, the `versionOf` its saves, the metadata of that state]. Without metadata, it keeps its own. */
   v.strictObject({
@@ -312,6 +316,7 @@ export const candidatesSchema = v.object({
 export const backlogSchema = v.object({
   description: v.optional(bytes()),
   edition: whole(),
+  onDelete: v.optional(v.boolean(), false),
   expiry: v.optional(v.object({ afterMs: v.optional(whole()), needsTicks: v.boolean() })),
   ids: v.array(v.string()),
   step: v.optional(step),

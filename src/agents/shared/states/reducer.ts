@@ -69,6 +69,7 @@ import { kindAbove } from '../../../work/host-lists.ts';
 import { findRun, hostedUnder, readRun } from '../../../work/workflows/journal/rows/run.ts';
 import { firstOpenOf } from '../../../work/workflows/journal/rows/turns.ts';
 import type { AgentRows } from './agent-rows.ts';
+import { needsCleanup, setOnDelete, startCleanup } from './cleanup-rows.ts';
 import {
   type Command,
   type CommandOf,
@@ -401,6 +402,7 @@ function take(command: CommandOf<'take'>, { node, number: session }: Incarnation
     const isWaiting = maxLosses !== undefined && isSuspect(counted ?? 0, maxLosses);
     hold = { kind, node, incarnation: session, token, crashes: counted, since: context.time, isWaiting };
     putHold(id, hold, context);
+    if (command.onDelete) setOnDelete(kind, true, context);
     if (crashes !== undefined) forgetOrphan(kind, id, context);
     rows.put(attempts, [session, id], [attempt, isKept], { node, name: kind });
     moveRun(id, 'lost', context);
@@ -485,7 +487,7 @@ function dropIfBlank(id: string, agentRows: readonly AgentRows[], context: RowCo
   const { rows, time } = context;
   const before = savesOf(rows, id);
   const [only, other] = before;
-  if (only === undefined || other !== undefined || only.state !== undefined) return;
+  if (only === undefined || other !== undefined || only.state !== undefined || needsCleanup(rows, id, only)) return;
   // The runs of a newcomer are only answers.
   const isNewcomer = rows.has(newcomers, [id]);
   if (rows.has(inputs, [id]) || (isNewcomer ? isDue(rows, id) : hasRuns(rows, id))) return;
@@ -508,13 +510,14 @@ function erase(
 ): boolean {
   const wasHeld = withdraw(id, context);
   deleteBelongings(id, agentRows, context, hasExpired);
+  const [existing] = inRank(before.filter(exists));
+  if (existing !== undefined && needsCleanup(context.rows, id, existing)) startCleanup(id, existing, context);
   if (context.rows.has(newcomers, [id])) context.rows.delete(newcomers, [id]);
   if (context.features.gone && isOfKnownKind(context.rows, id)) {
     if (!hasExpired) putTombstone(id, context);
     // An agent without a record may have been due.
     forgetOrphan(kindAbove(id), id, context);
   }
-  const [existing] = inRank(before.filter(exists));
   if (existing === undefined) return wasHeld;
   const deletion = { ...fencedAfter(before, msToStamp(context.date)), until: context.time + deletionMs };
   putSave(id, { ...deletion, kind: existing.kind, ...(hasExpired && { hasExpired }) }, { before }, context);

@@ -3,6 +3,7 @@
 import { type Answer, done, type RowCommandContext, type RowReader } from '../../../protocols/store/declare.ts';
 import { expiryRules } from '../../../work/expiring-kinds.ts';
 import { descriptions } from '../../../work/gone.ts';
+import { cleaningKinds, setOnDelete } from './cleanup-rows.ts';
 import { backlogIds, type CommandOf } from './commands.ts';
 import { editions, listedOf, putListed, stale } from './listing-rows.ts';
 import { countOf, exists, pageOfSaves, published, type StoredSave, savesOf } from './saves.ts';
@@ -13,8 +14,10 @@ const isOf =
   (save: StoredSave): boolean =>
     save.kind === kind && exists(save);
 
-export function describeKind({ of, description, edition }: CommandOf<'describe'>, context: RowCommandContext): Answer {
+export function describeKind(command: CommandOf<'describe'>, context: RowCommandContext): Answer {
+  const { of, description, edition, onDelete } = command;
   const { rows, client } = context;
+  if (onDelete !== undefined) setOnDelete(of, onDelete, context);
   if (description === undefined) rows.delete(descriptions, [of]);
   else rows.put(descriptions, [of], description, { node: client, name: of });
   const [before] = rows.get(editions, [of]) ?? [0];
@@ -31,7 +34,8 @@ function putEdition(kind: string, edition: number, cursor: string | undefined, c
 /** Returns what is stored of a kind, and the next agents to be listed anew: those of the sweep, and then stale ones. */
 export function backlogOf(rows: RowReader, kind: string) {
   const [edition, cursor] = rows.get(editions, [kind]) ?? [0];
-  const stored = { description: rows.get(descriptions, [kind]), edition, ...expiryOfKind(rows, kind) };
+  const onDelete = rows.has(cleaningKinds, [kind]) && { onDelete: true };
+  const stored = { description: rows.get(descriptions, [kind]), edition, ...onDelete, ...expiryOfKind(rows, kind) };
   if (cursor === undefined) {
     const ids = rows.range(stale, [kind]).map(([[, id]]) => id);
     return { ...stored, ids: [...ids.take(backlogIds)] };

@@ -186,6 +186,8 @@ export const featureFormats = {
   formerGroups: 11,
   /** A hub has crews, a site keeps the roster of its own, and both carry sealed messages. */
   crews: 11,
+  /** The deletion of an agent starts the `onDelete` of its kind. */
+  cleanups: 11,
 } as const;
 
 export type Feature = keyof typeof featureFormats;

@@ -26,7 +26,7 @@ import {
 import { unitOf } from '../../homes/names.ts';
 import type { Approval } from '../calls.ts';
 import { decoded, type EndOf, resultOf } from '../failures.ts';
-import { type Control, runTopic } from '../journal/commands.ts';
+import { type Control, isCleanup, runTopic } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
 import type { Head } from '../journal/replies.ts';
 import { hasHome, untilStored } from '../run/tenure.ts';
@@ -256,6 +256,11 @@ async function wasResumed({ store }: HandleParts, id: string, options: OrderingO
 
 /** A rerun is in the journal of its original. The names decide, so that a single process refuses what a mesh would. */
 function idOfRerun({ store, newId }: HandleParts, { id, workflow }: Head, given: string | undefined): string {
+  if (isCleanup(workflow)) {
+    const below = id.slice(0, id.lastIndexOf('/') + 1);
+    if (given === undefined || given.startsWith(below)) return given ?? below + newId('onDelete');
+    throw invalid(`Run '${id}' cannot be run again as '${given}'`, { id: `must begin with '${below}', its agent` });
+  }
   const start = `${id.split('/', 2).join('/').slice(0, 100).toWellFormed()}/`;
   if (given === undefined) return hasHome(store, id) ? start + newId(workflow.slice(0, 100)) : newId(workflow);
   if (unitOf(id) === unitOf(given) || !(hasHome(store, id) || hasHome(store, given))) return given;

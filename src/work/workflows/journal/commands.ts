@@ -47,6 +47,10 @@ export const bulkWorkflow = 'quorate.bulk';
 export const bulkTopic = 'journal/bulk';
 /** Matches the ids of bulk changes: a digest, which in a client's change stands where `clientRunIdOf` has the key. */
 export const bulkId = /^(?:bulk-[\da-f]{24}|~[^:]+:[\da-f]{24}:quorate\.bulk)$/;
+const cleanupSuffix = '.$onDelete';
+/** Returns the workflow that runs the `onDelete` of a kind (`cleanups.ts`). */
+export const cleanupOf = (kind: string): string => kind + cleanupSuffix;
+export const isCleanup = (workflow: string): boolean => workflow.endsWith(cleanupSuffix);
 /** Maximum size of the entries in one command, in bytes. The rest of the command is reserved for names. */
 export const maxBatchBytes = 40 * 1024;
 /** Each entry may take several rows. No release sends more than 40 at once. */

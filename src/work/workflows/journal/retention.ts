@@ -4,7 +4,7 @@ import type { Dependent } from '../../../base/dependent.ts';
 import type { RowDeadline, RowReader, Rows } from '../../../protocols/store/declare.ts';
 import { corrected, timeOfDate } from '../../../protocols/store/declare.ts';
 import type { Store } from '../../../protocols/store/store.ts';
-import { forEver } from './commands.ts';
+import { forEver, isCleanup } from './commands.ts';
 import type { Head } from './replies.ts';
 import { bitsOf } from './rows/bloom.ts';
 import { type Change, letterOf } from './rows/change.ts';
@@ -53,7 +53,9 @@ function keepUntil({ context }: Change, run: Run, at: number): void {
 export function keep(change: Change, run: Run): void {
   if (isOwed(run)) return;
   if (run.keepMs === forEver && !mayGoEarly(run)) return;
-  const { keepMs = keptMs } = run;
+  // A cleanup holds the state of a deleted agent, which only a rerun may still need.
+  const isSpent = run.ended === 'done' && isCleanup(run.workflow) && change.context.features.cleanups;
+  const { keepMs = isSpent ? readMs : keptMs } = run;
   if (run.dependent !== undefined) keepUntil(change, run, change.time + Math.min(keepMs, inquiryMs));
   else keepUntil(change, run, Math.min(forEver, timeOf(change, run.lastAt) + keepMs));
 }

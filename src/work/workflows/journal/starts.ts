@@ -10,7 +10,7 @@ import { holderToken, recordLeaseMs } from '../../holds.ts';
 import { dropRun } from './agent-changes.ts';
 import { isBulk, reserved } from './bulk.ts';
 import { continueChain, isStopped, joinChain, limitChain, repeatInChain, standingOf } from './chains.ts';
-import { type BriefEnd, type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
+import { type BriefEnd, isCleanup, type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
 import { cancel, cancelChildren } from './deferred-work.ts';
 import { type Attends, noteInvitation } from './invitations.ts';
 import { assign, end, enqueue, isDropped, pauseOf, release, tellOwner } from './owners.ts';
@@ -31,7 +31,7 @@ const maxSources = 4;
 
 const digestOf = (input: Uint8Array): string => Buffer.from(digestOfStored(input)).toString('base64');
 
-function create(
+export function create(
   { runs, rows, context, date }: Change,
   given: Pick<Run, 'id' | 'workflow' | 'starter' | 'parent' | 'isGenerated'>,
   startedAt = date,
@@ -59,6 +59,8 @@ export function start(change: Change, node: NodeId, command: Start): Answer {
   const { rows, date } = change;
   const { id, workflow, input, trace, generated, undoable } = command;
   if (isBulk(change, workflow) && !command.bulk) return reserved(id);
+  if (isCleanup(workflow) && change.context.features.cleanups)
+    return refused('INVALID_ARGUMENT', { id, reason: 'cleanup' });
   const claimant = command.claim && node;
   const [parentId, token] = command.parent ?? [];
   const parent = parentId === undefined ? undefined : findKept(change, parentId);

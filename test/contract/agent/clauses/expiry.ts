@@ -16,4 +16,23 @@ export const expiry: Clauses = {
     await open.waitsFor('event');
     await cy.delete();
   },
+
+  async 'An agent that is deleted or expires cleans up once, with its last state'({ stage, name, bo, interlude }) {
+    const { ada, cy } = new Scene(Object.create(stage, { kind: { value: visitorOf(stage.kind) } }), name);
+    const join = (one: typeof ada, amount: number) =>
+      stage.ask((mesh) =>
+        one.on(mesh).act(
+          [
+            ['add', amount],
+            ['join', bo.id],
+          ],
+          { idempotencyKey: 'join' },
+        ),
+      );
+    await join(ada, 1);
+    await join(cy, 2);
+    await ada.delete();
+    await interlude();
+    await eventually(stage, async () => (await bo.read()).added.toSorted(), [1, 2]);
+  },
 };
