@@ -10,7 +10,17 @@ from .._signature import Signature
 from .._storing import check_storable
 from .._types import convert
 from .._values import ordered
-from ._agents import ANSWERS, ON_DELETE, Agent, Coroutines, is_durable, is_invited, methods_of, require_async, state_type
+from ._agents import (
+    ANSWERS,
+    ON_DELETE,
+    Agent,
+    Coroutines,
+    is_durable,
+    is_invited,
+    methods_of,
+    require_async,
+    state_type,
+)
 
 
 class MessageRetries(TypedDict):

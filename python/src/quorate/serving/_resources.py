@@ -26,7 +26,7 @@ def own_state() -> State:
 def misplaced_change(state: State, *, in_step: bool) -> NotPermittedError:
     if state.is_read_only:
         return NotPermittedError(
-            f"While it answers, votes or bids, agent '{state.agent}' only reads its state. "
+            f"While it answers, votes, bids or cleans up, agent '{state.agent}' only reads its state. "
             "Make the change in an action, which the asker can call with the outcome."
         )
     if in_step:
