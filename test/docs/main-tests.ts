@@ -62,6 +62,7 @@ export const mainTests: Readonly<Record<string, MainTest>> = {
   'A process hangs, or is cut off': ['simulation/agents/sleep', 'a paused host answers nothing after its lease'],
   'the validators refuse its writes': ['simulation/workflows/workflows', 'is stopped by its token'],
   'That work stops before any effect': ['simulation/agents/rollbacks', 'until a host has code that fits'],
+  'starts again on one of the newest hosts': ['simulation/agents/long-steps', 'repeats a long step at most once'],
   'only for the question that was shown': ['work/workflows/changed-code', 'if that is %s'],
   'There is no quorum': ['process/agreement', 'without a quorum nothing is promised'],
   'Devices are apart for days': ['simulation/membership/long-apart', 'connect within 40 s'],

@@ -54,6 +54,7 @@ interface RunnerParts {
   readonly habits: Habits;
   readonly policy: () => Receiver['policy'];
   readonly onCallEnding: () => void;
+  readonly passOn: () => boolean;
 }
 
 /** The end of a call, or a function that waits for this node to write it. Without an end, ask the validators. */
@@ -395,6 +396,7 @@ export class AgentRunner {
       },
       changes: () => changesIn(draft),
       sendEnd: (command) => this.#sendEnd(begun, command),
+      passOn: () => context.run(this.#parts.passOn, undefined),
       onNext: round === undefined ? this.#onNext : undefined,
       preview: traits?.eager ? this.#needStoredCalls().previewLength : undefined,
     });

@@ -32,6 +32,8 @@ const maxRecent = 4_096;
 export class DurableHost implements DurableRuns {
   /** Called when the end of a call is on its way to the validators, and so before the next call begins. */
   onCallEnding: ((agent: AgentId) => void) | undefined;
+  /** Asked before a long step is repeated. Returns true if its agent leaves this node instead. */
+  passOn: ((agent: AgentId) => boolean) | undefined;
   readonly #homes: Homes;
   readonly #workflows: HomeWorkflows;
   readonly #messaging: Pick<LocalMessaging, 'policy'>;
@@ -100,6 +102,7 @@ export class DurableHost implements DurableRuns {
       habits: this.#habits,
       policy: this.#policy,
       onCallEnding: () => this.onCallEnding?.(id),
+      passOn: () => this.passOn?.(id) === true,
     });
     this.#runners.set(id, runner);
     if (record.firstRun !== undefined) keepNewest(this.#recent, record.firstRun.id, true, maxRecent);

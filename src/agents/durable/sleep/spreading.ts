@@ -2,6 +2,8 @@
  * Moves busy agents to new hosts. An agent is placed when it wakes, so one that never sleeps would never reach them.
  * Its host asks the placer again, once for each new host, at a moment when a move interrupts nothing.
  * A move ends what the agent has in memory, so its kind must have `rebalance`.
+ *
+ * It also passes on an agent that has just woken to repeat a long step, which a deploy might stop here once more.
  */
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
@@ -20,7 +22,7 @@ interface SpreadingParts {
   readonly host: Host;
   readonly hosts: KindHosts;
   readonly placer: WakePlacer;
-  readonly durable: Pick<DurableHost, 'runnerOf' | 'onCallEnding'>;
+  readonly durable: Pick<DurableHost, 'runnerOf' | 'onCallEnding' | 'passOn'>;
   readonly messaging: Pick<LocalMessaging, 'dispatcher'>;
   /** Returns undefined if the agent's home has no quorum, which a move needs. */
   readonly workingHomeOf: (id: AgentId) => string | undefined;
@@ -45,6 +47,7 @@ export class Spreading {
 
   constructor(parts: SpreadingParts) {
     this.#parts = parts;
+    parts.durable.passOn = (id) => this.#passOn(id);
   }
 
   /** Begins a round, in which the caller has each awake agent considered. */
@@ -79,6 +82,17 @@ export class Spreading {
     if (next === undefined) return;
     const arrivedAt = arrivals.get(next) ?? wokeAt;
     if (arrivedAt > wokeAt && arrivedAt <= newest) this.#move(instance, next).catch(this.#parts.onMoveFailed);
+  }
+
+  /** Whoever has woken the agent here could not know of its step: only the host reads the journal. */
+  #passOn(id: AgentId): boolean {
+    const { host, placer, workingHomeOf, onMoveFailed } = this.#parts;
+    const instance = host.instanceOf(id);
+    const home = workingHomeOf(id);
+    if (instance === undefined || instance.isStopping || home === undefined) return false;
+    const next = placer.chooseNewer(id, instance.kind.config.name, home);
+    if (next !== undefined) this.#move(instance, next).catch(onMoveFailed);
+    return next !== undefined;
   }
 
   /** An agent that has been idle since `usedSince` may just fall asleep. A host keeps its last agent. */

@@ -4,6 +4,7 @@
  */
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Clock } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { AgentRecord } from '../../../crdt/registry/record.ts';
 import type { Membership } from '../../../protocols/membership/membership.ts';
@@ -11,6 +12,7 @@ import type { LocalRegistry } from '../../../protocols/registry/local-registry.t
 import { ownerOf } from '../../../protocols/sharing/owner.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
 import { rootName } from '../../../work/homes/names.ts';
+import { newestOf } from '../../../work/newest-hosts.ts';
 import type { PlacementRules, Refusal, SupervisedAgent } from '../../api/placement.ts';
 import type { KindHost, KindHosts } from '../../shared/hosts/kind-hosts.ts';
 import { Candidate } from '../../shared/placement/candidate.ts';
@@ -22,6 +24,7 @@ import type { Reach } from './reach.ts';
 
 export interface WakePlacerParts {
   readonly self: NodeId;
+  readonly clock: Pick<Clock, 'wallNow'>;
   readonly registry: Pick<LocalRegistry, 'query' | 'follow' | 'unlisted'>;
   readonly membership: Pick<Membership, 'get'>;
   readonly hosts: KindHosts;
@@ -34,6 +37,10 @@ export interface WakePlacerParts {
 /** Whether the node would fit if other agents fell asleep. */
 export const isCrowded = (refusal: Refusal | undefined): boolean =>
   refusal?.code === 'resource' || refusal?.code === 'apart';
+
+/** A new host gets no long step once it has this many times its share of the kind's agents, and `fewAgents` more. */
+const mostShares = 2;
+const fewAgents = 16;
 
 export class WakePlacer {
   readonly #parts: WakePlacerParts;
@@ -49,16 +56,10 @@ export class WakePlacer {
   /** Returns a host for the agent, or why there is none. */
   choose(id: AgentId, kind: string, home: string, avoid: readonly NodeId[]): NodeId | { readonly why: string } {
     const agent = { ...this.#request(id, kind), ...(avoid.length > 0 && { avoid }) };
-    const { hosts, homes, registry } = this.#parts;
-    const serving = hosts.serving(kind, home);
-    const isUnlisted = homes.schemeOf(kind) !== undefined;
-    if (isUnlisted) registry.unlisted?.told.prune();
-    const candidates = serving.flatMap((host) => this.#candidateOf(host, kind) ?? []);
-    candidates.sort((a, b) => byId(a.node, b.node));
+    const isUnlisted = this.#parts.homes.schemeOf(kind) !== undefined;
+    const { candidates, best } = this.#candidatesFor(agent, home);
     const hasPreference = this.#hasPreference(kind);
     const fits = (candidate: Candidate): boolean => candidate.refusalOf(agent) === undefined;
-    const possible = candidates.filter((candidate) => fits(candidate) || isCrowded(candidate.refusalOf(agent)));
-    const best = home === rootName && !hasPreference ? this.#nearestToRoot(kind, possible) : possible;
     const able = best.some(fits) ? best.filter(fits) : best;
     const byKey = (among: readonly Candidate[]): NodeId | undefined =>
       ownerOf(
@@ -78,6 +79,37 @@ export class WakePlacer {
         `${candidate.node.name} was refused: ${refusalInWords(candidate.refusalOf(agent) as Refusal, kind)}`,
     );
     return { why: ['it fits on no node', ...reasons].join('. ') };
+  }
+
+  /** Returns all hosts of the agent's home, and the best of those on which it fits once others have fallen asleep. */
+  #candidatesFor(agent: SupervisedAgent, home: string) {
+    const { hosts, homes, registry } = this.#parts;
+    const { kind } = agent;
+    if (homes.schemeOf(kind) !== undefined) registry.unlisted?.told.prune();
+    const candidates = hosts.serving(kind, home).flatMap((host) => this.#candidateOf(host, kind) ?? []);
+    candidates.sort((a, b) => byId(a.node, b.node));
+    const possible = candidates.filter((candidate) => {
+      const refusal = candidate.refusalOf(agent);
+      return refusal === undefined || isCrowded(refusal);
+    });
+    const best = home === rootName && !this.#hasPreference(kind) ? this.#nearestToRoot(kind, possible) : possible;
+    return { candidates, best };
+  }
+
+  /** Returns one of the newest hosts that has room, unless this node is among them, or the kind prefers otherwise. */
+  chooseNewer(id: AgentId, kind: string, home: string): NodeId | undefined {
+    const { self, clock, hosts } = this.#parts;
+    if (this.#hasPreference(kind)) return undefined;
+    const agent = this.#request(id, kind);
+    const { candidates, best } = this.#candidatesFor(agent, home);
+    const offeredAt = new Map(hosts.of(kind).map((host) => [host.node, host.offeredAt]));
+    const now = clock.wallNow();
+    const newest = newestOf(best, ({ node }) => now - (offeredAt.get(node.id) ?? 0));
+    if (newest.some(({ node }) => node.id === self)) return undefined;
+    const share = candidates.reduce((sum, candidate) => sum + candidate.ofKind(kind), 0) / best.length;
+    const hasRoom = (candidate: Candidate): boolean =>
+      candidate.refusalOf(agent) === undefined && candidate.ofKind(kind) < mostShares * share + fewAgents;
+    return choose(agent, newest.filter(hasRoom), candidates)?.node.id;
   }
 
   /**

@@ -188,6 +188,8 @@ export const featureFormats = {
   crews: 11,
   /** The deletion of an agent starts the `onDelete` of its kind. */
   cleanups: 11,
+  /** A worker's offer has its time, and an interrupted run prefers the newest workers. */
+  datedOffers: 11,
 } as const;
 
 export type Feature = keyof typeof featureFormats;

@@ -73,7 +73,9 @@ function assignToWorker(change: Change, run: Run, hints: PlacementHints): void {
   if (followPause(change, run)) return;
   const isBehind =
     where === 'back' && hasLine(change.rows, run.workflow) && change.workers.choose(run, hints) !== 'unserved';
-  if (isBehind || giveToWorker(change, run, hints) === 'full') joinLine(change, run, where);
+  // A step is noted once it has run for a second, so a run without notes has no long step to repeat.
+  const prefersNewest = !hasWaited && run.notes > 0;
+  if (isBehind || giveToWorker(change, run, { ...hints, prefersNewest }) === 'full') joinLine(change, run, where);
 }
 
 export function giveToWorker(change: Change, run: Run, hints: PlacementHints): 'given' | 'full' | 'unserved' {

@@ -9,6 +9,7 @@ import { causeIn, codeHasChanged, crashedTooOften, decoded, encodeFailure, isUns
 import type { Written } from '../journal/commands.ts';
 import { type Attempts, abandoned, type Job, noteAfterMs, type Tried } from './attempts.ts';
 import { stepsToUndo } from './core/machine.ts';
+import { mayPassOn } from './core/repeats.ts';
 import type { CrashIsolation } from './crash-isolation.ts';
 import type { OwnJournal } from './own-journal.ts';
 import type { Step, Tenure, Undo } from './tenure.ts';
@@ -66,6 +67,8 @@ export class Jobs {
       const passing = tenure.pass(gate);
       if (passing !== undefined && !(await passing)) throw abandoned;
     }
+    const { calls, entries } = tenure.state;
+    if (!isChild && calls.isShown(call, name) && mayPassOn(entries, call) && tenure.run.passOn?.()) throw abandoned;
     const { kind, value, tries, error, tookMs, note } = await this.#try(call, step, false);
     note?.(); // The note is written in this tick, so that it shares a command with the outcome.
     // A child that cannot start for lack of room has not failed.

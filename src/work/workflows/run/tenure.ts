@@ -104,6 +104,8 @@ export interface OwnedRun extends RunTerms, Pick<Head, 'workflow'> {
   readonly outcomesOf: (startedAt: number, mark: number | undefined) => Outcomes;
   /** Asked for each result. If it returns false, that result is stored before the code receives it. */
   readonly mayLookAhead?: (() => boolean) | undefined;
+  /** Asked before a long step is repeated. Returns true if the run leaves for a newer host instead. */
+  readonly passOn?: (() => boolean) | undefined;
   /** May send the command that ends the run well, as part of another. Without an answer, it is sent as usual. */
   readonly sendEnd?: ((command: Sent) => Promise<Answer | undefined> | undefined) | undefined;
   /** If set, the end of the run claims the next call of its agent. The command was sent at `sentAt`, and ran at `date`. */

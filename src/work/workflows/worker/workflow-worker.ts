@@ -57,6 +57,7 @@ type Hosting = Pick<Definition, 'code' | 'slots' | 'optimistic' | 'patches' | 'l
     | 'mayLookAhead'
     | 'onFirstRest'
     | 'onNext'
+    | 'passOn'
     | 'preview'
     | 'kind'
     | 'terms'
@@ -467,6 +468,7 @@ export class WorkflowWorker {
       sendEnd,
       onFirstRest: hosting.onFirstRest,
       onNext: hosting.onNext,
+      passOn: hosting.passOn,
       preview: hosting.preview,
       terms: hosting.terms,
       retryOf: hosting.retryOf,

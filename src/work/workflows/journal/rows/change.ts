@@ -106,7 +106,7 @@ export class Change {
 
   /** Only the runs of workflows have workers, so the call of an agent never reads this. */
   get workers(): Workers {
-    this.#workers ??= new Workers(this.rows);
+    this.#workers ??= new Workers(this.context);
     return this.#workers;
   }
 

@@ -171,6 +171,8 @@ export type VersionRange = readonly [
   hasNamedKeys?: true | undefined,
   limit?: number | undefined,
   catalogStamp?: number | undefined,
+  /** The agreed time since which the node has served the workflow. */
+  offeredAt?: number | undefined,
 ];
 export type Served = readonly [
   workflow: string,

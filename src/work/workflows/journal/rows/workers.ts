@@ -1,8 +1,9 @@
 /** The nodes that execute runs, as one command or deadline sees them: what they serve, and which one gets a run. */
 
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { Payer, RowReader, Rows } from '../../../../protocols/store/declare.ts';
+import type { Payer, RowContext, RowReader, Rows } from '../../../../protocols/store/declare.ts';
 import { hostsOf, kindAbove } from '../../../host-lists.ts';
+import { newestOf } from '../../../newest-hosts.ts';
 import { levelOfRun, levelOfWorker } from './large-runs.ts';
 import { isSame, type Run } from './run.ts';
 import { catalogs, loads, type Served, served, spare, type VersionRange, versionRanges, workers } from './tables.ts';
@@ -50,6 +51,9 @@ interface Candidate {
   readonly versionRanges: readonly VersionRange[];
 }
 
+const rangeFor = ({ versionRanges: supported }: Candidate, version: number): VersionRange | undefined =>
+  supported.find(([since, latest]) => version >= since && version <= latest);
+
 export interface Choice {
   readonly worker: Worker;
   readonly version: number;
@@ -65,16 +69,23 @@ export interface PlacementHints {
   readonly to?: NodeId | undefined;
   /** This node wins a tie, and needs no event: it learns of the run from the answer to its command. */
   readonly claimant?: NodeId | undefined;
+  /** The newest nodes are chosen while they have room, because a deploy stops the others. */
+  readonly prefersNewest?: boolean | undefined;
 }
 
+/** Above any load, so it ranks a node behind all newer ones. */
+const olderRank = 2 ** 32;
+
 export class Workers {
+  readonly #context: RowContext;
   readonly #rows: Rows;
   /** The workers that this change has read or added, each with its row as it is stored now. */
   readonly #held = new Map<NodeId, { readonly worker: Worker; readonly stored: Stored | undefined }>();
   readonly #candidates = new Map<string, readonly Candidate[]>();
 
-  constructor(rows: Rows) {
-    this.#rows = rows;
+  constructor(context: RowContext) {
+    this.#context = context;
+    this.#rows = context.rows;
   }
 
   get(node: NodeId): Worker | undefined {
@@ -106,16 +117,21 @@ export class Workers {
     const before = this.servedBy(node);
     this.#candidates.clear();
     if (before.length === serves.length && before.every((one, at) => isSame(one, serves[at]))) return;
+    const offers = Array.from(
+      Map.groupBy(serves, ([name]) => name),
+      ([workflow, same]) => {
+        const supported = same.map(
+          ([, since, latest, keepMs, ...more]): VersionRange => [since, latest, keepMs, ...more],
+        );
+        return [workflow, this.#dated(node, workflow, supported)] as const;
+      },
+    );
     for (const [workflow, since] of before) {
       rows.delete(versionRanges, [workflow, node]);
       rows.delete(spare, [workflow, node, since]);
     }
-    for (const [workflow, same] of Map.groupBy(serves, ([name]) => name)) {
-      const supported = same.map(
-        ([, since, latest, keepMs, ...more]): VersionRange => [since, latest, keepMs, ...more],
-      );
+    for (const [workflow, supported] of offers)
       rows.put(versionRanges, [workflow, node], supported, { node, name: workflow });
-    }
     if (serves.length === 0) rows.delete(served, [node]);
     else rows.put(served, [node], serves, asWorker(node));
   }
@@ -134,11 +150,37 @@ export class Workers {
     );
     this.#candidates.delete(workflow);
     if (supported.length === 0) this.#rows.delete(versionRanges, [workflow, node]);
-    else this.#rows.put(versionRanges, [workflow, node], supported, { node, name: workflow });
+    else
+      this.#rows.put(versionRanges, [workflow, node], this.#dated(node, workflow, supported), { node, name: workflow });
+  }
+
+  /** Adds to an offer the time of the one that it replaces, or else the present time. */
+  #dated(node: NodeId, workflow: string, supported: readonly VersionRange[]): readonly VersionRange[] {
+    const { features, time } = this.#context;
+    if (!features.datedOffers) return supported;
+    const former = this.#rows.get(versionRanges, [workflow, node])?.find((range) => isCurrent(this.#rows, node, range));
+    const offeredAt = former === undefined ? time : former[6];
+    return supported.map(([since, latest, keepMs, named, limit, stamp]) => [
+      since,
+      latest,
+      keepMs,
+      named,
+      limit,
+      stamp,
+      offeredAt,
+    ]);
+  }
+
+  /** Returns the nodes that come behind the newest. An offer without a time is the oldest. */
+  #olderAmong(candidates: readonly Candidate[], version: number, last: NodeId | undefined): ReadonlySet<Candidate> {
+    const fit = candidates.filter((one) => one.worker.node !== last && rangeFor(one, version) !== undefined);
+    const ageMsOf = ({ versionRanges: [range] }: Candidate): number =>
+      this.#context.time - (range?.[6] ?? Number.NEGATIVE_INFINITY);
+    return new Set(fit).difference(new Set(newestOf(fit, ageMsOf)));
   }
 
   /** Chooses among the nodes that serve a run: the one that holds results for it, or else the emptiest that has room. */
-  choose(run: Run, { last, to = run.holder, claimant }: PlacementHints): Choice | 'full' | 'unserved' {
+  choose(run: Run, { last, to = run.holder, claimant, prefersNewest }: PlacementHints): Choice | 'full' | 'unserved' {
     // The results of a child go into its agent's state, so only those who may host the agent execute it.
     const hosts = hostsOf(this.#rows, run.forAgent ?? '') ?? hostsOf(this.#rows, run.id);
     const able = this.#candidatesFor(run.workflow).filter(
@@ -148,13 +190,15 @@ export class Workers {
         hosts?.includes(worker.node) !== false,
     );
     const version = run.version || firstVersion(able, run);
+    const older = prefersNewest ? this.#olderAmong(able, version, last) : undefined;
     let best: Choice | undefined;
     let least = 0;
     let isServed = false;
-    for (const { worker, versionRanges: supported } of able) {
-      const range = supported.find(([since, latest]) => version >= since && version <= latest);
+    for (const candidate of able) {
+      const { worker } = candidate;
+      const range = rangeFor(candidate, version);
       if (range === undefined) continue;
-      const load = worker.node === claimant ? worker.load - 0.5 : worker.load;
+      const load = worker.load + (worker.node === claimant ? -0.5 : 0) + (older?.has(candidate) ? olderRank : 0);
       const rank = worker.node === to ? -1 : worker.node === last ? Number.POSITIVE_INFINITY : load;
       if (best !== undefined && rank >= least) continue;
       const [, , keepMs, hasNamedKeys = false, limit] = range;
