@@ -9,6 +9,7 @@
  */
 'use client';
 
+export type { ChatDecision, SubAgentApproval, SubAgentStatus } from './integrations/ai-sdk/chat/sub-agent-status.ts';
 export type { ChatWait } from './integrations/ai-sdk/chat/wait.ts';
 export {
   type AgentChatTransport,

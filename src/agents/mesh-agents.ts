@@ -66,11 +66,11 @@ import {
 import { type DeletionParts, deleteAgent, deleteAgents } from './deletion.ts';
 import { AgentPauses } from './durable/agent-pauses.ts';
 import { invitedMethods } from './durable/calls/invited.ts';
-import { Cleanups } from './durable/cleanups.ts';
 import { factsOf, hasMethod, kindOf } from './durable/definition/hosting.ts';
 import type { Deploys } from './durable/deploys/deploys.ts';
 import { DurableAgents, type DurableAgentsParts } from './durable/durable-agents.ts';
 import { keyedRef, keyedTarget, type RefParts, withId } from './durable/keyed-ref.ts';
+import { KindWorkflows } from './durable/kind-workflows.ts';
 import type { AgentListings, LinkedAgents } from './durable/linked-agents.ts';
 import { selectAgents } from './durable/search/select-agents.ts';
 import type { SleepingKinds } from './durable/sleep/kinds.ts';
@@ -118,7 +118,7 @@ export class MeshAgents implements Agents {
   readonly #supervised: SupervisedAgents;
   readonly #durable: DurableAgents;
   readonly #pauses: AgentPauses;
-  readonly #cleanups: Cleanups;
+  readonly #kindWorkflows: KindWorkflows;
   readonly #refs: RefParts;
   readonly #deletion: DeletionParts;
 
@@ -149,7 +149,7 @@ export class MeshAgents implements Agents {
     this.#durable = durable;
     this.#deletion = { ...parts, durable, supervised };
     this.#pauses = new AgentPauses({ ...parts, durable });
-    this.#cleanups = new Cleanups(parts);
+    this.#kindWorkflows = new KindWorkflows(parts);
     this.#refs = {
       explain: (id, error) => this.#pauses.explain(id, error),
       messaging: parts.messaging,
@@ -216,7 +216,7 @@ export class MeshAgents implements Agents {
       (factory as unknown as AgentFactory<AgentHandler, Value, Value>)({ ...plain, ...features.membersOf(plain) });
     const stopHosting = this[deploys].isCollecting ? undefined : this.#host(config, make);
     const forget = this[deploys].define({ config, factory: factory as never });
-    const stopCleaning = this.#cleanups.define(config);
+    const stopWorkflows = this.#kindWorkflows.define(config);
     return {
       name: kind,
       start: (startOptions) => this.start<Api>(kind, startOptions),
@@ -224,7 +224,7 @@ export class MeshAgents implements Agents {
       watch: (key, watchOptions) => this.watch<View>(this.get(kind, key).id, watchOptions),
       [Symbol.asyncDispose]: async () => {
         forget();
-        await Promise.all([stopHosting?.(), stopCleaning()]);
+        await Promise.all([stopHosting?.(), stopWorkflows()]);
       },
     };
   }

@@ -15,6 +15,15 @@ export const ofDefinition: unique symbol = Symbol('ofDefinition');
 export const onDeleteCode: unique symbol = Symbol('onDeleteCode');
 export type OnDelete<Flow> = (flow: Flow, agent: string, state: object) => unknown;
 
+/** Under this key, an adapter's definition has the code of the workflow `KIND.$background`, which its actions spawn. */
+export const backgroundCode: unique symbol = Symbol.for('quorate.background');
+
+const stopMark: unique symbol = Symbol.for('quorate.stop');
+
+/** Marks a signal that only a person aborts. A cycle of waits does not count on that, so it is cut like any other. */
+export const markStop = (signal: AbortSignal): AbortSignal => Object.assign(signal, { [stopMark]: true });
+export const isMarkedStop = (signal: AbortSignal): boolean => stopMark in signal;
+
 /**
  * An adapter sets this in its definition of an agent if released programs run their callbacks inside its actions. Their
  * mistakes are then logged, and do not fail the call.
@@ -61,6 +70,8 @@ export interface RunControl {
   recall(last?: string): Promise<RecalledCall[]>;
   /** Has the step or wait that `call` begins continue a recalled call without an outcome, with its key and attempts. */
   inPlaceOf<T>(vacant: RecalledCall | undefined, call: () => T): T;
+  /** Starts a child that the run does not wait for, unless it exists. It is no call of the run, so use it in a step. */
+  spawn(workflow: string, input: unknown, id: string): Promise<void>;
   /** Resolves with whether the run's subject was revoked while the run waited for this node. */
   wasRevoked(): Promise<boolean>;
   /** Otherwise the keys of steps go by position, as in the runs that 0.2.0 began. */

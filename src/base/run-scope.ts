@@ -27,6 +27,8 @@ export interface RunScope {
     beforeRead(): Promise<unknown> | undefined;
   };
   readonly step?: { readonly call: number; readonly key: string; readonly isUndo: boolean };
+  /** The code is outside of a step, but its author knows that each replay repeats it. So it may call agents. */
+  readonly mayRepeat?: true;
 }
 
 export const runScope = new AsyncLocalStorage<RunScope>();
@@ -86,6 +88,12 @@ export function heldCopyOf<T>(value: T): Promise<T> | undefined {
   if (storing === undefined) return undefined;
   const copy = copyToStore('A stored value', value);
   return storing.then(() => copy);
+}
+
+/** Runs code that may call agents outside of a step, such as the settings of a chat. */
+export function repeatable<T>(work: () => T): T {
+  const place = runScope.getStore();
+  return place === undefined ? work() : runScope.run({ ...place, mayRepeat: true }, work);
 }
 
 /** Unlike `exit`, this does not switch the hooks of Node.js 22 off and on. */

@@ -2,7 +2,9 @@
 import type { UIMessage } from 'ai';
 import { useEffect, useMemo, useState } from 'react';
 import { QuorateError } from '../base/errors.ts';
+import { pause, realClock } from '../base/runtime/clock.ts';
 import type { Client } from '../client/client.ts';
+import type { ChatDecision, SubAgentStatus } from '../integrations/ai-sdk/chat/sub-agent-status.ts';
 import type { ChatWait } from '../integrations/ai-sdk/chat/wait.ts';
 import { useClient, useOpen } from './provider.ts';
 import { recovering } from './retrying.ts';
@@ -16,6 +18,10 @@ export interface AgentChatTransport {
   reconnectToStream(options: object): Promise<ReadableStream<never> | null>;
   /** Reads the history, or its `last` messages. In a component, use `useChatHistory`. */
   messages<Message = unknown>(options?: { readonly last?: number | undefined }): Promise<Message[]>;
+  /** Decides an approval, such as one in `subAgents`, also during an answer. Resolves with false if it is not open. */
+  approve(id: string, decision: boolean | ChatDecision): Promise<boolean>;
+  /** Stops the running answer and the sub-agents in the background. Unlike `chat.stop()`, it needs no answer. */
+  stop(): Promise<void>;
 }
 
 /** Like `useChatTransport`, outside of a component. */
@@ -57,7 +63,13 @@ export interface ChatHistory {
   readonly error: QuorateError | undefined;
   /** Why the answer does not go on, and until when. */
   readonly wait?: ChatWait | undefined;
+  /** The sub-agents that wait for an approval, show their progress, or run in the background. */
+  readonly subAgents: readonly SubAgentStatus[];
 }
+
+/** How often an idle page asks about the sub-agents in the background. Milliseconds. */
+const lookEveryMs = 2_000;
+const none: readonly SubAgentStatus[] = [];
 
 /**
  * Loads the history, or its `last` messages, and resumes the answer: at first, after a lost connection, and when
@@ -86,6 +98,23 @@ export function useChatHistory(
     if (isIdle) setWait(undefined);
   }, [transport, isIdle]);
 
+  const [seen, setSeen] = useState<{ transport: Transport; subAgents: readonly SubAgentStatus[] }>();
+  const subAgents = seen?.transport === transport ? seen.subAgents : none;
+  const hasSubAgents = subAgents.length > 0;
+
+  useEffect(() => {
+    transport.onSubAgents = (all) => setSeen({ transport, subAgents: all });
+    if (!isIdle || !hasSubAgents) return undefined;
+    const left = new AbortController();
+    const fail = (error: unknown): void => void (left.signal.aborted || setFailure({ transport, error }));
+    async function follow(): Promise<void> {
+      for (; !left.signal.aborted; await pause(realClock, lookEveryMs, left.signal))
+        await (transport as Transport).loadSubAgents(left.signal);
+    }
+    recovering(open(), left.signal, follow, fail).catch(fail);
+    return () => left.abort();
+  }, [open, transport, isIdle, hasSubAgents]);
+
   // It begins anew with each connection. It also runs without one, since only a request wakes a refused client.
   useEffect(() => {
     const left = new AbortController();
@@ -110,7 +139,12 @@ export function useChatHistory(
   }, [open, transport, isIdle, news, last, setMessages, resumeStream]);
 
   const error = failure?.transport === transport ? (failure.error as QuorateError) : undefined;
-  return { isLoaded: loaded === transport, error: connection.error ?? error, wait: isIdle ? undefined : wait };
+  return {
+    isLoaded: loaded === transport,
+    error: connection.error ?? error,
+    wait: isIdle ? undefined : wait,
+    subAgents,
+  };
 }
 
 /** An SDK that does not heed `resumeStreamIsReplay` would add the replay to an answer with a call under way. */

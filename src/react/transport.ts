@@ -1,12 +1,13 @@
 /** Carries the requests of `useChat` to a `chatAgent`, and knows when the page's messages are behind. */
 import type { ChatTransport, UIMessage, UIMessageChunk } from 'ai';
 import { isOneOf } from '../base/catching.ts';
-import { QuorateError } from '../base/errors.ts';
 import type { Client } from '../client/client.ts';
 import { asWanted } from '../integrations/ai-sdk/chat/file-references.ts';
 import {
   changesName,
+  countsBy,
   type Ending,
+  errorOfRefusal,
   follow,
   type LatestAnswer,
   type OpenAnswer,
@@ -14,6 +15,7 @@ import {
   type PageMethods,
   type View,
 } from '../integrations/ai-sdk/chat/following.ts';
+import { type ChatDecision, type SubAgentStatus, subAgentsType } from '../integrations/ai-sdk/chat/sub-agent-status.ts';
 import { type ChatWait, waitType } from '../integrations/ai-sdk/chat/wait.ts';
 import { readableOf, rewritten } from '../integrations/ai-sdk/reading.ts';
 import { retrying } from './retrying.ts';
@@ -31,6 +33,8 @@ export class Transport implements Stock {
   onNews: ((error?: unknown) => void) | undefined;
   /** Called when the answer that is being read begins to wait, and when that is over. */
   onWait: ((wait: ChatWait | undefined) => void) | undefined;
+  /** Called with the list of sub-agents whenever an answer or a read brings one. */
+  onSubAgents: ((subAgents: SubAgentStatus[]) => void) | undefined;
   readonly #open: () => Client;
   /** The runs that have begun since the last load, and an object for each other reason to load. */
   readonly #news = new Set<unknown>();
@@ -40,6 +44,8 @@ export class Transport implements Stock {
   #loaded: LatestAnswer | undefined;
   #stopping: Promise<void> | undefined;
   #sends = 0;
+  /** How many answers are being read. `useChat` is idle when the first of several has ended. */
+  #reading = 0;
   #resumes = 0;
 
   constructor(open: () => Client, id: string) {
@@ -63,8 +69,7 @@ export class Transport implements Stock {
     const body = JSON.stringify({ message: messages.at(-1), trigger, messageId });
     // A stop does not abort this, since only the reply tells which run to stop.
     const answer = await this.#ask('submit', { body, key: crypto.getRandomValues(new Uint32Array(4)).join() });
-    if ('refused' in answer)
-      throw new QuorateError(answer.status === 429 ? 'LIMIT_EXCEEDED' : 'INVALID_ARGUMENT', answer.refused);
+    if ('refused' in answer) throw errorOfRefusal(answer);
     this.#followed.add(answer.run);
     return this.#read(answer, false, abortSignal);
   }
@@ -83,6 +88,29 @@ export class Transport implements Stock {
 
   async messages({ last }: { readonly last?: number | undefined } = {}): Promise<UIMessage[]> {
     return (await this.#view(last)).messages;
+  }
+
+  async approve(id: string, decision: boolean | ChatDecision): Promise<boolean> {
+    const approval = { id, ...(typeof decision === 'object' ? decision : { approved: decision }) };
+    const counts = countsBy(await this.#ask('submit', { body: JSON.stringify({ approval }), key: '' }));
+    await this.#refresh();
+    return counts;
+  }
+
+  async stop(): Promise<void> {
+    const { answer } = await this.#view(1);
+    await this.#ask('halt', { run: answer !== null && 'run' in answer ? answer.run : '' });
+    await this.#refresh();
+  }
+
+  /** An answer that is being read brings the list itself, in order. */
+  async #refresh(): Promise<void> {
+    if (this.#reading === 0) await this.loadSubAgents();
+  }
+
+  async loadSubAgents(signal?: AbortSignal): Promise<void> {
+    const { subAgents = [] } = await this.#ask('view', { last: 1, subAgents: true }, signal);
+    if (this.#reading === 0 && !signal?.aborted) this.onSubAgents?.(subAgents);
   }
 
   /** Notes each turn that begins. What came before is unknown, so that is news too. */
@@ -109,8 +137,9 @@ export class Transport implements Stock {
     const sends = this.#sends;
     await this.#stopping;
     const news = [...this.#news];
-    if (news.every((one) => this.#followed.has(one))) return;
-    const { messages, answer } = await this.#view(last, signal);
+    if (this.#reading > 0 || news.every((one) => this.#followed.has(one))) return;
+    const { messages, answer, hasBackground } = await this.#view(last, signal);
+    if (hasBackground) await this.loadSubAgents(signal);
     if (signal.aborted) return;
     if (sends !== this.#sends) return this.onNews?.();
     for (const one of news) this.#news.delete(one);
@@ -146,6 +175,12 @@ export class Transport implements Stock {
       if (next !== wait) this.onWait?.(next);
       wait = next;
     };
+    const note = (chunk: UIMessageChunk): void =>
+      chunk.type === subAgentsType ? this.onSubAgents?.(chunk.data as SubAgentStatus[]) : noteWait(chunk);
+    const count = (change: number): void => {
+      this.#reading += change;
+      if (this.#reading === 0 && !this.#news.isSubsetOf(this.#followed)) this.onNews?.();
+    };
     // The SDK also aborts a request just before it resumes again, and when it is disposed of. Neither is a stop.
     const halt = (): void =>
       queueMicrotask(() => {
@@ -157,11 +192,16 @@ export class Transport implements Stock {
     else stop?.addEventListener('abort', halt, { once: true });
     return readableOf(async function* (left) {
       const signal = AbortSignal.any([left, unmounted]);
-      for await (const chunk of follow(workflows.get<Ending>(run), streams.get(stream), call, isResumed, signal)) {
-        if (signal.aborted) return;
-        if (chunk.type === 'error' && [outdated, rewritten.errorText].includes(chunk.errorText)) fallBehind();
-        noteWait(chunk);
-        yield chunk;
+      count(1);
+      try {
+        for await (const chunk of follow(workflows.get<Ending>(run), streams.get(stream), call, isResumed, signal)) {
+          if (signal.aborted) return;
+          if (chunk.type === 'error' && [outdated, rewritten.errorText].includes(chunk.errorText)) fallBehind();
+          note(chunk);
+          yield chunk;
+        }
+      } finally {
+        count(-1);
       }
     });
   }

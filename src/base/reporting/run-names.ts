@@ -9,7 +9,11 @@ const spellings = [
   ['/~51de8e0afa12230e4cca6a94cc4d9274:', '/bid:+'],
 ] as const;
 
-const hiddenMethod = /(?<=^|\.)\$(?=(?:vote|bid|onDelete)(?:\.start)?$)/;
+const hiddenMethod = /(?<=^|\.)\$(?=(?:vote|bid|onDelete|background)(?:\.start)?$)/;
+
+/** Returns the name of a workflow that the hosts of a kind define beside it. */
+export const workflowOfKind = (kind: string, name: 'onDelete' | 'background'): string => `${kind}.$${name}`;
+export const isWorkflowOfKind = (workflow: string): boolean => /\.\$(?:onDelete|background)$/.test(workflow);
 
 /** Spells the ids in a text with the names of their methods, as in `judge/ada/vote:+3d4e…`. */
 export const withReadableIds = (text: string): string =>
@@ -25,4 +29,4 @@ export function storedRunId(id: string): string {
 export const nameOfWorkflow = (workflow: string): string => workflow.replace(hiddenMethod, '');
 
 /** The inverse of `nameOfWorkflow`. An action or a workflow may also have the given name itself. */
-export const hiddenWorkflow = (name: string): string => name.replace(/\.(?=vote$|bid$|onDelete$)/, '.$');
+export const hiddenWorkflow = (name: string): string => name.replace(/\.(?=vote$|bid$|onDelete$|background$)/, '.$');

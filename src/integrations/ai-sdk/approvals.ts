@@ -95,7 +95,7 @@ function approvalSettingOf(
 }
 
 async function askPerson(
-  { flow, signal }: Steps,
+  steps: Steps,
   { toolCall: { toolName: tool, input } }: Asked,
   reason: string | undefined,
   timeoutMs: number | undefined,
@@ -104,8 +104,8 @@ async function askPerson(
   const withReason = (note: unknown): { reason?: string } => (typeof note === 'string' ? { reason: note } : {});
   try {
     const question = { tool, input: pack(input), ...withReason(reason) };
-    const { note } = await flow.approve(tool, question, {
-      signal,
+    const { note } = await steps.approve(tool, question, {
+      signal: steps.signal,
       granted,
       ...(timeoutMs !== undefined && { timeoutMs }),
     });

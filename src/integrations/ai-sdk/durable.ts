@@ -127,14 +127,15 @@ export function durable<Given extends { readonly model: LanguageModel } | { read
   return (isAgent ? agentLike(given, made) : made) as Given;
 }
 
-/** Like `durable`, for messages that the server keeps: the loop ends at a question, and a later one has the answer. */
+/** Like `durable`, for messages that the server keeps. With `endsToAsk`, a later loop has the answer to a question. */
 export function durableTurn<Given extends { readonly model: LanguageModel }>(
   steps: Steps,
   given: Given,
   options: DurableOptions,
+  endsToAsk: boolean,
 ): Given {
   check(options);
-  return inSteps(steps, given, options, true) as Given;
+  return inSteps(steps, given, options, endsToAsk) as Given;
 }
 
 /** Looks up a model that is given by its id, as the SDK does. */

@@ -73,6 +73,12 @@ export class ReplayedAnswer {
     return this.#show({ type: 'reset-step' });
   }
 
+  /** Returns the chunks to send before the end. A turn that stops before the page's current step takes that back. */
+  end(): UIMessageChunk[] {
+    const isBehind = this.#replayed !== undefined && this.#replayed.length < this.#shown.length;
+    return isBehind ? this.#show({ type: 'reset-step' }) : [];
+  }
+
   /** Passes a chunk on, with the kept parts that belong before it. */
   #goOn(chunk: UIMessageChunk): UIMessageChunk[] {
     const { tools } = this.#shown.at(-1) as Step;

@@ -1,7 +1,15 @@
 /** The calls that one tool loop makes in a workflow, and how the SDK's values and errors go into the journal. */
 import { AISDKError, APICallError, StreamProviderError } from 'ai';
 import { type Addressed, type Messaging, messaging } from '../../base/forwarding.ts';
-import { type Flow, type FlowCallOptions, isQuorateError, type StepContext, type StepOptions } from '../../index.ts';
+import {
+  type Approval,
+  type Flow,
+  type FlowCallOptions,
+  isQuorateError,
+  QuorateError,
+  type StepContext,
+  type StepOptions,
+} from '../../index.ts';
 import { FlowSteps } from '../flow-steps.ts';
 import { packing } from '../packing.ts';
 import type { CallParams, ModelPart } from './token-count.ts';
@@ -26,9 +34,17 @@ function asSdkError(error: Error): Error {
   );
 }
 
+export type AskOptions = NonNullable<Parameters<Flow['approve']>[2]>;
+
 export interface CallOfTool {
   readonly toolName: string;
   readonly toolCallId: string;
+}
+
+/** What the user of a chat may see of a sub-agent. See `SubAgentOptions`. */
+export interface Sight {
+  readonly showProgress?: boolean | undefined;
+  readonly askUser?: Readonly<Record<string, readonly string[]>> | undefined;
 }
 
 /** Returns what the action of a sub-agent has thrown, or the reason for the abort of its call. */
@@ -69,6 +85,16 @@ export class Steps extends FlowSteps {
     } catch (error) {
       throw causeOfCall(error as Error);
     }
+  }
+
+  /** Starts a sub-agent in the background, from the step of its tool. Returns the result of that step. */
+  async startAgent({ toolName }: CallOfTool, _call: Addressed, _sight: Sight, _step: StepContext): Promise<object> {
+    const text = `The sub-agent of '${toolName}' cannot run in the background, because only a chat takes its result later. Leave out that option.`;
+    throw new QuorateError('NOT_PERMITTED', text, { tool: toolName });
+  }
+
+  approve(name: string, question: unknown, options: AskOptions): Promise<Approval> {
+    return this.flow.approve(name, question, options);
   }
 
   /** Waits before another attempt of the model call that has failed with this error. */

@@ -7,7 +7,7 @@ import { type Address, type Addressed, addressing } from '../../base/forwarding.
 import { fieldOf } from '../../base/thrown-fields.ts';
 import type { AgentDefinition, StepContext, StepOptions } from '../../index.ts';
 import { boundCopy } from '../wrappers.ts';
-import { Live, type Steps, signalOf, storable } from './steps.ts';
+import { type CallOfTool, Live, type Sight, type Steps, signalOf, storable } from './steps.ts';
 
 /** The options of the steps of one tool. */
 export type ToolStepOptions = Omit<StepOptions<never>, 'key' | 'input' | 'signal'>;
@@ -23,7 +23,11 @@ type CallOptions = ToolExecutionOptions<unknown>;
 export const stepOf = (options: { readonly toolCallId: string }): StepContext | undefined =>
   (options as { readonly step?: StepContext }).step;
 
-type AgentCall = Pick<Addressed, 'key' | 'method' | 'message'> & { readonly of: AgentDefinition | string };
+interface AgentCall extends Pick<Addressed, 'key' | 'method' | 'message'> {
+  readonly of: AgentDefinition | string;
+  readonly sight: Sight;
+  readonly background: boolean;
+}
 
 /**
  * The output of a tool that leaves its work to an agent. A step cannot call one, so it only records whom to call. The
@@ -37,13 +41,14 @@ export class Delegation {
   }
 
   /** Rejects if the agent's definition refuses the call. The model then reads why, and can try again. */
-  async checkedBy({ flow }: Steps): Promise<Addressed> {
-    const address: Address = Reflect.get(flow, addressing);
-    const { of, key, method, message } = this.#call;
+  async outcomeIn(steps: Steps, tool: CallOfTool, step: StepContext, timeoutMs?: number): Promise<StepOutcome> {
+    const address: Address = Reflect.get(steps.flow, addressing);
+    const { of, key, method, message, sight, background } = this.#call;
     const { misfit, ...addressed } = address('flow.call', of, key)(method, message);
     const refusal = await misfit;
     if (refusal !== undefined) throw refusal;
-    return addressed;
+    if (!background) return { delegated: addressed, sight };
+    return (await steps.startAgent(tool, { ...addressed, options: { timeoutMs } }, sight, step)) as Outcome;
   }
 }
 
@@ -93,7 +98,7 @@ export class Turns {
 
 /** A failed step keeps only errors, and cuts long messages. Such a failure is stored as a result, so a model reads it whole. */
 type Outcome = { readonly output: unknown } | { readonly thrown: unknown; readonly text?: string };
-type StepOutcome = Outcome | { readonly delegated: Addressed };
+type StepOutcome = Outcome | { readonly delegated: Addressed; readonly sight: Sight };
 
 /** Marks an outcome or an error that came after the abort of the whole loop. A tool's own time limit ends only its call. */
 const abortMark = ({ signal }: Steps): object => (signal?.aborted ? { endsLoop: true } : {});
@@ -125,7 +130,8 @@ export function toolSteps(steps: Steps, turns: Turns, name: string, tool: Tool, 
     try {
       const inStep = { ...given, abortSignal: signalOf(step, given.abortSignal), step };
       let output: unknown = await tool.execute?.(input, inStep);
-      if (output instanceof Delegation) return { delegated: await output.checkedBy(steps) };
+      if (output instanceof Delegation)
+        return await output.outcomeIn(steps, { toolName: name, toolCallId: given.toolCallId }, step, timeoutMs);
       if (isIterable(output)) {
         const outputs = output;
         output = undefined;

@@ -3,6 +3,7 @@
 import * as v from 'valibot';
 import { checkCall, wholeFrom } from '../../base/checks/arguments.ts';
 import type { CleanupOptions, CleanupReport } from '../../base/cleanup.ts';
+import { isWorkflowOfKind } from '../../base/reporting/run-names.ts';
 import { during, type Work } from '../../base/reporting/telemetry.ts';
 import { currentChain, currentDependent } from '../../base/run-scope.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
@@ -24,7 +25,7 @@ import { cleanUp } from './handles/cleanup.ts';
 import type { ReaderStore } from './handles/delay-reader.ts';
 import { type HandleParts, runHandle } from './handles/run-handle.ts';
 import { RunReader } from './handles/run-reader.ts';
-import { isCleanup, states } from './journal/commands.ts';
+import { states } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 import { dependentField } from './journal/retention.ts';
 import { standInWorkflow } from './journal/stand-in-commands.ts';
@@ -207,7 +208,7 @@ export class MeshWorkflows implements Omit<Workflows, 'select' | 'progress' | ke
     const { limit, ...waiting } = options ?? {};
     const names: string[] = [];
     for await (const name of this.#handles.reader.defined(waiting)) {
-      if (!hidden.includes(name) && !isCleanup(name)) names.push(name);
+      if (!hidden.includes(name) && !isWorkflowOfKind(name)) names.push(name);
       if (names.length === limit) break;
     }
     return names;

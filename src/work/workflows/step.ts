@@ -10,6 +10,8 @@ export interface StepsOptions extends OrderingOptions {
   readonly before?: number | undefined;
   /** `false` leaves out the values above 32 KiB. Default `true`: only those beyond the first 16 MiB are left out. */
   readonly largeValues?: boolean | undefined;
+  /** Lists only the open calls. Each read with the same object takes only the entries that are new. @internal */
+  readonly following?: object | undefined;
 }
 
 /** One call of `flow`. A step or sleep is listed when it has taken a second, has failed once, or has ended. */

@@ -1,8 +1,7 @@
-import type { UIMessage } from 'ai';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { wishIn } from '../../../src/integrations/ai-sdk/chat/requests.ts';
-import { type History, opened, openingOf } from '../../../src/integrations/ai-sdk/chat/turns.ts';
+import { Opened, openingOf } from '../../../src/integrations/ai-sdk/chat/turns.ts';
 
 const mostly = <T>(usual: fc.Arbitrary<T>) => fc.oneof({ arbitrary: usual, weight: 9 }, fc.jsonValue({ maxDepth: 2 }));
 const id = fc.constantFrom('a', 'b', 'c', 'turn-0', 'turn-1', 'turn-2');
@@ -25,12 +24,12 @@ const body = fc.record({
 it('whatever pages send, questions and answers alternate, and pages write only the questions', async () => {
   let taken = 0;
   const property = fc.asyncProperty(fc.array(mostly(body), { minLength: 20 }), async (bodies) => {
-    let history: History = [] as UIMessage[];
+    const history = new Opened([]);
     for (const [at, json] of bodies.entries()) {
       const wish = wishIn(json);
       const opening: Awaited<ReturnType<typeof openingOf>> =
         typeof wish === 'string' ? wish : await openingOf(history, { ...wish, id: `turn-${at}` });
-      if (typeof opening !== 'string') history = opened(history, opening);
+      if (typeof opening !== 'string') history.begin(opening);
     }
     const messages = await history.slice(0);
     taken += messages.length;

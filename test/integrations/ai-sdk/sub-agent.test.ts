@@ -51,7 +51,7 @@ it.each([
   expect(read).toEqual(['Rome']);
 });
 
-it('health names a cycle through a sub-agent, although Stop could end it', async () => {
+it('a cycle through a sub-agent fails, although Stop could end it', async () => {
   const { model, tools } = team({ Rome: 1 });
   const needy = defineAgent({ name: 'researcher', actions: { study: ({ flow }) => flow.lock('desk').then(() => '') } });
   const chat = defineChat({
@@ -60,10 +60,8 @@ it('health names a cycle through a sub-agent, although Stop could end it', async
     beforeTurn: async ({ flow }) => void (await flow.lock('desk')),
   });
   const t = await chatWorld(chat, { others: [needy] });
-  await t.begin('a');
-  await t.sim.advance(12_000);
-  const findings = t.sim.nodes.flatMap((node) => node.health().findings);
-  expect(findings.find(({ check }) => check === 'deadlocks')?.advice).toContain("researcher/Rome.study → lock 'desk'");
+  await t.ask('a');
+  expect(JSON.stringify(outputsIn(model.doStreamCalls[1]!.prompt))).toContain("researcher/Rome.study → lock 'desk'");
 });
 
 it('Stop cancels the sub-agents that were called before a crash, for good', async () => {

@@ -5,7 +5,7 @@ import { checkOptions, custom, functionOf, type Problems } from '../../../base/c
 import { didYouMean } from '../../../base/checks/known-names.ts';
 import { copyPayload } from '../../../base/encoding/payload-copy.ts';
 import { isQuorateError } from '../../../base/errors.ts';
-import { lenient } from '../../../base/forwarding.ts';
+import { backgroundCode, lenient } from '../../../base/forwarding.ts';
 import { isPlainObject } from '../../../crdt/registry/record.ts';
 import { durableCodeOf } from '../../../protocols/messaging/methods.ts';
 import { type AgentDefinition, definitionMark } from '../../../work/workflows/agent-definition.ts';
@@ -102,7 +102,12 @@ export function defineAgent<
   options: DefineAgentOptions<State, Local, Actions, Queries, View, Action, Query>,
 ): AgentDefinition<AgentApi<Actions, Queries>, View> {
   const checked = checkOptions('definition of an agent', schema, options, problemsOfMethods);
-  const defined: Defined = { ...checked, state: copyPayload(checked.state) as object, isStrict: !(lenient in options) };
+  const defined: Defined = {
+    ...checked,
+    state: copyPayload(checked.state) as object,
+    isStrict: !(lenient in options),
+    [backgroundCode]: Reflect.get(options, backgroundCode),
+  };
   kindConfig(defined.name, kindOptionsOf(defined), () => 0);
   return Object.freeze({ name: defined.name, [definitionMark]: defined as object });
 }

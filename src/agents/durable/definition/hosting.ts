@@ -7,7 +7,7 @@ import * as v from 'valibot';
 import { checkCall, invalid } from '../../../base/checks/arguments.ts';
 import { isChangeOfFrozen } from '../../../base/collections/frozen.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import { type OnDelete, ofDefinition, onDeleteCode } from '../../../base/forwarding.ts';
+import { backgroundCode, type OnDelete, ofDefinition, onDeleteCode } from '../../../base/forwarding.ts';
 import type { AgentHandler, CallContext, MethodHandler } from '../../../protocols/messaging/messaging.ts';
 import { callNames } from '../../../protocols/messaging/outgoing.ts';
 import { schemeOfOption } from '../../../work/homes/names.ts';
@@ -45,6 +45,7 @@ export interface Defined {
   readonly retryQueries?: boolean | readonly string[];
   readonly eager?: boolean;
   readonly isStrict: boolean;
+  readonly [backgroundCode]?: unknown;
 }
 
 const defaultIdleMs = 30_000;
@@ -78,6 +79,7 @@ export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKi
     sharedCalls,
     eager,
     isStrict,
+    [backgroundCode]: background,
     ...options
   } = defined;
   const described = defined.methods as Readonly<Record<string, { readonly input?: unknown }>> | undefined;
@@ -91,6 +93,7 @@ export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKi
   return {
     ...chosen,
     initialState: state,
+    [backgroundCode]: background,
     [ofDefinition]: {
       clients,
       serverOnly,

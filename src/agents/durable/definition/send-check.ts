@@ -24,7 +24,7 @@ export function sendCheck(isStrict: (agent: AgentId) => boolean, warn: Warn): Se
     if (hasExtra) report(extraArgument(options?.method ?? ''), typeof target === 'string' && isStrict(target));
     const place = inRun.getStore();
     place?.tenure.run.onSend?.();
-    if (place === undefined || place.step !== undefined || place.tenure.over.aborted) return;
+    if (place === undefined || place.step !== undefined || place.mayRepeat || place.tenure.over.aborted) return;
     // The validators store one run for each key, however often it is started.
     const isKeyedStart = options?.idempotencyKey !== undefined && `${options.method}`.endsWith(startSuffix);
     // Only the `start` of a reference waits until the results that an action has seen are stored.

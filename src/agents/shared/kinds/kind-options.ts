@@ -11,7 +11,7 @@ import {
   wholeFrom,
 } from '../../../base/checks/arguments.ts';
 import { copyPayload } from '../../../base/encoding/payload-copy.ts';
-import { type OnDelete, ofDefinition, onDeleteCode } from '../../../base/forwarding.ts';
+import { backgroundCode, type OnDelete, ofDefinition, onDeleteCode } from '../../../base/forwarding.ts';
 import { isPlainObject } from '../../../crdt/registry/record.ts';
 import { fieldNames } from '../../../crdt/registry/record-fields.ts';
 import type { AgentHandler } from '../../../protocols/messaging/messaging.ts';
@@ -85,6 +85,7 @@ const schema = v.strictObject({ name: text(128), ...metadata, ...own });
 interface DefinitionOptions {
   readonly [ofDefinition]?: Definition & Pick<KindHost, 'actions' | 'firstCalls'>;
   readonly [onDeleteCode]?: OnDelete<unknown>;
+  readonly [backgroundCode]?: (flow: unknown, input: unknown) => unknown;
 }
 
 export type KindConfig = ReturnType<typeof kindConfig>;
@@ -99,7 +100,11 @@ export function kindConfig(name: string, options: object, newMark: () => number)
   const { requires, placement, ...config } = checkOptions('kind of agents', schema, { ...options, name }, problemsOf);
   const { timeoutMs, version } = metadataOf(config) as { readonly timeoutMs?: number; readonly version?: string };
   const sleeps = config.idleMs !== undefined;
-  const { [ofDefinition]: definition, [onDeleteCode]: onDelete } = options as DefinitionOptions;
+  const {
+    [ofDefinition]: definition,
+    [onDeleteCode]: onDelete,
+    [backgroundCode]: background,
+  } = options as DefinitionOptions;
   const metadataSource = new MetadataSource(name, config.metadata, copyPayload(config.initialState), [
     config.stateVersion,
     version,
@@ -112,6 +117,7 @@ export function kindConfig(name: string, options: object, newMark: () => number)
     isStrict: definition?.isStrict === true,
     firstCalls: definition?.firstCalls ?? [],
     onDelete,
+    background,
     initialState: copyPayload(config.initialState),
     merge: config.merge && mergeOfStored(config, config.merge),
     stopTimeoutMs: config.stopTimeoutMs ?? 5_000,

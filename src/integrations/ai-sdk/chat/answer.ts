@@ -1,5 +1,13 @@
 /** Runs the tool loop of one turn. However that ends, the result is a message that the history can keep. */
-import { isStepCount, RetryError, streamText, type ToolSet, type UIMessage, type UIMessageChunk } from 'ai';
+import {
+  isStepCount,
+  type PrepareStepFunction,
+  RetryError,
+  streamText,
+  type ToolSet,
+  type UIMessage,
+  type UIMessageChunk,
+} from 'ai';
 import { isQuorateError, QuorateError } from '../../../index.ts';
 import { durableTurn } from '../durable.ts';
 import { isRefusal, statusOf } from '../provider-errors.ts';
@@ -20,12 +28,18 @@ const longTextLength = 16_000;
 /** The application has refused the turn. The message is meant for the user. */
 export class Declined extends Error {}
 
+type Prepare = PrepareStepFunction<ToolSet>;
+
 export interface AnswerParts {
   readonly steps: TurnSteps;
   /** The id of the turn. */
   readonly id: string;
   readonly settings: () => Promise<ChatSettings>;
   readonly prompt: Prompt;
+  /** Returns the loop's `prepareStep`, which ends with that of the settings. */
+  readonly prepareStep: (tools: ToolSet, given: Prepare | undefined) => Prepare;
+  /** Whether a call that needs approval ends the turn. Otherwise the turn waits for that. */
+  readonly endsToAsk: boolean;
   /** The answer so far. It is empty, unless it goes on after a reply of the page. */
   readonly before: UIMessage;
   readonly show: (chunk: UIMessageChunk) => void;
@@ -76,7 +90,7 @@ export async function answer(parts: AnswerParts): Promise<Answer> {
     ending.type === 'finish'
       ? ending.finishReason === 'content-filter'
       : lastError instanceof Declined
-        ? before.parts.length === 0
+        ? isUnread(parts)
         : settings !== undefined && isDueToPrompt(lastErrorOf(lastError), parts);
   blockEnds(chunks).forEach(add);
   if (ending.type === 'error' || steps.isBehind) {
@@ -93,7 +107,7 @@ export async function answer(parts: AnswerParts): Promise<Answer> {
 }
 
 async function loop(
-  { steps, prompt, before }: AnswerParts,
+  { steps, prompt, before, prepareStep, endsToAsk }: AnswerParts,
   settings: ChatSettings,
   onError: (error: unknown) => string,
 ): Promise<AsyncIterable<UIMessageChunk>> {
@@ -103,12 +117,19 @@ async function loop(
   }
   const { ui, errorText: _errorText, toolSteps = {}, stopWhen = isStepCount(defaultSteps), ...given } = settings;
   const tools: ToolSet = given.tools ?? {};
-  const messages = await prompt.messages(steps.record.refusals, before, tools);
+  const messages = await prompt.messages(prompt.windowAfter(steps.record, []), before, tools);
   // The SDK would print each error, which `onError` reports already.
-  const call = { onError() {}, ...given, tools, stopWhen, messages };
+  const call = {
+    onError() {},
+    ...given,
+    tools,
+    stopWhen,
+    messages,
+    prepareStep: prepareStep(tools, given.prepareStep),
+  };
   // The history is the server's own, so its approvals need no signature.
   Reflect.deleteProperty(call, 'experimental_toolApprovalSecret');
-  const { stream } = streamText(continuing(steps, durableTurn(steps, call, { tools: toolSteps })));
+  const { stream } = streamText(continuing(steps, durableTurn(steps, call, { tools: toolSteps }, endsToAsk)));
   return uiChunksOf(stream, { ...ui, tools, onError });
 }
 
@@ -130,13 +151,17 @@ const lastErrorOf = (error: unknown): unknown => (RetryError.isInstance(error) ?
  * Providers and budgets have no common error for a file that cannot be read, or a text above their limits. So such a
  * question is blamed for any failure before the first answer, but for a wrong key and an outage.
  */
-function isDueToPrompt(error: unknown, { prompt, steps, before }: AnswerParts): boolean {
+function isDueToPrompt(error: unknown, parts: AnswerParts): boolean {
   if (isRefusal(error)) return true;
   const status = statusOf(error) ?? 0;
   if (isStop(error) || status === 401 || status > 500) return false;
-  const isUnread = before.parts.length === 0 && steps.record.rounds.length === 1;
-  return isUnread && prompt.question.parts.some((part) => part.type !== 'text' || part.text.length > longTextLength);
+  const { question } = parts.prompt;
+  return isUnread(parts) && question.parts.some((part) => part.type !== 'text' || part.text.length > longTextLength);
 }
+
+/** Whether the model has not answered the question at all. */
+const isUnread = ({ before, steps }: AnswerParts): boolean =>
+  before.parts.length === 0 && steps.record.rounds.length === 1;
 
 function textFor(error: unknown, settings: ChatSettings | undefined, report: AnswerParts['report']): string {
   if (isStop(error)) return stoppedText;

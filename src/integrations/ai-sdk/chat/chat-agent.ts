@@ -44,6 +44,8 @@ export function chatAgent<Tools extends ToolSet = ToolSet>(
   checkCall('chatAgent', chatArguments, options, { settings });
   const {
     promptTurns,
+    promptAuthors,
+    overlap,
     maxMessageBytes,
     stallMs = Infinity,
     files = 'data-urls',
@@ -56,6 +58,8 @@ export function chatAgent<Tools extends ToolSet = ToolSet>(
     name: kind,
     settings: ({ id, key, subject, alarms }) => settings({ id, key, subject, alarms }),
     promptTurns,
+    promptAuthors,
+    overlap,
     maxMessageBytes,
     stallMs,
     files,

@@ -14,8 +14,11 @@ import { blockOf, deltaOf, withDelta } from './deltas.ts';
 /** A tool may return what JSON lacks. That must not fail later, when the turn is stored or sent. */
 export function asJson(chunk: UIMessageChunk): UIMessageChunk {
   if ('delta' in chunk && chunk.providerMetadata === undefined) return chunk;
-  return JSON.parse(JSON.stringify(chunk, (_, value: unknown) => (typeof value === 'bigint' ? `${value}` : value)));
+  return JSON.parse(jsonOf(chunk));
 }
+
+export const jsonOf = (given: unknown): string =>
+  JSON.stringify(given, (_, value: unknown) => (typeof value === 'bigint' ? `${value}` : value));
 
 /**
  * Joins the deltas of one block. Each would take ten times the bytes of its text, and the SDK parses a tool's whole

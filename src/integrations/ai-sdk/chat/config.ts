@@ -8,6 +8,8 @@ import { maxBytesWithFiles } from './requests.ts';
 
 export const chatOptions = {
   promptTurns: v.optional(wholeFrom(0, all), all),
+  promptAuthors: v.optional(v.boolean('must be true or false')),
+  overlap: v.optional(oneOf('queue', 'steer', 'interrupt'), 'queue'),
   maxMessageBytes: v.optional(wholeFrom(1, maxBytesWithFiles)),
   files: v.optional(oneOf('references', 'data-urls')),
   stallMs: v.optional(v.pipe(v.number('must be a number'), v.minValue(1, 'must be at least 1')), 300_000),

@@ -3,7 +3,7 @@
 import type { ToolSet } from 'ai';
 import * as v from 'valibot';
 import { checked, checkOptions, functionOf, type Problems } from '../../../base/checks/arguments.ts';
-import { lenient } from '../../../base/forwarding.ts';
+import { backgroundCode, lenient } from '../../../base/forwarding.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import {
   type ActionContext,
@@ -14,12 +14,13 @@ import {
   type LocalContext,
   type QueryContext,
 } from '../../../index.ts';
+import { relay } from './background.ts';
 import { chatOptions, configMark } from './config.ts';
 import { type ChatConfig, type ChatState, Conversation, textArgument } from './conversation.ts';
 import { tailReply } from './live.ts';
 import { pageMethods } from './page-methods.ts';
-import { takeTurn } from './take-turn.ts';
-import { idFrom, serverTurn, type Turn } from './turns.ts';
+import { takeCheckedTurn, takeTurn } from './take-turn.ts';
+import { idFrom, serverAction, serverTurn, type Turn } from './turns.ts';
 import type { ChatApi, ChatCode, ChatOptions } from './types.ts';
 
 /** The argument of `defineChat`. `idleMs` is 60,000 by default. */
@@ -37,7 +38,7 @@ export interface DefineChatOptions<
     ChatOptions {}
 
 const hook = v.optional(functionOf());
-const ofChat = { ...chatOptions, settings: functionOf(), beforeTurn: hook, afterTurn: hook };
+const ofChat = { ...chatOptions, settings: functionOf(), beforeTurn: hook, beforeStep: hook, afterTurn: hook };
 /** `defineAgent` checks the rest. */
 const schema = v.strictObject({ ...ofChat, local: hook });
 
@@ -46,12 +47,13 @@ const conversations = new WeakMap<object, Conversation>();
 const chatIn = ({ lists }: { readonly lists: object }): Conversation => conversations.get(lists) as Conversation;
 
 const actions = {
-  turn: (call: ActionContext<ChatState>, turn: Turn) => takeTurn(chatIn(call), call, turn),
+  turn: (call: ActionContext<ChatState>, turn: Turn) => takeCheckedTurn(chatIn(call), call, turn),
+  [serverAction]: (call: ActionContext<ChatState>, turn: Turn) => takeTurn(chatIn(call), call, turn),
   async send(call: ActionContext<ChatState>, text: string) {
     checked(textArgument, { text });
     // In a step, so that a rerun is the same turn.
     const id = await call.flow.step('id', () => idFrom(call.flow.id));
-    return takeTurn(chatIn(call), call, serverTurn(id, text));
+    return takeCheckedTurn(chatIn(call), call, serverTurn(id, text));
   },
 };
 const queries = Object.fromEntries(
@@ -75,10 +77,10 @@ const queries = Object.fromEntries(
  * @remarks
  * **Turns** are actions, so they run one at a time, in order with yours. The page's history is ignored, and only its
  * last message counts: a user's text, metadata and files, a decision on a waiting call, or the output of a tool without
- * `execute`. The chat uses the list `messages`, and the fields `ending` and `failed` of the state.
+ * `execute`. The chat uses the list `messages`, and the fields `ending`, `failed` and `$background` of the state.
  *
  * **An approval ends the turn**, so the agent can sleep until any tab answers. The first decision counts. A new
- * message, even from an alarm, denies the calls that still wait.
+ * message, even from an alarm, denies the calls that still wait, unless it comes from `add`.
  *
  * **Tokens** go straight to their readers, and are stored four times a second. Tool calls, approvals and the end are
  * shown only once they are stored. A client reads the tokens with one streamed call of `view`. If its grant or a limiter
@@ -93,10 +95,11 @@ const queries = Object.fromEntries(
  * gets the error. Its run is `done`, with the result `{ type: 'error', errorText }`. Until the next turn, `rerun`
  * continues from the first step that failed, and runs the hooks again. A cancelled run keeps nothing.
  *
- * **A refused prompt** (status 400, 413, 415 or 422) is tried again without the unanswered questions, without earlier
- * files, and then with half of the earlier turns each time. Later turns leave out the same. If nothing helps, they leave
- * out only this turn, or the outputs of its last tools. So they do with a file or a long text whose first model call
- * fails otherwise, but for status 401 and those above 500. `regenerate` sends it again.
+ * **A refused prompt** (status 400, 413, 415 or 422) is tried again without the unanswered questions, and without earlier
+ * files. Then each attempt leaves out the older half of the tools' outputs, while those make up most of the prompt, or
+ * else of the earlier turns, and last of the turn's own steps. The question and the last step stay. Later turns leave out
+ * the same. If nothing helps, they leave out only this turn, or the outputs of its last tools. So they do with a file or a
+ * long text whose first model call fails otherwise, but for status 401 and those above 500. `regenerate` sends it again.
  *
  * **A reload, a message and Stop** are tried again if their host is lost. `retryQueries` adds your own queries.
  *
@@ -105,7 +108,7 @@ const queries = Object.fromEntries(
  * **Files** are stored once for each chat, and stay until it is deleted.
  *
  * **Clients** with a grant for the agent may do what `respond` allows, and call the methods in `clients`. Grant
- * `methods: ['view']` for reading only. The methods `turn` and `send` are only for servers.
+ * `methods: ['view']` for reading only. The chat's own actions are only for servers.
  *
  * @example
  * const chat = defineChat({
@@ -151,6 +154,7 @@ export function defineChat<
     // All who share a chat follow its turns, which are shown and stopped in the order of their arrival.
     sharedCalls: [...(options.sharedCalls ?? []), ...Object.keys(actions)],
     order: 'arrival',
+    [backgroundCode]: relay,
     retryQueries: withOwnQueries(options.retryQueries),
   } as never);
   return Object.freeze({ ...definition, [configMark]: config }) as never;

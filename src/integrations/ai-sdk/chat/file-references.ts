@@ -57,7 +57,11 @@ export async function asWanted(streams: FileSource, { wantsDataUrls, ...view }: 
   if (wantsDataUrls !== true) return view;
   const messages: UIMessage[] = [];
   for (const message of view.messages) messages.push({ ...message, parts: await withDataUrls(streams, message.parts) });
-  return { messages, answer: Array.isArray(view.answer) ? await withDataUrls(streams, view.answer) : view.answer };
+  return {
+    ...view,
+    messages,
+    answer: Array.isArray(view.answer) ? await withDataUrls(streams, view.answer) : view.answer,
+  };
 }
 
 function base64Of(bytes: Uint8Array): string {

@@ -6,15 +6,20 @@ import { ignoring } from '../../../base/catching.ts';
 import { checked, wholeFrom } from '../../../base/checks/arguments.ts';
 import { userPatienceMs } from '../../../base/load/admission.ts';
 import { overloadedForMs } from '../../../base/load/overloaded.ts';
-import { type DurableMethod, isQuorateError, type WorkflowRun, type Workflows } from '../../../index.ts';
-import { chunksOf } from './chunks.ts';
+import { type DurableMethod, isQuorateError, type WorkflowRun } from '../../../index.ts';
+import { stopRelays } from './background.ts';
+import { chunksOf, jsonOf } from './chunks.ts';
 import { type Conversation, checkedKey } from './conversation.ts';
+import { decide } from './deciding.ts';
 import { asWanted } from './file-references.ts';
 import type { Ending, LatestAnswer, OpenAnswer, PageMethods, Refusal } from './following.ts';
 import { answerName } from './live.ts';
 import { turnOf } from './requests.ts';
 import { stopError } from './stopping.ts';
-import { idFrom, questionOf, serverTurn, type Turn } from './turns.ts';
+import { withoutNote } from './stored-message.ts';
+import type { SubAgentStatus } from './sub-agent-status.ts';
+import { withoutRuns } from './sub-agents.ts';
+import { questionOf, serverAction, type Turn } from './turns.ts';
 
 export const all = 2 ** 32;
 /** After a stop, turns have this long to end in good order. */
@@ -28,28 +33,23 @@ const haltArguments = v.object({ run: v.string() });
 
 const openAnswer = (chat: string, run: string): OpenAnswer => ({ run, stream: `${chat}/${answerName(run)}` });
 
-interface Turns {
-  readonly id: string;
-  readonly turn: {
-    start(turn: Turn, options: { idempotencyKey: string; subject?: string }): Promise<{ readonly id: string }>;
-  };
-}
+type Start = (turn: Turn, options: { idempotencyKey: string; subject?: string }) => Promise<WorkflowRun<Ending>>;
 
-export async function startTurn(chat: Turns, turn: Turn, subject?: string): Promise<OpenAnswer> {
-  const run = await chat.turn.start(turn, {
+/** Stores a turn with one of the chat's actions. */
+export const storeTurn = (action: { readonly start: Start }, turn: Turn): Promise<WorkflowRun<Ending>> =>
+  action.start(turn, {
     idempotencyKey: checkedKey(turn.id + (turn.subject ?? '')),
-    ...(subject !== undefined && { subject }),
+    ...(turn.subject !== undefined && { subject: turn.subject }),
   });
+
+export async function startTurn(
+  chat: { readonly id: string; readonly turn: { readonly start: Start } },
+  turn: Turn,
+): Promise<OpenAnswer> {
+  const run = await storeTurn(chat.turn, turn);
   // The run is another chat's if a breaker has sent the turn to a fallback.
   const taker = agentOfRun(run.id) ?? chat.id;
   return openAnswer(taker === agentInIds(chat.id) ? chat.id : taker, run.id);
-}
-
-/** Oldest first. The calls of the chat's other actions are none of a page's business. */
-export async function openTurns(workflows: Workflows, chat: string): Promise<WorkflowRun<Ending>[]> {
-  const open = await workflows.list({ agent: chat, open: true });
-  const turns = open.filter(({ workflow }) => /\.(turn|send)$/.test(workflow));
-  return turns.map(({ id }) => workflows.get<Ending>(id)).reverse();
 }
 
 type PageQueries = {
@@ -62,12 +62,24 @@ type PageQueries = {
 
 /** They are queries, because they must answer while a turn runs. Only turns change the history. */
 export const pageMethods: PageQueries = {
-  async submit({ context: { agents, kind, key: own }, config, node, files }, asked, subject) {
+  async submit(conversation, asked, subject) {
+    const { context, config, node, files } = conversation;
     const { body, key } = checked(submitArguments, { body: asked?.body, key: asked?.key });
     const turn = turnOf(body, key, config.maxMessageBytes);
     if ('refused' in turn) return turn;
-    const chat = agents.get<{ turn: DurableMethod<Turn, Ending> }>(kind, own);
-    const start = (stored?: object) => startTurn(chat, { ...turn, ...stored, subject }, subject);
+    const chat = context.agents.get<Record<'turn' | typeof serverAction, DurableMethod<Turn, Ending>>>(
+      context.kind,
+      context.key,
+    );
+    if ('approved' in turn) {
+      const deciding = decide(conversation, turn, subject, (reply) => storeTurn(chat[serverAction], reply));
+      return deciding.then((counts) => (counts ? decided : notOpen), refusalOfLimit);
+    }
+    const start = async (stored?: object): Promise<OpenAnswer> => {
+      const started = await startTurn(chat, { ...turn, ...stored, subject });
+      if (config.overlap === 'interrupt') void conversation.answering?.look();
+      return started;
+    };
     // The call would be refused too, but only after its files are stored.
     const retryAfterMs = node.load?.retryAfterMs(userPatienceMs);
     if (retryAfterMs !== undefined) return busy(retryAfterMs);
@@ -79,25 +91,44 @@ export const pageMethods: PageQueries = {
   async view(chat, asked) {
     const { context, node, config } = chat;
     const { last } = checked(messagesArguments, { last: asked?.last });
-    // The runs are read first, so that a turn which ends meanwhile is in the history.
-    const runs = (await openTurns(node.workflows, context.id)).filter((run) => chat.isShown(run.id));
-    const messages = await chat.messages(last, (await Promise.all(runs.map(turnsOf))).flat());
-    const answer = runs[0] === undefined ? await lastAnswer(chat) : openAnswer(context.id, runs[0].id);
+    if (asked?.subAgents === true) return { messages: [], answer: null, subAgents: await subAgentsOf(chat) };
+    const { history, run } = await chat.shown();
+    const messages = (await history.slice(Math.max(0, history.length - last))).map(withoutNote);
+    const answer = run === undefined ? await lastAnswer(chat) : openAnswer(context.id, run);
+    const more = chat.relays.length > 0 && { hasBackground: true };
     if (asked?.loadsFiles !== true) return asWanted(node.streams, { messages, answer, wantsDataUrls: true });
-    return { messages, answer, wantsDataUrls: config.files === 'data-urls' };
+    return { messages, answer, wantsDataUrls: config.files === 'data-urls', ...more };
   },
   async halt(chat, asked) {
     const { run: wanted } = checked(haltArguments, { run: asked?.run });
-    const open = await openTurns(chat.node.workflows, chat.context.id);
-    const runs = open.slice(0, open.findIndex((run) => run.id === wanted) + 1);
-    const stops = runs.map((run) => chat.stopOf(run.id));
-    for (const { asked } of stops) asked.abort(stopError());
-    if (await endWithin(runs, stopMs)) return;
-    for (const { overdue } of stops) overdue.abort(stopError());
-    if (await endWithin(runs, overdueMs)) return;
-    // A run that is stuck or paused would hold up its chat for ever.
-    await Promise.all(runs.map((run) => run.cancel().catch(ignoring('NOT_PERMITTED', 'NOT_FOUND'))));
+    const { workflows } = chat.node;
+    const open = await chat.openTurns.list(() => true);
+    const turns = open.slice(0, open.findIndex(({ status }) => status.id === wanted) + 1);
+    // A message that is only added has nothing to stop, and must not be cancelled.
+    const runs = turns.flatMap(({ status, turn }) => (turn?.kind === 'add' ? [] : workflows.get<Ending>(status.id)));
+    await stopTurns(chat, runs);
+    await stopRelays(workflows, chat.relays);
   },
+};
+
+async function stopTurns(chat: Conversation, runs: readonly WorkflowRun<Ending>[]): Promise<void> {
+  const stops = runs.map((run) => chat.stopOf(run.id));
+  for (const { asked } of stops) asked.abort(stopError());
+  if (await endWithin(runs, stopMs)) return;
+  for (const { overdue } of stops) overdue.abort(stopError());
+  if (await endWithin(runs, overdueMs)) return;
+  // A run that is stuck or paused would hold up its chat for ever.
+  await Promise.all(runs.map((run) => run.cancel().catch(ignoring('NOT_PERMITTED', 'NOT_FOUND'))));
+}
+
+/** A question may hold what JSON lacks, and pages get it as JSON in an answer too. */
+const subAgentsOf = async (chat: Conversation): Promise<SubAgentStatus[]> =>
+  JSON.parse(jsonOf(withoutRuns(await chat.sightings())));
+
+const decided: Refusal = { status: 204, refused: '' };
+const notOpen: Refusal = {
+  status: 404,
+  refused: 'This approval is not open. It has been decided, or the chat has gone on.',
 };
 
 export const busyText = 'The server is busy. Please try again later.';
@@ -122,16 +153,9 @@ async function endWithin(runs: readonly WorkflowRun<Ending>[], timeoutMs: number
   return end.status === 'fulfilled';
 }
 
-async function lastAnswer(chat: Conversation): Promise<LatestAnswer> {
-  const { ending } = chat.context.state;
-  const [message] = await chat.messages(1, []);
-  if (message === undefined || ending === undefined) return null;
+async function lastAnswer({ context, history }: Conversation): Promise<LatestAnswer> {
+  const { ending } = context.state;
+  const [message] = await history.slice(-1);
+  if (message?.role !== 'assistant' || ending === undefined) return null;
   return [{ type: 'start', messageId: message.id }, ...chunksOf(message), { ...ending }];
-}
-
-/** Returns the turn of a run, or none if the run is gone or its input is too large to be shown. */
-async function turnsOf(run: WorkflowRun<Ending>): Promise<Turn[]> {
-  const input: unknown = (await run.history({ first: 1 }).catch(ignoring('NOT_FOUND')))?.[0]?.value;
-  if (typeof input === 'string') return [serverTurn(idFrom(run.id), input)];
-  return input === undefined ? [] : [input as Turn];
 }

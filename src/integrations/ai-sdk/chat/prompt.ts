@@ -1,147 +1,192 @@
-/**
- * Decides what the model reads of the history.
- *
- * A provider does not say which part of a prompt it refuses. So a turn tries ever shorter ones. If one is accepted, later
- * turns begin from that. If none is, the turn itself is the cause, and only that stays out of later prompts.
- *
- * All this is noted on the answers in the history, so an edit or a regeneration takes it back with them.
- */
+/** Makes the prompts of one turn from the history, the steps so far and a window (`window.ts`). */
 import { convertToModelMessages, isToolUIPart, type ModelMessage, type ToolSet, type UIMessage } from 'ai';
-import type { AgentList } from '../../../index.ts';
+import { getOrInsert } from '../../../base/collections/maps.ts';
+import { guessTokens } from '../token-count.ts';
+import { type Entry, type Excerpt, withoutOutput } from './excerpt.ts';
 import { type FileSource, isReference, withDataUrls } from './file-references.ts';
+import { type Edit, outputIn, type Round, type TurnRecord } from './record.ts';
+import type { ChatMessage, Note, StoredMessage } from './stored-message.ts';
+import { stepsIn } from './turns.ts';
+import { compacted, hasMessage, isBefore, type Piece, shortened, type Window } from './window.ts';
 
-/** Positions in the history. */
-interface Window {
-  readonly from?: number;
-  /** Before it, the questions that got no answer are left out. */
-  readonly unansweredFrom?: number;
-  readonly filesFrom?: number;
-  /** The answer that has the summary with which the prompt begins. */
-  readonly summaryAt?: number;
-}
-
-interface Note extends Window {
-  readonly isRefused?: true;
-  readonly summary?: string;
-}
-
-export type StoredMessage = UIMessage & {
-  readonly prompt?: Note;
-  /** Gives the calls that wait for approval their keys. One may have begun before a deploy made it need approval. */
-  readonly keySeed?: string;
-};
 type Part = UIMessage['parts'][number];
 
-export const withoutNote = ({ prompt: _prompt, keySeed: _keySeed, ...message }: StoredMessage): UIMessage => message;
-
-interface Exchange {
-  readonly at: number;
-  readonly question: UIMessage;
-  readonly answer: StoredMessage;
-}
-
 export interface PromptParts {
-  /** It ends with the question. */
-  readonly history: Pick<AgentList<StoredMessage>, 'length' | 'slice'>;
-  readonly promptTurns: number;
+  readonly excerpt: Excerpt;
+  /** The answer with which the turn begins. */
+  readonly before: UIMessage;
+  readonly promptAuthors?: boolean | undefined;
   readonly streams: FileSource;
   readonly report: (error: unknown) => void;
 }
 
-export type Prompt = Awaited<ReturnType<typeof promptOf>>;
+/** How a turn has ended, as far as later prompts depend on it. */
+export interface Verdict {
+  readonly isRefused: boolean;
+  readonly isSteered: boolean;
+  /** The summary that `afterTurn` has given. */
+  readonly summary: string | undefined;
+}
 
-export async function promptOf({ history, promptTurns, streams, report }: PromptParts) {
-  const at = history.length - 1;
-  const noteAt = async (index = -1) => (index < 0 ? undefined : (await history.slice(index, index + 1))[0]?.prompt);
-  const { isRefused: _isRefused, summary: _summary, ...usual } = (await noteAt(at - 1)) ?? {};
-  const summary = (await noteAt(usual.summaryAt))?.summary;
-  const first = Math.max(usual.from ?? 0, at - 2 * promptTurns);
-  const all = await history.slice(first);
-  const question = all.at(-1) as UIMessage;
-  const earlier = all
-    .flatMap((answer, index) =>
-      index % 2 === 1 ? { at: first + index - 1, question: all[index - 1] as UIMessage, answer } : [],
-    )
-    .flatMap(withoutRefused);
-  const windows = windowsFrom(usual, earlier, at);
-  const windowAfter = (refusals: number): Window => windows[Math.min(refusals, windows.length - 1)] as Window;
+const leftOut = '[Earlier steps of your work are left out here.]';
+const outputLeftOut = '[This output is left out, to make room.]';
 
-  async function convert(message: UIMessage, tools: ToolSet): Promise<ModelMessage[]> {
-    const loaded = await withDataUrls(streams, message.parts);
+export class Prompt {
+  readonly question: ChatMessage;
+  readonly #parts: PromptParts;
+  /** Sizes are needed only after a refusal. */
+  #pieces: Piece[] | undefined;
+  readonly #sizes = new Map<Round, Pick<Piece, 'size' | 'outputSize'>>();
+
+  constructor(parts: PromptParts) {
+    this.#parts = parts;
+    this.question = parts.excerpt.question;
+  }
+
+  /** Returns the window after some of the record's edits. */
+  windowAfter({ rounds }: TurnRecord, edits: readonly Edit[]): Window {
+    return edits.reduce((window, edit) => this.#edited(window, edit, rounds) ?? window, this.#parts.excerpt.window);
+  }
+
+  /** Whether the latest refusal has left no shorter prompt to try. */
+  isExhausted(record: TurnRecord): boolean {
+    const last = record.edits.at(-1);
+    const window = this.windowAfter(record, record.edits.slice(0, -1));
+    return last !== undefined && this.#edited(window, last, record.rounds) === undefined;
+  }
+
+  #edited(window: Window, { round, summary }: Edit, rounds: readonly Round[]): Window | undefined {
+    const { excerpt, before } = this.#parts;
+    const first = stepsIn(before.parts);
+    if (summary !== undefined) return compacted(excerpt, first + round, summary);
+    const at = excerpt.answerAt;
+    this.#pieces ??= [...excerpt.entries, { at, message: before, isUnanswered: false }].flatMap(piecesOf);
+    const own = rounds.slice(1, round + 1).map((one, index) => {
+      const sizes = getOrInsert(this.#sizes, one, () => sizesOf(one));
+      return { at, step: first + index, isUnanswered: false, hasFiles: false, ...sizes };
+    });
+    const [approved] = rounds as [Round];
+    const earlier = this.#pieces.map((piece) =>
+      piece.at === at && piece.step === first - 1
+        ? { ...piece, outputSize: piece.outputSize + sizesOf(approved).outputSize }
+        : piece,
+    );
+    return shortened(window, [...earlier, ...own], excerpt);
+  }
+
+  /** `later` has the messages that complete the last step of `answer`, and then those of each further step. */
+  async messages(
+    window: Window,
+    answer: UIMessage,
+    tools: ToolSet,
+    later: readonly (readonly ModelMessage[])[] = [],
+  ): Promise<ModelMessage[]> {
+    const { entries, answerAt } = this.#parts.excerpt;
+    const { summary, summaryAt = 0, stepsFrom, outputsFrom } = window;
+    const messages: ModelMessage[] = [];
+    const text = summary === undefined ? stepsFrom && leftOut : `A summary of our conversation so far:\n\n${summary}`;
+    // The text stands where steps are missing, so that the model goes on from there, and not from its question.
+    const textAt = stepsFrom === undefined ? 0 : summary === undefined ? stepsFrom[0] : summaryAt;
+    let isDue = text !== undefined;
+    for (const entry of [...entries, { at: answerAt, message: answer, isUnanswered: false }]) {
+      if (!hasMessage(window, entry.at, entry.isUnanswered)) continue;
+      if (isDue && entry.at >= textAt) {
+        messages.push({ role: 'user', content: text as string });
+        isDue = false;
+      }
+      messages.push(...(await this.#within(window, entry, tools)));
+    }
+    const first = stepsIn(answer.parts) - 1;
+    for (const [index, ofStep] of later.entries()) {
+      if (isBefore(answerAt, first + index, stepsFrom)) continue;
+      messages.push(...(isBefore(answerAt, first + index, outputsFrom) ? ofStep.map(withoutOutputs) : ofStep));
+    }
+    return messages;
+  }
+
+  async #within(window: Window, { at, message }: Entry, tools: ToolSet): Promise<ModelMessage[]> {
+    const { role, author } = message;
+    const parts = at < (window.filesFrom ?? 0) ? message.parts.map(withoutFile) : message.parts;
+    if (role === 'user') {
+      const name: Part[] = this.#parts.promptAuthors && author ? [{ type: 'text', text: `[${author}]` }] : [];
+      return this.#converted(role, [...name, ...parts], tools);
+    }
+    const { old = [], recent = [] } = Object.groupBy(stepsOf(parts), (_, step) => {
+      if (isBefore(at, step, window.stepsFrom)) return 'gone';
+      return isBefore(at, step, window.outputsFrom) ? 'old' : 'recent';
+    });
+    const shortened = old.length === 0 ? [] : await this.#converted(role, old.flat(), {});
+    return [...shortened.map(withoutOutputs), ...(await this.#converted(role, recent.flat(), tools))];
+  }
+
+  async #converted(role: UIMessage['role'], given: readonly Part[], tools: ToolSet): Promise<ModelMessage[]> {
+    const loaded = await withDataUrls(this.#parts.streams, given);
     const parts = loaded.map((part) => (part.type === 'file' && isReference(part.url) ? withoutFile(part) : part));
     const options = { ignoreIncompleteToolCalls: true };
     try {
-      return await convertToModelMessages([{ ...message, parts }], { ...options, tools });
+      return await convertToModelMessages([{ role, parts }], { ...options, tools });
     } catch (error) {
       // Today's `toModelOutput` may not understand the output of an earlier version of its tool.
-      report(error);
-      return convertToModelMessages([{ ...message, parts: parts.map(withoutOutput).map(withoutFile) }], options);
+      this.#parts.report(error);
+      return convertToModelMessages([{ role, parts: parts.map(withoutOutput).map(withoutFile) }], options);
     }
   }
 
-  return {
-    question,
-    count: windows.length,
-    /** Returns the prompt that follows so many refusals. */
-    async messages(refusals: number, answer: UIMessage, tools: ToolSet): Promise<ModelMessage[]> {
-      const window = windowAfter(refusals);
-      const content = `A summary of our conversation so far:\n\n${summary}`;
-      const messages: ModelMessage[] = window.summaryAt === undefined ? [] : [{ role: 'user', content }];
-      for (const message of [...earlier.flatMap((one) => within(window, one)), question, answer])
-        messages.push(...(await convert(message, tools)));
-      return messages;
-    },
-    /** Returns the answer with what later turns must know. `refusals` are those before the prompt that was accepted. */
-    noted(answer: UIMessage, refusals: number, isRefused: boolean, compacted: string | undefined): StoredMessage {
-      const prompt: Note =
-        compacted === undefined
-          ? { ...windowAfter(refusals), ...(isRefused && { isRefused }) }
-          : { from: at + 2, summaryAt: at + 1, summary: compacted };
-      return Object.keys(prompt).length === 0 ? answer : { ...answer, prompt };
-    },
-  };
-}
-
-/** The likeliest causes go first, and those that cost the least to lose. */
-function windowsFrom(usual: Window, earlier: readonly Exchange[], end: number): Window[] {
-  const windows = [usual];
-  const last = (): Window => windows.at(-1) as Window;
-  const left = (): Exchange[] => earlier.filter((one) => within(last(), one).length > 0);
-  if (left().some(isUnanswered)) windows.push({ ...last(), unansweredFrom: end });
-  const hasFiles = (one: Exchange) =>
-    within(last(), one).some(({ parts }) => parts.some(({ type }) => type === 'file'));
-  if (earlier.some(hasFiles)) windows.push({ ...last(), filesFrom: end });
-  for (let rest = left(); rest.length > 0; ) {
-    rest = rest.slice(Math.ceil(rest.length / 2));
-    windows.push({ ...last(), from: rest[0]?.at ?? end });
+  /** Returns what the answer must note for later turns, and for going on with it. */
+  notes(record: TurnRecord, { isRefused, isSteered, summary }: Verdict): Pick<StoredMessage, 'prompt' | 'resume'> {
+    const { answerAt, isResumed } = this.#parts.excerpt;
+    const edits = record.acceptedEdits;
+    const window = this.windowAfter(record, edits);
+    const { summary: _summary, ...withoutText } = window;
+    const usual: Note = { ...(window.summaryAt === answerAt ? window : withoutText), ...(isRefused && { isRefused }) };
+    const prompt: Note = {
+      ...(summary === undefined ? usual : { from: answerAt + 1, summaryAt: answerAt, summary }),
+      ...(isSteered && { isSteered }),
+    };
+    return {
+      ...(Object.keys(prompt).length > 0 && { prompt }),
+      ...((isResumed || edits.length > 0) && { resume: window }),
+    };
   }
-  return usual.summaryAt === undefined ? windows : [...windows, { from: end }];
 }
 
-const isUnanswered = ({ answer }: Exchange): boolean => answer.parts.every(({ type }) => type === 'step-start');
-
-function within({ from = 0, unansweredFrom = 0, filesFrom = 0 }: Window, exchange: Exchange): UIMessage[] {
-  const { at, question, answer } = exchange;
-  if (at < from || (at < unansweredFrom && isUnanswered(exchange))) return [];
-  return [question, answer].map((one) => (at < filesFrom ? { ...one, parts: one.parts.map(withoutFile) } : one));
+/** Splits the parts of an answer. Those before its first step count as a part of that. */
+function stepsOf(parts: readonly Part[]): Part[][] {
+  const steps: Part[][] = [];
+  let hasBegun = false;
+  for (const part of parts) {
+    if (steps.length === 0 || (part.type === 'step-start' && hasBegun)) steps.push([]);
+    hasBegun ||= part.type === 'step-start';
+    steps.at(-1)?.push(part);
+  }
+  return steps;
 }
 
-/** The model must know of the calls that it has made, or it would make them again. Only their last outputs were new. */
-function withoutRefused(exchange: Exchange): Exchange[] {
-  const { answer } = exchange;
-  if (answer.prompt?.isRefused !== true) return [exchange];
-  const kept = answer.parts.slice(0, answer.parts.findLastIndex(isToolUIPart) + 1);
-  const step = kept.findLastIndex(({ type }) => type === 'step-start');
-  const parts = kept.map((part, index) => (index > step ? withoutOutput(part) : part));
-  return parts.length === 0 ? [] : [{ ...exchange, answer: { ...answer, parts } }];
+function piecesOf({ at, message: { role, parts }, isUnanswered }: Entry): Piece[] {
+  return (role === 'user' ? [parts] : stepsOf(parts)).map((own, step) => {
+    const outputs = own.filter(isToolUIPart).map((part) => (part.providerExecuted ? undefined : part.output));
+    const outputSize = guessTokens(outputs);
+    const hasFiles = own.some(({ type }) => type === 'file');
+    const size = guessTokens(own) - outputSize;
+    return { at, step: role === 'user' ? undefined : step, isUnanswered, hasFiles, size, outputSize };
+  });
 }
+
+const sizesOf = ({ answer, calls }: Round): Pick<Piece, 'size' | 'outputSize'> => ({
+  size: guessTokens(answer?.parts),
+  outputSize: guessTokens(calls.map(outputIn)),
+});
 
 const withoutFile = (part: Part): Part =>
   part.type === 'file' ? { type: 'text', text: `[A file is left out: ${part.filename ?? part.mediaType}]` } : part;
 
-/** As an error, the text does not pass the tool's `toModelOutput`. */
-function withoutOutput(part: Part): Part {
-  if (!isToolUIPart(part) || part.state !== 'output-available') return part;
-  const { output: _output, ...call } = part;
-  return { ...call, state: 'output-error', errorText: 'The call succeeded, but its output cannot be shown.' } as Part;
+/** The model must know which of its calls have failed or were denied, so those keep their results. */
+function withoutOutputs(message: ModelMessage): ModelMessage {
+  if (message.role !== 'tool') return message;
+  const content = message.content.map((part) =>
+    part.type === 'tool-result' && ['text', 'json', 'content'].includes(part.output.type)
+      ? { ...part, output: { type: 'text' as const, value: outputLeftOut } }
+      : part,
+  );
+  return { ...message, content };
 }

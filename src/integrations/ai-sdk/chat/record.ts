@@ -10,9 +10,11 @@ import { type RecalledCall, tagIn } from '../../../base/forwarding.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import { isRefusal } from '../provider-errors.ts';
 import type { Part, Recording } from '../recording.ts';
+import type { Sight } from '../steps.ts';
 import { type CallOfTool, causeOfCall, restore, unpack } from '../steps.ts';
 import type { Cost } from './meter.ts';
 import { isStop } from './stopping.ts';
+import type { Delegated } from './sub-agents.ts';
 import type { ChatUsage, EndedChatTurn } from './types.ts';
 
 /** `run` has made the call. A rerun has the answers of another, and 0.2.0 names none. 0.3.0 stored no `cost`. */
@@ -41,24 +43,37 @@ export interface Round {
   readonly others: RecalledCall[];
 }
 
+/** A change of the prompt's window before the model's call in a round: a summary, or else a refusal. */
+export interface Edit {
+  readonly round: number;
+  readonly summary?: string;
+}
+
+/** The step that stores a summary of `beforeStep`. */
+export const compactStep = 'compact';
+
 export const errorIn = ({ outcome }: Pick<ToolCall, 'outcome'>): unknown =>
   outcome?.status === 'rejected' ? outcome.reason : undefined;
 export const resultIn = ({ outcome }: Pick<ToolCall, 'outcome'>): unknown =>
   outcome?.status === 'fulfilled' ? outcome.value : undefined;
 
+/** Returns undefined unless the call has succeeded. */
+export function outputIn(call: ToolCall): unknown {
+  const result: object = call.reply?.status === 'fulfilled' ? { output: call.reply.value } : Object(resultIn(call));
+  return 'output' in result ? (result.output ?? null) : undefined;
+}
+
 export const isRefused = (step: RecalledCall): boolean => step.name === 'model' && isRefusal(errorIn(step));
 
 export class TurnRecord {
   readonly rounds: Round[] = [];
-  /** How many prompts the provider has refused. */
-  readonly refusals: number;
+  readonly edits: Edit[] = [];
   readonly wasStopped: boolean;
   /** The attempts at model calls that have cost something, oldest first. */
   readonly #attempts: Partial<ModelAnswer>[] = [];
 
   constructor(before: UIMessage, recalled: readonly RecalledCall[]) {
-    const steps = recalled.map((call) => (tagIn(call.name) === undefined ? unpacked(call) : withCause(call)));
-    this.refusals = steps.filter(isRefused).length;
+    const steps = recalled.map(restored);
     this.wasStopped = steps.some((step) => isStop(errorIn(step)));
     for (const step of steps.filter(({ name }) => name === 'model')) {
       if (resultIn(step)) this.#attempts.push(resultIn(step) as ModelAnswer);
@@ -76,6 +91,10 @@ export class TurnRecord {
       const replies = new Map(rest.map(({ name, outcome }) => [tagIn(name), outcome]));
       for (const [at, call] of calls.entries()) call.reply = replies.get(tagOfTool(at));
       this.rounds.push({ answer, calls, others: rest.filter((step) => !isOfTool(step) && !isRepair(step)) });
+      for (const step of rest) {
+        if (isRefused(step)) this.addRefusal();
+        else if (step.name === compactStep && typeof resultIn(step) === 'string') this.addSummary(`${resultIn(step)}`);
+      }
     }
   }
 
@@ -89,9 +108,33 @@ export class TurnRecord {
     if (cost?.run !== undefined) this.#attempts.push({ run: cost.run, cost });
   }
 
-  /** Whether the model has answered since the last refusal. */
-  get isAccepted(): boolean {
-    return this.rounds.length > 1 && !this.rounds.at(-1)?.others.some(isRefused);
+  addRefusal(): void {
+    this.edits.push({ round: this.rounds.length - 1 });
+  }
+
+  addSummary(summary: string): void {
+    this.edits.push({ round: this.rounds.length - 1, summary });
+  }
+
+  /** Leaves out the refusals that no answer has followed, because the shorter prompts have not helped. */
+  get acceptedEdits(): Edit[] {
+    return this.edits.filter(({ round, summary }) => summary !== undefined || round < this.rounds.length - 1);
+  }
+
+  /** Returns the calls that the turn `run` waits for. */
+  delegatedBy(run: string): Delegated[] {
+    return (this.rounds.at(-1) as Round).calls.flatMap((call, at) => {
+      const { toolCallId, toolName, reply } = call;
+      const sight = fieldOf(resultIn(call), 'sight') as Sight | undefined;
+      const isOpen = fieldOf(resultIn(call), 'delegated') !== undefined && reply === undefined;
+      return isOpen ? { ...sight, toolCallId, toolName, run, tag: tagOfTool(at) } : [];
+    });
+  }
+
+  /** The calls that the turn has left to the background. */
+  get relays(): Delegated[] {
+    const relayOf = (call: ToolCall) => (fieldOf(resultIn(call), 'relay') as Delegated | undefined) ?? [];
+    return this.rounds.flatMap(({ calls }) => calls.flatMap(relayOf));
   }
 
   /** Leaves out the answers that a rerun has reused, which their own run has counted. */
@@ -117,12 +160,19 @@ function sumOf(costs: readonly Omit<Cost, 'run'>[]): ChatUsage {
   return { inputTokens, outputTokens, totalTokens: inputTokens + outputTokens };
 }
 
+/** The calls of `beforeStep`, and waits, stay as `flow` gives them. */
+function restored(call: RecalledCall): RecalledCall {
+  const tag = tagIn(call.name);
+  if (tag === 'step' || /^(step:|approval|event|run) /.test(call.name ?? '')) return call;
+  return tag === undefined ? unpacked(call) : withCause(call);
+}
+
 function unpacked({ outcome, input, ...step }: RecalledCall): RecalledCall {
-  const restored =
+  const plain =
     outcome?.status === 'rejected'
       ? { ...outcome, reason: restore(outcome.reason.cause ?? outcome.reason) }
       : outcome && { ...outcome, value: unpack(outcome.value) };
-  return { ...step, input: unpack(input), outcome: restored };
+  return { ...step, input: unpack(input), outcome: plain };
 }
 
 function withCause(call: RecalledCall): RecalledCall {

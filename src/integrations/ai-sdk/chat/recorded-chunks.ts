@@ -3,7 +3,7 @@
 import type { UIMessageChunk } from 'ai';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import type { Part } from '../recording.ts';
-import { errorIn, inputOf, type Round, resultIn, type ToolCall } from './record.ts';
+import { errorIn, inputOf, outputIn, type Round, resultIn, type ToolCall } from './record.ts';
 
 type Explain = (error: unknown) => string;
 
@@ -59,9 +59,8 @@ function toolChunksOf(part: Part): UIMessageChunk[] {
 }
 
 function outputOf(call: ToolCall): UIMessageChunk[] {
-  const result: object = call.reply?.status === 'fulfilled' ? { output: call.reply.value } : Object(resultIn(call));
-  if (!('output' in result)) return [];
-  return [{ type: 'tool-output-available', toolCallId: call.toolCallId, output: result.output ?? null }];
+  const output = outputIn(call);
+  return output === undefined ? [] : [{ type: 'tool-output-available', toolCallId: call.toolCallId, output }];
 }
 
 function failureOf(call: ToolCall, explain: Explain): UIMessageChunk[] {

@@ -2,6 +2,7 @@
 import type { UIMessage } from 'ai';
 import * as v from 'valibot';
 import { attempt } from '../../../base/catching.ts';
+import { fieldOf } from '../../../base/thrown-fields.ts';
 import { isReference } from './file-references.ts';
 import type { Refusal } from './following.ts';
 import { idFrom, questionOf, stepsIn, type Turn, type Wish } from './turns.ts';
@@ -63,9 +64,17 @@ const reply = v.variant('state', [
   v.object({ toolCallId, state: v.literal('output-error'), errorText: v.string() }),
 ]);
 
+export const decisionArguments = {
+  id,
+  approved: v.boolean('must be true or false'),
+  reason: v.optional(v.pipe(v.string('must be text'), v.maxLength(16_384))),
+};
+const decisionBody = v.object({ approval: v.object(decisionArguments) });
+export type Decision = v.InferOutput<typeof decisionBody>['approval'];
+
 /** `useChat` shows the text as the message of its error. */
 export const refusal = (status: number, text: string, headers: Record<string, string> = {}): Response =>
-  new Response(text, { status, headers });
+  new Response(status === 204 ? null : text, { status, headers });
 
 export async function bodyOf(request: Request): Promise<string | Response> {
   // A form on another site can post plain text with the user's cookies, but not JSON.
@@ -82,9 +91,18 @@ export async function bodyOf(request: Request): Promise<string | Response> {
   return Buffer.concat(pieces).toString();
 }
 
-/** The only way from the words of a page to a turn. A request that is sent again has the same `key`. */
-export function turnOf(json: string, key: string, maxMessageBytes: number | undefined): Turn | Refusal {
-  const wish = wishIn(attempt(() => JSON.parse(json), SyntaxError));
+/** The only way from the words of a page to a turn, or to a decision. A request that is sent again has the same `key`. */
+export function turnOf(json: string, key: string, maxMessageBytes: number | undefined): Turn | Decision | Refusal {
+  const parsed: unknown = attempt(() => JSON.parse(json), SyntaxError);
+  if (isDecision(parsed)) {
+    const decision = v.safeParse(decisionBody, parsed);
+    if (decision.success) return decision.output.approval;
+    return {
+      status: 400,
+      refused: '`approval` must have the `id` of an approval and `approved`, and may have a `reason`.',
+    };
+  }
+  const wish = wishIn(parsed);
   if (typeof wish === 'string') return { status: 400, refused: wish };
   const text = attempt(() => JSON.stringify(wish), RangeError);
   const maxBytes = maxMessageBytes ?? Math.min(maxBytesWithFiles, maxBytesWithoutFiles + bytesOfFiles(wish));
@@ -94,6 +112,10 @@ export function turnOf(json: string, key: string, maxMessageBytes: number | unde
   // A question or an approval that is sent twice is one turn. To regenerate twice is to want two answers.
   return { ...wish, id: idFrom(wish.kind === 'ask' || wish.kind === 'reply' ? text : text + key) };
 }
+
+/** `useChat` may send any further field with its messages. */
+const isDecision = (json: unknown): boolean =>
+  fieldOf(json, 'approval') !== undefined && (fieldOf(json, 'message') ?? fieldOf(json, 'messages')) === undefined;
 
 export const bytesOfFiles = (wish: Wish): number =>
   (questionOf(wish)?.parts ?? []).reduce((sum, part) => sum + (part.type === 'file' ? part.url.length : 0), 0);

@@ -15,10 +15,12 @@ import { configOf } from './config.ts';
 import { checkedKey, textArgument } from './conversation.ts';
 import { asWanted } from './file-references.ts';
 import { fileResponse } from './files.ts';
-import { changesName, type Ending, follow, type OpenAnswer, type View } from './following.ts';
+import { changesName, countsBy, type Ending, follow, type OpenAnswer, type View } from './following.ts';
 import { changesIn, tailsIn } from './live.ts';
-import { all, busyText, messagesArguments, openTurns, startTurn } from './page-methods.ts';
-import { bodyOf, bytesOfFiles, refusal, turnOf, withoutHistory } from './requests.ts';
+import { openRuns } from './open-turns.ts';
+import { all, busyText, messagesArguments, startTurn, storeTurn } from './page-methods.ts';
+import { bodyOf, bytesOfFiles, decisionArguments, refusal, turnOf, withoutHistory } from './requests.ts';
+import { idFrom, serverAction, serverMessage, serverTurn } from './turns.ts';
 import type { ChatApi, Chats } from './types.ts';
 
 const requestArgument = v.object({
@@ -27,6 +29,11 @@ const requestArgument = v.object({
     'must be a Request of the Fetch API',
   ),
 });
+
+const optionalText = v.optional(v.pipe(v.string('must be text'), v.nonEmpty('must not be empty')));
+const subjectArguments = v.object({ subject: optionalText });
+const addArguments = v.object({ ...textArgument.entries, subject: optionalText, idempotencyKey: optionalText });
+const approveArguments = v.object({ ...decisionArguments, subject: optionalText });
 
 /**
  * Returns the chats of a definition, for the routes and the code of a server. This process need not host them.
@@ -43,18 +50,20 @@ const chatIn = ({ agents }: Mesh, definition: AgentDefinition<ChatApi>, key: str
 type Chat = ReturnType<typeof chatIn>;
 
 export function served(mesh: Mesh, definition: AgentDefinition<ChatApi>, chatOf: (key: string) => Chat): Chats {
-  const { maxMessageBytes } = configOf(definition);
+  const { maxMessageBytes, overlap } = configOf(definition);
   const node: Surroundings<unknown, unknown> | undefined = Reflect.get(mesh.agents, surroundings);
   // With a key, a call is sent again if the host dies.
-  const repeated = () => ({ idempotencyKey: randomUUID() });
+  const repeated = (subject?: string) => ({ idempotencyKey: randomUUID(), ...(subject !== undefined && { subject }) });
   const view = async (chat: Chat, last: number, options = {}): Promise<View> =>
     asWanted(mesh.streams, (await chat.view({ last, loadsFiles: true }, options)) as View);
   const messages = async (chat: Chat, last: number) => (await view(chat, last)).messages;
 
   async function stop(chat: Chat): Promise<void> {
-    const latest = (await openTurns(mesh.workflows, chat.id)).at(-1);
-    if (latest !== undefined) await chat.halt({ run: latest.id }, repeated());
+    const latest = (await openRuns(mesh.workflows, chat.id)).at(-1);
+    await chat.halt({ run: latest?.id ?? '' }, repeated());
   }
+
+  const subAgents = async (chat: Chat) => ((await chat.view({ last: 1, subAgents: true })) as View).subAgents ?? [];
 
   const answerOf = ({ run, stream }: OpenAnswer, isResumed: boolean): Response =>
     responseOf((left) =>
@@ -76,31 +85,32 @@ export function served(mesh: Mesh, definition: AgentDefinition<ChatApi>, chatOf:
       return new Response(events.pipeThrough(new TextEncoderStream()), { headers: UI_MESSAGE_STREAM_HEADERS });
     }
     if (query.has('file')) return fileResponse(mesh.streams, chat.id, query.get('file') ?? '');
+    if (query.has('subAgents')) return Response.json(await subAgents(chat));
     if (!query.has('messages')) return resume(chat);
     const last = Number(query.get('messages') || all);
     if (!v.is(messagesArguments, { last })) return refusal(400, '`messages` must be empty, or a whole number above 0.');
     return Response.json(await messages(chat, last));
   }
 
-  async function post(chat: Chat, request: Request): Promise<Response> {
+  async function post(chat: Chat, request: Request, subject: string | undefined): Promise<Response> {
     const [body, key] = [await bodyOf(request), randomUUID()];
     if (body instanceof Response) return body;
     const turn = turnOf(body, key, maxMessageBytes);
     if ('refused' in turn) return refusal(turn.status, turn.refused);
-    // Only the chat's host stores its files.
-    const started = await (bytesOfFiles(turn) > 0
-      ? chat.submit({ body: withoutHistory(body), key }, repeated())
-      : startTurn(chat, turn));
+    // Only the chat's host stores its files, knows its sub-agents, and can interrupt a turn at once.
+    const started = await ('approved' in turn || bytesOfFiles(turn) > 0 || overlap === 'interrupt'
+      ? chat.submit({ body: 'approved' in turn ? body : withoutHistory(body), key }, repeated(subject))
+      : startTurn(chat, { ...turn, ...(subject !== undefined && { subject }) }));
     if ('retryAfterMs' in started) return tooBusy(Number(started.retryAfterMs));
     return 'refused' in started ? refusal(started.status, started.refused) : answerOf(started, false);
   }
 
-  async function serve(chat: Chat, request: Request): Promise<Response> {
+  async function serve(chat: Chat, request: Request, subject: string | undefined): Promise<Response> {
     switch (request.method) {
       case 'GET':
         return get(chat, new URL(request.url).searchParams);
       case 'POST':
-        return post(chat, request);
+        return post(chat, request, subject);
       case 'DELETE':
         await stop(chat);
         return new Response(null, { status: 204 });
@@ -110,27 +120,45 @@ export function served(mesh: Mesh, definition: AgentDefinition<ChatApi>, chatOf:
   }
 
   /** Under overload most requests are refused, so that comes before any other work. */
-  function serveUnlessBusy(key: string, request: Request): Response | Promise<Response> {
+  function serveUnlessBusy(key: string, request: Request, subject?: string): Response | Promise<Response> {
     const retryAfterMs = request.method === 'POST' ? node?.load?.retryAfterMs(userPatienceMs) : undefined;
     if (retryAfterMs !== undefined) return tooBusy(retryAfterMs);
     const chat = chatOf(key);
-    return serve(chat, request).catch((error: unknown) => failureOf(chat, error));
+    return serve(chat, request, subject).catch((error: unknown) => failureOf(chat, error));
   }
 
   return {
-    async respond(key, request) {
+    async respond(key, request, given) {
       checked(requestArgument, { request });
-      const response = await serveUnlessBusy(key, request);
+      const { subject } = checkCall('respond', subjectArguments, given);
+      const response = await serveUnlessBusy(key, request, subject);
       // All users share one address, and a proxy that compresses would hold the text back.
       response.headers.set('cache-control', 'no-store, no-transform');
       return response;
     },
     messages: async (key, given) => messages(chatOf(key), checkCall('messages', messagesArguments, given).last),
-    send: async (key, text, given) =>
-      chatOf(key).send.start(checked(textArgument, { text }).text, {
-        ...given,
-        idempotencyKey: checkedKey(given?.idempotencyKey ?? randomUUID()),
-      }),
+    async send(key, text, { subject, ...given } = {}) {
+      checked(addArguments, { text, subject });
+      const { idempotencyKey = randomUUID() } = given;
+      // The input of `send` has no room for an author.
+      if (subject !== undefined)
+        return storeTurn(chatOf(key).turn, { ...serverTurn(idFrom(`${subject} ${idempotencyKey}`), text), subject });
+      return chatOf(key).send.start(text, { ...given, idempotencyKey: checkedKey(idempotencyKey) });
+    },
+    async add(key, text, given) {
+      const { subject, idempotencyKey = randomUUID() } = checkCall('add', addArguments, given, { text });
+      const id = idFrom(`add ${subject} ${idempotencyKey}`);
+      await storeTurn(chatOf(key)[serverAction], { id, kind: 'add', message: serverMessage(id, text), subject });
+    },
+    async approve(key, id, decision, given) {
+      const { approved, reason } =
+        typeof decision === 'object' && decision !== null ? decision : { approved: decision };
+      const { subject } = checkCall('approve', approveArguments, given, { id, approved, reason });
+      const body = JSON.stringify({ approval: { id, approved, reason } });
+      const reply = await chatOf(key).submit({ body, key: '' }, repeated(subject));
+      return countsBy(reply);
+    },
+    subAgents: async (key) => subAgents(chatOf(key)),
     stop: async (key) => stop(chatOf(key)),
   };
 }

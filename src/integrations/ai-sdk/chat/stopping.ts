@@ -2,6 +2,7 @@
  * Stops a turn by failing its steps. The SDK is not aborted: it would end the loop at a point that the journal does not
  * have, and a replay would make other calls.
  */
+import { markStop } from '../../../base/forwarding.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import { type Flow, NonRetryableError, type StepContext } from '../../../index.ts';
@@ -22,7 +23,7 @@ export class Stop {
 }
 
 export const orStop = (given: AbortSignal | undefined, stop: AbortSignal): AbortSignal =>
-  AbortSignal.any(given ? [given, stop] : [stop]);
+  given ? AbortSignal.any([given, stop]) : markStop(AbortSignal.any([stop]));
 
 /** A stop fails a step at once. The steps named `obedient` do that themselves, so they choose their error. */
 export function stoppable<Given extends Flow>(flow: Given, stop: AbortSignal, obedient?: string): Given {

@@ -3,23 +3,30 @@
  * the history would lose its question, and the tools that it has run.
  */
 import { isToolUIPart, type ToolSet, type UIMessage } from 'ai';
-import * as v from 'valibot';
 import { ignoring, whenSettled } from '../../../base/catching.ts';
 import { checked } from '../../../base/checks/arguments.ts';
-import { nextSlice } from '../../../base/run-scope.ts';
+import { nextSlice, repeatable } from '../../../base/run-scope.ts';
 import { Deadline, untilAborted } from '../../../base/runtime/waiting.ts';
 import { type ActionContext, isQuorateError, QuorateError } from '../../../index.ts';
 import { type Answer, answer, Declined } from './answer.ts';
+import { openRelays } from './background.ts';
 import { messageAfter } from './chunks.ts';
-import { type ChatState, type Conversation, hasCheckedKey } from './conversation.ts';
-import type { Ending } from './following.ts';
+import { type ChatConfig, type ChatState, type Conversation, hasCheckedKey, relaysOf } from './conversation.ts';
+import { excerptOf } from './excerpt.ts';
+import type { Ending, SubAgentEnding } from './following.ts';
 import { answerName, LiveAnswer, retention } from './live.ts';
-import { type Prompt, promptOf, type StoredMessage, withoutNote } from './prompt.ts';
+import { giveWay } from './overlap.ts';
+import { Prompt } from './prompt.ts';
 import { resultIn, TurnRecord } from './record.ts';
+import { prepareStepOf, type StepHookParts, summaryArgument } from './step-hook.ts';
 import { type Stop, stopError, stoppable } from './stopping.ts';
+import { type StoredMessage, withoutNote } from './stored-message.ts';
+import { subAgentsType } from './sub-agent-status.ts';
+import { withoutRuns } from './sub-agents.ts';
 import { controlOf, recordedOr, TurnJournal, take } from './turn-journal.ts';
 import { stalled, TurnSteps } from './turn-steps.ts';
-import { idFrom, type Opening, openingOf, type Turn } from './turns.ts';
+import { TurnWatch } from './turn-watch.ts';
+import { idFrom, isOpen, type Turn } from './turns.ts';
 import type { ChatSettings, ChatTurn, EndedChatTurn } from './types.ts';
 import { type ChatWait, waitType } from './wait.ts';
 
@@ -30,6 +37,10 @@ interface OpenTurn {
   readonly call: Call;
   readonly turn: ChatTurn;
   readonly before: UIMessage;
+  /** The window that earlier steps of the same answer have left. */
+  readonly resume: StoredMessage['resume'];
+  readonly isDelegated: boolean;
+  readonly overlap: ChatConfig['overlap'];
   readonly prompt: Prompt;
   readonly journal: TurnJournal;
   readonly live: LiveAnswer;
@@ -43,13 +54,22 @@ interface OpenTurn {
 const answerStep = 'answer';
 /** About the processor time in which the SDK sets up its streams. Milliseconds. */
 const setupCostMs = 2;
-const summaryArgument = v.object({ summary: v.string('must be text') });
 
-export async function takeTurn(chat: Conversation, call: Call, asked: Turn): Promise<Ending> {
-  const { flow, state, streams, keepAwake } = call;
-  const { history, config, node, report } = chat;
+/** Takes a turn of `turn` or `send`, unless a client has started its run. */
+export async function takeCheckedTurn(chat: Conversation, call: Call, asked: Turn): Promise<Ending> {
+  const { id, subject } = call.flow;
+  const isChecked = subject === undefined || hasCheckedKey(id) || call.state.failed?.id === asked.id;
+  if (isChecked || hasCheckedKey((await chat.node.workflows.get(id).status()).rerunOf ?? ''))
+    return takeTurn(chat, call, asked);
+  const text = "Only servers may call this method of a chat. In a page, use the transport of 'quorate/react'.";
+  throw new QuorateError('NOT_PERMITTED', text);
+}
+
+export async function takeTurn(chat: Conversation, call: Call, asked: Turn): Promise<SubAgentEnding> {
+  const { flow, state, keepAwake } = call;
+  const { history } = chat;
   const journal = new TurnJournal(flow);
-  const opening = await open(chat, call, asked);
+  const opening = await chat.openingOf(history, asked, state);
   if (typeof opening === 'string') {
     await journal.recallAll();
     return { type: 'error', errorText: opening };
@@ -57,59 +77,90 @@ export async function takeTurn(chat: Conversation, call: Call, asked: Turn): Pro
   chat.begun = flow.id;
   history.truncate(opening.at);
   history.push(...opening.messages);
-  const before = withoutNote(opening.answer);
+  keepAwake(chat.changes.append(flow.id).catch(ignoring(() => flow.signal.aborted)));
+  if (opening.answer === undefined) return { type: 'finish', finishReason: 'stop' };
+  const current = await begin(chat, call, asked, opening.answer, journal);
+  const [answered, steps] = await answerOf(current);
+  const summary = await afterTurn(current, answered, steps.record);
+  await journal.recallAll();
+  await commit(current, answered, steps, summary);
+  const { ending, message } = answered;
+  current.live.push(ending);
+  await whenSettled(current.live.written);
+  chat.stops.delete(flow.id);
+  const last = message.parts.slice(message.parts.findLastIndex(({ type }) => type === 'step-start') + 1);
+  return asked.isDelegated && ending.type === 'finish' ? { ...ending, text: textIn(last) } : ending;
+}
+
+const textIn = (parts: UIMessage['parts']): string =>
+  parts.flatMap((part) => (part.type === 'text' ? part.text : [])).join('\n');
+
+async function begin(
+  chat: Conversation,
+  call: Call,
+  asked: Turn,
+  { resume, keySeed, ...stored }: StoredMessage,
+  journal: TurnJournal,
+): Promise<OpenTurn> {
+  const { flow, streams, keepAwake } = call;
+  const { history, config, node, report } = chat;
+  const before = withoutNote(stored);
   const stream = streams.get<string>(answerName(flow.id), retention);
   const live = new LiveAnswer({ stream, flow, clock: node.clock, tails: chat.tails }, before);
   keepAwake(live.written);
-  keepAwake(chat.changes.append(flow.id).catch(ignoring(() => flow.signal.aborted)));
-  const prompt = await promptOf({ history, promptTurns: config.promptTurns, streams: node.streams, report });
-  const { question } = prompt;
-  const text = question.parts.flatMap((part) => (part.type === 'text' ? part.text : [])).join('\n');
-  const [{ now }, { keySeed }] = [flow, opening.answer as StoredMessage];
-  const seedOf = (round: number): string => (round === 0 && keySeed) || idFrom(`${flow.id} ${now} ${round}`);
-  const current: OpenTurn = {
-    seedOf,
+  const excerpt = await excerptOf(history, config.promptTurns, resume);
+  const { question } = excerpt;
+  const { now } = flow;
+  return {
     chat,
     before,
-    prompt,
+    resume,
     journal,
     live,
+    prompt: new Prompt({ excerpt, before, promptAuthors: config.promptAuthors, streams: node.streams, report }),
     stop: chat.stopOf(flow.id),
+    seedOf: (round) => (round === 0 && keySeed) || idFrom(`${flow.id} ${now} ${round}`),
     call: { ...call, subject: flow.subject ?? asked.subject },
-    turn: { id: asked.id, question, text, isContinuation: asked.kind === 'reply' },
+    turn: { id: asked.id, question, text: textIn(question.parts), isContinuation: asked.kind === 'reply' },
+    isDelegated: asked.isDelegated === true,
+    overlap: asked.isDelegated ? 'queue' : config.overlap,
   };
-  const [answered, record] = await answerOf(current);
+}
+
+/** Changes the history and the state, which the end of the run stores. */
+async function commit(
+  current: OpenTurn,
+  answered: Answer,
+  steps: TurnSteps,
+  summary: string | undefined,
+): Promise<void> {
+  const { chat, call, turn, before, prompt, overlap, seedOf } = current;
+  const { state, flow } = call;
   const { ending, isRefused } = answered;
-  const summary = await afterTurn(current, answered, record);
-  await journal.recallAll();
-  const message = await chat.files.store(answered.message, undefined, async (stored) => stored).catch(report);
-  const noted = prompt.noted(message ?? answered.message, record.isAccepted ? record.refusals : 0, isRefused, summary);
-  const asks = noted.parts.some((part) => isToolUIPart(part) && part.state === 'approval-requested');
-  keep(chat, asks ? { ...noted, keySeed: seedOf(record.rounds.length - 1) } : noted);
+  const { record } = steps;
+  const relays = relaysOf(state, steps);
+  if (relays.length > 0) {
+    const find = () => flow.step('background', () => openRelays(chat.node.workflows, relays));
+    state.$background = await current.journal.inHook('after', current.stop.overdue.signal, find);
+  }
+  const stored = await chat.files.store(answered.message, undefined, async (one) => one).catch(chat.report);
+  const message = stored ?? answered.message;
+  const isSteered = overlap !== 'queue' && ending.type === 'finish' && ending.finishReason === 'interrupted';
+  const { resume, ...notes } = prompt.notes(record, { isRefused, isSteered, summary });
+  const asks = message.parts.some((part) => isToolUIPart(part) && part.state === 'approval-requested');
+  keep(chat, {
+    ...message,
+    ...notes,
+    ...(resume && message.parts.some(isOpen) && { resume }),
+    ...(asks && { keySeed: seedOf(record.rounds.length - 1) }),
+  });
   state.ending = ending;
-  state.failed = ending.type === 'error' ? { id: asked.id, answer: before } : undefined;
-  live.push(ending);
-  await whenSettled(live.written);
-  chat.stops.delete(flow.id);
-  return ending;
+  const answer = { ...before, ...(current.resume && { resume: current.resume }) };
+  state.failed = ending.type === 'error' ? { id: turn.id, answer } : undefined;
 }
 
-async function open(
-  { history, node }: Conversation,
-  { flow, state: { failed } }: Call,
-  turn: Turn,
-): Promise<Opening | string> {
-  if (failed !== undefined && failed.id === turn.id)
-    return { at: history.length - 1, messages: [], answer: JSON.parse(JSON.stringify(failed.answer)) };
-  const isChecked = flow.subject === undefined || hasCheckedKey(flow.id);
-  if (isChecked || hasCheckedKey((await node.workflows.get(flow.id).status()).rerunOf ?? ''))
-    return openingOf(history, turn);
-  const text = "Only servers may call this method of a chat. In a page, use the transport of 'quorate/react'.";
-  throw new QuorateError('NOT_PERMITTED', text);
-}
-
-async function answerOf(current: OpenTurn): Promise<[Answer, TurnRecord]> {
-  const { chat, call, turn, before, prompt, journal, live, stop } = current;
+async function answerOf(current: OpenTurn): Promise<[Answer, TurnSteps]> {
+  const { chat, call, turn, before, prompt, journal, live, stop, overlap } = current;
   const { config, node, report } = chat;
   const { flow } = call;
   const admitted = beforeTurn(current);
@@ -118,13 +169,6 @@ async function answerOf(current: OpenTurn): Promise<[Answer, TurnRecord]> {
   const last = take(recalled, ({ name }) => name === answerStep);
   const record = new TurnRecord(before, recalled);
   const show = live.push.bind(live);
-  const json = last && resultIn(last);
-  if (typeof json === 'string') {
-    const stored: Omit<Answer, 'message'> = JSON.parse(json);
-    stored.chunks.forEach(show);
-    return [{ ...stored, message: await messageAfter(before, stored.chunks) }, record];
-  }
-  if (record.wasStopped) stop.asked.abort(stopError());
   const tell = (data: ChatWait | null): void => show({ type: waitType, data, transient: true });
   const steps = new TurnSteps({
     ...config,
@@ -133,16 +177,63 @@ async function answerOf(current: OpenTurn): Promise<[Answer, TurnRecord]> {
     tell,
     stop: stop.asked.signal,
     clock: node.clock,
-    prompts: prompt.count,
+    chat: { kind: call.kind, key: call.key },
+    isExhausted: () => prompt.isExhausted(record),
     seedOf: current.seedOf,
   });
-  const settings = () => admitted.then(() => settingsOf(current)).finally(() => nextSlice(setupCostMs));
-  const answered = await answer({ steps, id: turn.id, settings, prompt, before, show, report });
+  const watch = watchOf(current, steps);
+  const json = last && resultIn(last);
+  if (typeof json === 'string') {
+    const stored: Omit<Answer, 'message'> = JSON.parse(json);
+    stored.chunks.forEach(show);
+    await watch.end();
+    return [{ ...stored, message: await messageAfter(before, stored.chunks) }, steps];
+  }
+  if (record.wasStopped) stop.asked.abort(stopError());
+  const between: StepHookParts = {
+    ...current,
+    hook: config.beforeStep,
+    steps,
+    report,
+    stop: stop.asked.signal,
+    giveWay: async () => (overlap === 'queue' ? undefined : giveWay(chat, stop.asked, true)),
+  };
+  const answered = await answer({
+    steps,
+    prompt,
+    before,
+    show,
+    report,
+    id: turn.id,
+    settings: () => admitted.then(() => settingsOf(current)).finally(() => nextSlice(setupCostMs)),
+    prepareStep: (tools, given) => prepareStepOf(between, tools, given),
+    endsToAsk: !current.isDelegated,
+  });
+  await watch.end();
   if (config.afterTurn !== undefined) {
     const store = () => flow.step(answerStep, () => JSON.stringify({ ...answered, message: undefined }));
     await recordedOr(flow, last, store).catch(report);
   }
-  return [answered, record];
+  return [answered, steps];
+}
+
+/** Also makes the turn known to the methods of its pages, until this execution is over. */
+function watchOf({ chat, call: { flow }, live, stop, overlap }: OpenTurn, { record, relays }: TurnSteps): TurnWatch {
+  const watch = new TurnWatch({
+    clock: chat.node.clock,
+    over: flow.signal,
+    report: chat.report,
+    giveWay: overlap === 'interrupt' ? () => giveWay(chat, stop.asked, false) : undefined,
+    subAgents: async () => withoutRuns(await chat.sightings()),
+    show: (data) => live.push({ type: subAgentsType, data, transient: true }),
+  });
+  const answering = { run: flow.id, record, relays, look: () => watch.look() };
+  if (flow.signal.aborted) return watch;
+  chat.answering = answering;
+  flow.signal.addEventListener('abort', () => {
+    if (chat.answering === answering) chat.answering = undefined;
+  });
+  return watch;
 }
 
 async function beforeTurn({ chat: { config }, call, turn, journal, stop }: OpenTurn): Promise<void> {
@@ -167,7 +258,7 @@ async function settingsOf(current: OpenTurn): Promise<ChatSettings> {
   using late = new Deadline(node.clock, config.stallMs, () =>
     stalled('The settings have not returned', config.stallMs),
   );
-  const loading = Promise.resolve(config.settings(given, current.turn));
+  const loading = Promise.resolve(repeatable(() => config.settings(given, current.turn)));
   const settings = await untilAborted(loading, AbortSignal.any([late.signal, current.stop.overdue.signal]));
   current.tools = settings?.tools;
   return settings;
@@ -187,7 +278,7 @@ async function afterTurn(
     ...record.usageOf(call.flow.id),
     answer: structuredClone(message),
     outcome: ending.type === 'error' ? 'failed' : ending.finishReason === 'interrupted' ? 'stopped' : 'finished',
-    messages: () => prompt.messages(record.refusals, message, tools),
+    messages: () => prompt.messages(prompt.windowAfter(record, record.edits), message, tools),
     compact(summary) {
       compacted = checked(summaryArgument, { summary }).summary;
     },

@@ -28,6 +28,41 @@ export function recordedOr<T>(flow: Flow, recorded: RecalledCall | undefined, ca
   return outcome.status === 'fulfilled' ? Promise.resolve(outcome.value as T) : Promise.reject(outcome.reason);
 }
 
+/** Returns the outcome of the recorded call with this name, or has `call` make it. */
+export type Lookup = (name: string, call: () => Promise<unknown>) => Promise<unknown>;
+
+/**
+ * Runs a hook, whose steps and messages are named after its phase and go through `lookup`. Its calls of agents end with
+ * `stop`. The flow itself is changed, since alarms and variables make their steps with it.
+ */
+export async function redirected<T>(
+  given: Flow,
+  phase: 'before' | 'step' | 'after',
+  stop: AbortSignal,
+  lookup: Lookup,
+  hook: () => T | PromiseLike<T>,
+): Promise<T> {
+  const flow = given as Flow & { [messaging]: Messaging };
+  const { step, [messaging]: send } = flow;
+  flow.step = ((own: string, run: (context: StepContext) => unknown, options?: StepOptions<unknown>) => {
+    const name = `${phase}: ${own}`;
+    return lookup(name, () => step<unknown>(name, run, options));
+  }) as Flow['step'];
+  flow[messaging] = (way, message) => {
+    if (way === 'send') return send(way, message);
+    const options: FlowCallOptions = message.options ?? {};
+    const stopping = way === 'flow.call' && { signal: orStop(options.signal, stop) };
+    const addressed = { ...message, tag: phase, options: { ...options, ...stopping } };
+    return lookup(labelOf(way, addressed), () => send(way, addressed) as Promise<unknown>);
+  };
+  try {
+    return await hook();
+  } finally {
+    flow.step = step;
+    flow[messaging] = send;
+  }
+}
+
 const isOfHook = ({ name = '' }: RecalledCall): boolean => /^(before|after)(: |$)/.test(tagIn(name) ?? name);
 
 export class TurnJournal {
@@ -56,30 +91,9 @@ export class TurnJournal {
     this.#recalled.push(...(await controlOf(this.#flow).recall(last)));
   }
 
-  /**
-   * Runs a hook, whose calls of agents end with `stop`. The flow itself is changed, since alarms and variables make their
-   * steps with it.
-   */
-  async inHook<T>(phase: 'before' | 'after', stop: AbortSignal, hook: () => T | PromiseLike<T>): Promise<T> {
-    const flow = this.#flow as Flow & { [messaging]: Messaging };
-    const { step, [messaging]: send } = flow;
-    flow.step = ((given: string, run: (context: StepContext) => unknown, options?: StepOptions<unknown>) => {
-      const name = `${phase}: ${given}`;
-      return this.#replayed(name, () => step<unknown>(name, run, options));
-    }) as Flow['step'];
-    flow[messaging] = (way, given) => {
-      if (way === 'send') return send(way, given);
-      const options: FlowCallOptions = given.options ?? {};
-      const stopping = way === 'flow.call' && { signal: orStop(options.signal, stop) };
-      const addressed = { ...given, tag: phase, options: { ...options, ...stopping } };
-      return this.#replayed(labelOf(way, addressed), () => send(way, addressed) as Promise<unknown>);
-    };
-    try {
-      return await hook();
-    } finally {
-      flow.step = step;
-      flow[messaging] = send;
-    }
+  /** Runs a hook at the start or the end of the turn. */
+  inHook<T>(phase: 'before' | 'after', stop: AbortSignal, hook: () => T | PromiseLike<T>): Promise<T> {
+    return redirected(this.#flow, phase, stop, (name, call) => this.#replayed(name, call), hook);
   }
 
   /**

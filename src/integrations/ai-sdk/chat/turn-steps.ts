@@ -5,11 +5,13 @@
 import { whenSettled } from '../../../base/catching.ts';
 import { isQuorateError, isRateLimited, limitedForMs } from '../../../base/errors.ts';
 import { type Addressed, type RecalledCall, tagIn } from '../../../base/forwarding.ts';
+import { workflowOfKind } from '../../../base/reporting/run-names.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import {
+  type Approval,
   type Flow,
   type FlowCallOptions,
   NonRetryableError,
@@ -18,8 +20,9 @@ import {
 } from '../../../index.ts';
 import { waitListeners } from '../limit-waits.ts';
 import { isRefusal, statusOf } from '../provider-errors.ts';
-import { type CallOfTool, Steps, storable } from '../steps.ts';
+import { type AskOptions, type CallOfTool, type Sight, Steps, storable } from '../steps.ts';
 import type { CallParams, ModelPart } from '../token-count.ts';
+import { type RelayInput, startedText } from './background.ts';
 import { Meter } from './meter.ts';
 import {
   errorIn,
@@ -31,6 +34,7 @@ import {
   tagOfTool,
 } from './record.ts';
 import { orStop, stoppable } from './stopping.ts';
+import type { Delegated } from './sub-agents.ts';
 import { controlOf, recordedOr, take } from './turn-journal.ts';
 import { idFrom } from './turns.ts';
 import type { ChatWait } from './wait.ts';
@@ -42,8 +46,9 @@ export interface TurnStepsParts {
   readonly clock: Clock;
   readonly stallMs: number;
   readonly maxWaitMs: number;
-  /** How many prompts there are to try, each shorter than the one before. */
-  readonly prompts: number;
+  /** Whether the latest refusal in the record has left no shorter prompt to try. */
+  readonly isExhausted: () => boolean;
+  readonly chat: RelayInput['chat'];
   /** Returns what sets the idempotency keys of a round's calls apart from all others. */
   readonly seedOf: (round: number) => string;
   readonly tell: (wait: ChatWait | null) => void;
@@ -77,6 +82,8 @@ function reasonOf(error: unknown): ChatWait['reason'] {
 
 export class TurnSteps extends Steps {
   readonly record: TurnRecord;
+  /** The relays that this execution has started. Stop may fail the step of one, so that the record lacks it. */
+  readonly relays: Delegated[] = [];
   readonly #parts: TurnStepsParts;
   readonly #closed: AbortController;
   /** Aborts when the turn is stopped, or its loop has ended. */
@@ -182,6 +189,28 @@ export class TurnSteps extends Steps {
     return calling;
   }
 
+  override async startAgent(tool: CallOfTool, call: Addressed, sight: Sight, step: StepContext): Promise<object> {
+    const { chat } = this.#parts;
+    const relay: Delegated = { ...sight, ...tool, run: `${this.flow.id}/${idFrom(step.key)}` };
+    const input: RelayInput = { chat, call, ...tool };
+    this.relays.push(relay);
+    await this.#track(controlOf(this.flow).spawn(workflowOfKind(chat.kind, 'background'), input, relay.run));
+    return { output: startedText, relay };
+  }
+
+  override async approve(name: string, question: unknown, options: AskOptions): Promise<Approval> {
+    const recorded = take(this.round.others, (call) => call.name === `approval ${name}`);
+    if (this.#closed.signal.aborted) throw closedError;
+    if (recorded === undefined && this.isBehind) return { approved: true };
+    return this.#track(recordedOr(this.flow, recorded, () => super.approve(name, question, options)));
+  }
+
+  /** Returns the outcome of a call of `beforeStep` in this round, or has `call` make it. */
+  ofHook(name: string, call: () => Promise<unknown>): Promise<unknown> {
+    const recorded = take(this.round.others, (one) => one.name === name);
+    return recordedOr(this.flow, recorded, call);
+  }
+
   override async pause(ms: number, signal: AbortSignal | undefined, error: unknown): Promise<void> {
     await recordedOr(
       this.flow,
@@ -194,18 +223,19 @@ export class TurnSteps extends Steps {
   }
 
   async #answer(work: Work<ModelAnswer>, options: StepOptions<ModelAnswer>): Promise<ModelAnswer> {
-    const { record, prompts } = this.#parts;
+    const { record, isExhausted } = this.#parts;
     if (!this.isBehind) {
       const { others } = this.round;
       const refused = others.findLast(isRefused);
-      if (refused !== undefined && record.refusals >= prompts) throw errorIn(refused);
+      if (refused !== undefined && isExhausted()) throw errorIn(refused);
       const recorded = take(others, (step) => step.name === 'model' && !isRefused(step));
       try {
         record.add(await this.#perform(recorded, 'model', (step) => this.#watched(work, step), options));
       } catch (error) {
         if (recorded?.outcome === undefined) record.addFailure(error);
-        // The replay finds one more refusal in the record, and so takes the next prompt.
-        if (isRefusal(error) && record.refusals + 1 < prompts) await this.flow.replay();
+        if (isRefusal(error)) record.addRefusal();
+        // The replay finds that refusal in the record, and so takes the next prompt.
+        if (isRefusal(error) && !isExhausted()) await this.flow.replay();
         throw error;
       }
     }

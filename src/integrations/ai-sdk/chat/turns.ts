@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { isToolUIPart, type UIMessage } from 'ai';
 import { outdated } from './following.ts';
+import { movedDown, type StoredMessage } from './stored-message.ts';
 
 /** What a page says about a tool call. */
 export type Reply = { readonly toolCallId: string } & (
@@ -14,7 +15,9 @@ export type Reply = { readonly toolCallId: string } & (
 );
 
 export type Wish =
-  | { readonly kind: 'ask'; readonly question: UIMessage }
+  /** The result of a sub-agent in the background is only added while an answer waits, because it must deny nothing. */
+  | { readonly kind: 'ask'; readonly question: UIMessage; readonly isResult?: true }
+  | { readonly kind: 'add'; readonly message: UIMessage }
   | { readonly kind: 'edit'; readonly messageId: string; readonly question: UIMessage }
   /** `messageId` is the last message that the page keeps. `question` is that message, in case it never arrived. */
   | {
@@ -23,89 +26,148 @@ export type Wish =
       readonly question: UIMessage | undefined;
       readonly isLatest: boolean;
     }
-  /** `steps` tells apart the calls of a provider that repeats their ids. */
-  | { readonly kind: 'reply'; readonly messageId: string; readonly steps: number; readonly replies: readonly Reply[] };
+  /** `steps` tells apart the calls of a provider that repeats their ids. With `isPartial`, other calls may go on waiting. */
+  | {
+      readonly kind: 'reply';
+      readonly messageId: string;
+      readonly steps: number;
+      readonly replies: readonly Reply[];
+      readonly isPartial?: true;
+    };
 
 /** `id` becomes the id of a new answer. `subject` is that of the client who asked. */
-export type Turn = Wish & { readonly id: string; readonly subject?: string | undefined };
+export type Turn = Wish & {
+  readonly id: string;
+  readonly subject?: string | undefined;
+  /** The chat serves as a sub-agent, whose caller waits for the whole answer. */
+  readonly isDelegated?: true;
+};
 
-/** The history keeps `at` messages, and then has `messages` and `answer`, which the model goes on with. */
+/**
+ * The action for the turns that only the library's own code makes. A host that lacks it leaves them for one that has it.
+ * Its name is no identifier, so no action of an application has it.
+ */
+export const serverAction = 'server-turn';
+
+/** The history keeps `at` messages, and then has `messages` and `answer`, if the model goes on with one. */
 export interface Opening {
   readonly at: number;
-  readonly messages: readonly UIMessage[];
-  readonly answer: UIMessage;
+  readonly messages: readonly StoredMessage[];
+  readonly answer: StoredMessage | undefined;
 }
 
 export interface History {
   readonly length: number;
-  slice(start: number, end?: number): readonly UIMessage[] | Promise<readonly UIMessage[]>;
+  slice(start: number, end?: number): readonly StoredMessage[] | Promise<readonly StoredMessage[]>;
 }
 
 type Part = UIMessage['parts'][number];
 
 /** How far back a question is recognised as one that was sent twice. */
-const recentMessages = 20;
+export const recentMessages = 20;
 
 export const idFrom = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 24);
 
 export const stepsIn = (parts: readonly { readonly type: string }[]): number =>
   parts.filter(({ type }) => type === 'step-start').length;
 
-export const questionOf = (wish: Wish): UIMessage | undefined => (wish.kind === 'reply' ? undefined : wish.question);
+export const questionOf = (wish: Wish): UIMessage | undefined => ('question' in wish ? wish.question : undefined);
 
-export const serverTurn = (id: string, text: string): Turn => ({
-  id,
-  kind: 'ask',
-  question: { id: `${id}-q`, role: 'user', metadata: { from: 'server' }, parts: [{ type: 'text', text }] },
+export const serverMessage = (id: string, text: string, metadata: object = {}): UIMessage => ({
+  id: `${id}-q`,
+  role: 'user',
+  metadata: { from: 'server', ...metadata },
+  parts: [{ type: 'text', text }],
 });
+
+export const serverTurn = (id: string, text: string): Turn => ({ id, kind: 'ask', question: serverMessage(id, text) });
 
 /** Returns how the turn begins, or why it is refused. A turn that the history has already is refused. */
 export async function openingOf(history: History, turn: Turn): Promise<Opening | string> {
-  const isMeant = ({ id }: UIMessage): boolean => id === (turn.kind === 'ask' ? turn.question.id : turn.messageId);
+  const given = turn.kind === 'add' ? turn.message : questionOf(turn);
+  const question = given && { ...given, ...(turn.subject !== undefined && { author: turn.subject }) };
+  const isMeant = ({ id }: UIMessage): boolean => id === ('messageId' in turn ? turn.messageId : given?.id);
   // Outside of a turn the history may grow meanwhile.
   const { length } = history;
   let tail = await history.slice(Math.max(0, length - recentMessages), length);
   const last = tail.at(-1);
-  if (turn.kind === 'reply') {
-    if (last === undefined || !isMeant(last) || stepsIn(last.parts) !== turn.steps) return outdated;
-    const parts = last.parts.map((part) => replied(part, turn.replies));
-    if (parts.every((part, at) => part === last.parts[at])) return outdated;
-    if (parts.some(isOpen)) return 'Another tool call still waits for you. Answer all of them first.';
-    return { at: length - 1, messages: [], answer: { ...last, parts } };
-  }
-  if (turn.kind !== 'ask' && !tail.some(isMeant)) tail = await history.slice(0, length);
+  if (turn.kind === 'reply') return last && isMeant(last) ? openingOfReply(last, length - 1, turn) : outdated;
+  if ('messageId' in turn && !tail.some(isMeant)) tail = await history.slice(0, length);
   if (tail.some(({ id }) => id === turn.id)) return outdated;
   const answer: UIMessage = { id: turn.id, role: 'assistant', parts: [] };
   const found = tail.findLastIndex(isMeant);
-  if (found < 0 && turn.question !== undefined) {
-    const closed = last?.parts.some(isOpen) ? [{ ...last, parts: last.parts.map(passedOver) }] : [];
-    return { at: length - closed.length, messages: [...closed, turn.question], answer };
+  if (found < 0 && question !== undefined) {
+    const waiting = last?.parts.some(isOpen) ? [last] : [];
+    const at = length - waiting.length;
+    if (turn.kind !== 'add' && !('isResult' in turn && waiting.length > 0))
+      return { at, messages: [...waiting.map(closed), question], answer };
+    // An answer that waits stays last, where `useChat` and the SDK's loop look for its calls.
+    const moved = waiting.map((one) => movedDown(one, at, 1));
+    return { at, messages: [{ ...question, isAdded: true }, ...moved], answer: undefined };
   }
-  if (found < 0 || turn.kind === 'ask') return outdated;
+  const meant = tail[found];
+  if (meant === undefined || !('messageId' in turn)) return outdated;
   const at = length - tail.length + found;
-  const isQuestion = tail[found]?.role === 'user';
-  if (turn.kind === 'edit') return isQuestion ? { at, messages: [turn.question], answer } : outdated;
-  // Questions and answers alternate, but a page may lack a question that it has not asked itself.
+  const isQuestion = meant.role === 'user';
+  if (turn.kind === 'edit') return isQuestion && question ? { at, messages: [question], answer } : outdated;
+  // A page may lack a question that it has not asked itself.
   const answerAt = at + (isQuestion ? 1 : 2);
   const later = length - 1 - answerAt;
-  return later < 0 || (turn.isLatest && later > 0) ? outdated : { at: answerAt, messages: [], answer };
+  return (later < 0 && !meant.isAdded) || (turn.isLatest && later > 0)
+    ? outdated
+    : { at: answerAt, messages: [], answer };
 }
 
-/** Returns a view of the history in which the turn has begun. */
-export function opened(history: History, { at, messages, answer }: Opening): History {
-  const length = at + messages.length + 1;
-  return {
-    length,
-    async slice(start, end = length) {
-      const from = start < 0 ? Math.max(0, length + start) : start;
-      const added = [...messages, answer].slice(Math.max(0, from - at), Math.max(0, end - at));
-      return [...(await history.slice(from, Math.min(at, end))), ...added];
-    },
-  };
+function openingOfReply(last: StoredMessage, at: number, reply: Wish & { kind: 'reply' }): Opening | string {
+  if (stepsIn(last.parts) !== reply.steps) return outdated;
+  const parts = last.parts.map((part) => replied(part, reply.replies));
+  if (parts.every((part, index) => part === last.parts[index])) return outdated;
+  if (!parts.some(isOpen)) return { at, messages: [], answer: { ...last, parts } };
+  if (reply.isPartial) return { at, messages: [{ ...last, parts }], answer: undefined };
+  return 'Another tool call still waits for you. Answer all of them first.';
+}
+
+/** Returns how a turn that has failed begins again. `answer` is what it began with. */
+export async function reopening(history: History, answer: StoredMessage): Promise<Opening> {
+  const added: StoredMessage[] = [];
+  for (let at = history.length - 1; ; at--) {
+    const [message] = await history.slice(at, at + 1);
+    if (message?.isAdded !== true) return { at, messages: added, answer: movedDown(answer, at, added.length) };
+    added.unshift(message);
+  }
+}
+
+/** A view of the history in which turns have begun. */
+export class Opened implements History {
+  readonly #history: History;
+  /** How many messages of the history are left, and those that follow them. */
+  #kept: number;
+  readonly #added: StoredMessage[] = [];
+
+  constructor(history: History) {
+    this.#history = history;
+    this.#kept = history.length;
+  }
+
+  get length(): number {
+    return this.#kept + this.#added.length;
+  }
+
+  begin({ at, messages, answer }: Opening): void {
+    this.#kept = Math.min(this.#kept, at);
+    this.#added.splice(at - this.#kept, Infinity, ...messages, ...(answer === undefined ? [] : [answer]));
+  }
+
+  async slice(start: number, end = this.length): Promise<StoredMessage[]> {
+    const kept = this.#kept;
+    const from = start < 0 ? Math.max(0, this.length + start) : start;
+    const added = this.#added.slice(Math.max(0, from - kept), Math.max(0, end - kept));
+    return [...(from < kept ? await this.#history.slice(from, Math.min(kept, end)) : []), ...added];
+  }
 }
 
 /** Whether the part waits for the page. In a stored answer, only a tool that the page runs can lack its output. */
-const isOpen = (part: Part): boolean =>
+export const isOpen = (part: Part): boolean =>
   isToolUIPart(part) &&
   (part.state === 'approval-requested' || (part.state === 'input-available' && part.providerExecuted !== true));
 
@@ -120,10 +182,13 @@ function replied(part: Part, replies: readonly Reply[]): Part {
   return { ...part, state: reply.state, approval: { ...part.approval, ...reply.approval } } as Part;
 }
 
+const closed = (answer: StoredMessage): StoredMessage => ({ ...answer, parts: answer.parts.map(passedOver) });
+
+/** A call that was approved has not run either, because it waited for the others. */
 function passedOver(part: Part): Part {
-  if (!isToolUIPart(part) || !isOpen(part)) return part;
+  if (!isToolUIPart(part) || !(isOpen(part) || part.state === 'approval-responded')) return part;
   const reason = 'The chat went on without an answer to this call.';
-  return part.state === 'approval-requested'
+  return part.state === 'approval-requested' || part.state === 'approval-responded'
     ? { ...part, state: 'output-denied', approval: { ...part.approval, approved: false, reason } }
     : ({ ...part, state: 'output-error', errorText: reason } as Part);
 }

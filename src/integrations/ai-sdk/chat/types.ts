@@ -1,5 +1,5 @@
 /** A whole chat for `useChat`, as one agent for each key. */
-import type { ModelMessage, streamText, ToolSet, UIMessage, UIMessageStreamOptions } from 'ai';
+import type { ModelMessage, StaticToolResult, streamText, ToolSet, UIMessage, UIMessageStreamOptions } from 'ai';
 import type {
   ActionContext,
   AgentContext,
@@ -10,13 +10,15 @@ import type {
 } from '../../../index.ts';
 import type { ToolStepOptions } from '../tool-steps.ts';
 import type { Ending, PageMethods } from './following.ts';
-import type { Turn } from './turns.ts';
+import type { ChatMessage } from './stored-message.ts';
+import type { ChatDecision, SubAgentStatus } from './sub-agent-status.ts';
+import type { serverAction, Turn } from './turns.ts';
 
 /** An alarm with `{ method: 'send', input: text }` starts a turn. Set alarms in tools. */
 export interface ChatContext extends Pick<AgentContext, 'id' | 'alarms'> {
   /** Whose chat this is: the key that was given to `respond`, or that the client has named. */
   readonly key: string;
-  /** The subject of the client whose turn this is. Undefined for `respond`, `send` and alarms. */
+  /** The subject of the client whose turn this is. For `respond` and `send`, it is their option `subject`. */
   readonly subject: string | undefined;
 }
 
@@ -38,6 +40,21 @@ export interface ChatOptions {
    * How many earlier turns, each a question with its answer, the model reads. Default: all that the provider accepts.
    */
   readonly promptTurns?: number | undefined;
+  /** The model reads who has written each message, as in `[ada]`. Use it where several people share a chat. */
+  readonly promptAuthors?: boolean | undefined;
+  /**
+   * What a message does that arrives during a turn. Default `'queue'`.
+   *
+   * - `'queue'`: it waits until the answer has ended.
+   * - `'steer'`: the model reads it in its next call, after the running call and its tools have ended.
+   * - `'interrupt'`: the running call and its tools are aborted, as by Stop, and the model reads it at once.
+   *
+   * @remarks
+   * With the last two, the answer so far ends as `stopped`, and the work goes on in the turn of the new message. That has
+   * its own hooks, subject and count of steps. The two turns count as one for `promptTurns`. A message that does not come
+   * from a page takes up to a second to interrupt. A turn that serves as a sub-agent neither ends early nor ends another.
+   */
+  readonly overlap?: 'queue' | 'steer' | 'interrupt' | undefined;
   /**
    * The largest message that a page may send, as JSON with its files. Default: 32 MiB, of which 4 MiB may be other than
    * files. A client is also bound by the `maxBytes` of its grant, whose default has room for a file of 6 MB.
@@ -67,11 +84,28 @@ export interface ChatTurn {
   /** Unique within its chat, and the same after a crash. */
   readonly id: string;
   /** The user's message that is being answered. */
-  readonly question: UIMessage;
+  readonly question: ChatMessage;
   /** The text of `question`. */
   readonly text: string;
   /** True if the turn goes on with an earlier turn's answer, after the page has replied to a tool call. */
   readonly isContinuation?: boolean;
+}
+
+/** A turn before one of its model calls. */
+export interface ChatStep<Tools extends ToolSet = ToolSet> extends ChatTurn {
+  /** How many model calls the turn has had answered. */
+  readonly stepNumber: number;
+  /** Of the calls that have succeeded since the hook last ran. At first, those are the calls that the user has approved. */
+  readonly toolResults: readonly StaticToolResult<Tools>[];
+  /** The size of the next prompt: the tokens of the last call, and a guess for what has come since. */
+  readonly contextTokens: number;
+  /** Returns what the model is about to read. */
+  messages(): Promise<ModelMessage[]>;
+  /**
+   * Has this and later prompts keep the turn's question, and this text in the place of all else so far. The history keeps
+   * everything. The summary is stored when the hook returns. Call it outside of steps.
+   */
+  compact(summary: string): void;
 }
 
 export interface ChatUsage {
@@ -111,23 +145,31 @@ export interface ChatSettingsContext<State, Local = unknown>
 }
 
 type Awaitable<T> = T | PromiseLike<T>;
+// biome-ignore lint/suspicious/noConfusingVoidType: a hook that never refuses has no return statement.
+type Verdict = Awaitable<{ readonly refused: string } | undefined | void>;
 
 /** What a chat has besides the options of `defineAgent`. */
 export interface ChatCode<State, Local, Tools extends ToolSet = ToolSet> {
   /**
    * Returns the settings of `streamText`. It is called for each turn, and again after a crash or a failed model call, so
-   * keep side effects in tools. If it throws, the turn fails.
+   * keep side effects in tools. It may query other agents, without a step. If it throws, the turn fails.
    */
   readonly settings: (context: ChatSettingsContext<State, Local>, turn: ChatTurn) => Awaitable<ChatSettings<Tools>>;
   /**
    * Runs first, as a part of the turn's action. If it returns `{ refused }`, the user reads that text, and the model never
    * gets the question. If it throws, the turn fails. Stop aborts its steps, and cancels the actions that it calls.
    */
-  readonly beforeTurn?: (
-    context: ActionContext<State, Local>,
-    turn: ChatTurn,
-    // biome-ignore lint/suspicious/noConfusingVoidType: a hook that never refuses has no return statement.
-  ) => Awaitable<{ readonly refused: string } | undefined | void>;
+  readonly beforeTurn?: (context: ActionContext<State, Local>, turn: ChatTurn) => Verdict;
+  /**
+   * Runs before each model call, and before the `prepareStep` of the settings. If it returns `{ refused }` or throws, the
+   * turn ends as with `beforeTurn`, and keeps its steps so far.
+   *
+   * @remarks
+   * A replay runs it again for each step, and its calls of `flow` get their recorded results. For a step that is over, a
+   * new call rejects, and its summary and refusal are ignored. So a deploy may change the hook freely. Its `flow` has
+   * `step`, `call`, `send`, `sleep`, `event`, `approve`, `child`, `all`, `map` and `variable`. The others throw.
+   */
+  readonly beforeStep?: (context: ActionContext<State, Local>, step: ChatStep<NoInfer<Tools>>) => Verdict;
   /**
    * Runs last, however the turn has ended. Its changes are stored together with the answer, so they count once. If it
    * throws, that is logged, and the turn and the changes so far are kept. The page's status is `streaming` until it
@@ -140,9 +182,20 @@ export interface ChatCode<State, Local, Tools extends ToolSet = ToolSet> {
 export interface ChatApi extends PageMethods {
   readonly send: DurableMethod<string, Ending>;
   readonly turn: DurableMethod<Turn, Ending>;
+  readonly [serverAction]: DurableMethod<Turn, Ending>;
 }
 
 export interface ChatAgent extends Chats, AsyncDisposable {}
+
+export interface ChatAuthor {
+  /** The user for whom the server acts. Her message has her as its `author`, and her limits, bans and erasures apply. */
+  readonly subject?: string | undefined;
+}
+
+export interface ChatMessageOptions extends ChatAuthor {
+  /** A repeat with the same key, such as the id of a webhook's event, has no effect. */
+  readonly idempotencyKey?: string;
+}
 
 /** The chats of one kind. Each is the agent `KIND/KEY`, so `mesh.agents.delete` erases it with its files. */
 export interface Chats {
@@ -150,10 +203,12 @@ export interface Chats {
    * Serves a request of a page. Take `key` from the user's session: nothing in the request chooses the chat.
    *
    * - `POST` starts a turn, and streams its answer.
+   * - `POST` with `{ approval: { id, approved, reason } }` is `approve`. The status is 204, or 404 if it is not open.
    * - `GET` streams the answer that is being written, or else the last one. An empty chat gives status 204.
    * - `GET ?messages` returns the history as JSON, and `?messages=50` its end.
    * - `GET ?file=URL` returns a file of this chat, given the encoded `url` of its part. Only plain images, audio and
    *   video are shown by a browser. Anything else is a download.
+   * - `GET ?subAgents` returns `subAgents` as JSON.
    * - `GET ?changes` tells an `EventSource` when it connects, and when a turn begins.
    * - `DELETE` stops the answer.
    *
@@ -162,17 +217,30 @@ export interface Chats {
    * `chat.stop()` only closes the connection, so send `DELETE`. `useChat` uploads all its messages, unless
    * `prepareSendMessagesRequest` returns `{ body: { message: messages.at(-1), trigger, messageId } }`.
    */
-  respond(key: string, request: Request): Promise<Response>;
+  respond(key: string, request: Request, options?: ChatAuthor): Promise<Response>;
   /** Returns the history, or its `last` messages. A turn that has not ended has its question, and an empty answer. */
-  messages(key: string, options?: { readonly last?: number | undefined }): Promise<UIMessage[]>;
+  messages(key: string, options?: { readonly last?: number | undefined }): Promise<ChatMessage[]>;
   /**
    * Starts a turn from the server, and resolves when it is stored. The run's result is the answer's last chunk. The
    * text becomes a user's message with `metadata: { from: 'server' }`, which no page can set. An alarm's turn is shown
    * only once it has begun.
    */
-  send(key: string, text: string, options?: { readonly idempotencyKey?: string }): Promise<WorkflowRun<Ending>>;
+  send(key: string, text: string, options?: ChatMessageOptions): Promise<WorkflowRun<Ending>>;
   /**
-   * Ends the turns that run or wait. The history keeps what they have said so far. A stuck or paused run is cancelled.
+   * Adds a user's message without a turn, and resolves when it is stored. The model reads it in the next turn. It denies
+   * nothing: an answer that waits for approval stays last, so the message goes before that.
+   */
+  add(key: string, text: string, options?: ChatMessageOptions): Promise<void>;
+  /**
+   * Decides an approval of the chat's own tools, or one that `subAgents` lists. The answer goes on once all its calls are
+   * decided. Resolves with false if the approval is not open, as when another decision has come first.
+   */
+  approve(key: string, id: string, decision: boolean | ChatDecision, options?: ChatAuthor): Promise<boolean>;
+  /** Returns the sub-agents that wait for an approval, show their progress, or run in the background. */
+  subAgents(key: string): Promise<SubAgentStatus[]>;
+  /**
+   * Ends the turns that run or wait, and the sub-agents in the background. The history keeps what they have said so far.
+   * A stuck or paused run is cancelled.
    */
   stop(key: string): Promise<void>;
 }

@@ -2,6 +2,7 @@
 
 import { ignorePromise } from '../../../base/catching.ts';
 import { isQuorateError } from '../../../base/errors.ts';
+import { isMarkedStop } from '../../../base/forwarding.ts';
 import { firstOf } from '../../../base/runtime/waiting.ts';
 import { encodeAbort } from '../failures.ts';
 import type { Written } from '../journal/commands.ts';
@@ -87,9 +88,12 @@ export class OpenCall {
     const over = new AbortController();
     if (signal.aborted) fail();
     else signal.addEventListener('abort', fail, { once: true, signal: firstOf(over.signal, execution.halted.share()) });
+    const stops = Number(isMarkedStop(signal));
     execution.listeners += 1;
+    execution.stops += stops;
     const onEnded = (): void => {
       execution.listeners -= 1;
+      execution.stops -= stops;
       over.abort();
     };
     ignorePromise(ended.finally(onEnded));

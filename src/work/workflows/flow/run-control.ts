@@ -1,6 +1,7 @@
 /** The control over a run that the proxy of a client has, and an adapter that reads the journal as data. */
 
 import type { RecalledCall, RunControl } from '../../../base/forwarding.ts';
+import { encodeInput } from '../../../protocols/store/store.ts';
 import type { Execution } from '../run/execution.ts';
 import { recall } from '../run/recall.ts';
 
@@ -36,6 +37,12 @@ export class Control implements RunControl {
 
   async wasRevoked(): Promise<boolean> {
     return !this.#execution.run.isDry && this.#execution.journal.wasRevoked();
+  }
+
+  spawn(workflow: string, given: unknown, id: string): Promise<void> {
+    const { run, over } = this.#execution;
+    const input = encodeInput('The input of a workflow', given);
+    return run.startChild({ id, workflow, input, isGenerated: true, isUndoable: false }, over.share());
   }
 
   async recall(last?: string): Promise<RecalledCall[]> {

@@ -29,22 +29,31 @@ export const stepsArguments = v.object({
   last: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), Number.MAX_SAFE_INTEGER),
   before: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), Number.MAX_SAFE_INTEGER),
   largeValues: v.optional(v.boolean('must be true or false'), true),
+  following: v.optional(v.custom<object>((given) => typeof given === 'object' && given !== null, 'must be an object')),
   ...orderingOptions,
 });
+
+/** The calls of a journal, up to its `last` entry. */
+interface Outline {
+  readonly drafts: Map<number, Draft>;
+  readonly last: { readonly index: number; readonly at: number } | undefined;
+}
+
+/** By the option `following`: the calls that were open at the last read. */
+const followed = new WeakMap<object, Outline>();
+const openStates: readonly Draft['state'][] = ['running', 'retrying', 'waiting'];
 
 export async function stepsIn(
   client: CommandClient,
   kinds: readonly WaitKind[],
   read: ReadPage,
-  { last, before, largeValues, ...options }: v.InferOutput<typeof stepsArguments>,
+  { last, before, largeValues, following, ...options }: v.InferOutput<typeof stepsArguments>,
 ): Promise<readonly WorkflowStep[]> {
-  const drafts = new Map<number, Draft>();
-  for (let after: number | undefined = 0; after !== undefined; ) {
-    const { entries, next }: Page = await read({ kind: 'journal.outline', after });
-    for (const [at, entry] of entries.entries()) {
-      if ((entry.call ?? -1) + 1 < before) note(drafts, entry, after + at);
-    }
-    after = next;
+  const outline = await outlineOf(read, before, following && followed.get(following));
+  const { drafts } = outline;
+  if (following !== undefined) {
+    for (const [call, { state }] of drafts) if (!openStates.includes(state)) drafts.delete(call);
+    followed.set(following, outline);
   }
   let page: { readonly from: number; readonly entries: readonly Entry[] } = { from: 0, entries: [] };
   let room = maxListedBytes;
@@ -68,6 +77,23 @@ export async function stepsIn(
     steps.push(stepOf(kinds, call, draft, values));
   }
   return steps;
+}
+
+async function outlineOf(read: ReadPage, before: number, known: Outline | undefined): Promise<Outline> {
+  const drafts = structuredClone(known?.drafts) ?? new Map<number, Draft>();
+  let last = known?.last;
+  for (let after: number | undefined = last?.index ?? 0; after !== undefined; ) {
+    const { entries, next }: Page = await read({ kind: 'journal.outline', after });
+    // Another entry in the place of the last known one shows that the run has been replaced.
+    if (after === last?.index && entries[0]?.at !== last.at) return outlineOf(read, before, undefined);
+    for (const [at, entry] of entries.entries()) {
+      if (after + at === known?.last?.index) continue;
+      if ((entry.call ?? -1) + 1 < before) note(drafts, entry, after + at);
+      last = { index: after + at, at: entry.at };
+    }
+    after = next;
+  }
+  return { drafts, last };
 }
 
 function note(drafts: Map<number, Draft>, entry: Entry, index: number): void {

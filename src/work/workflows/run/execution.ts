@@ -66,6 +66,8 @@ export class Execution implements Tenure {
   readonly clock: RunClock;
   locks: Tenure['locks'];
   listeners = 0;
+  /** How many of the `listeners` only wait for a person to stop the run. */
+  stops = 0;
   isDelivering = false;
   /** Set by `FlowRun.atEnd`. It adds to the entry that ends the run well. If it rejects, the run fails. */
   completeEnd: ((end: Written) => Promise<Written>) | undefined;
@@ -448,7 +450,8 @@ export class Execution implements Tenure {
     const { state } = this;
     const isBusy = this.isDelivering || this.written() !== undefined;
     if (isBusy || !isLevel(state) || state.phase !== 'running') return undefined;
-    const { awaited: children, isListening } = this.#activity;
+    const { awaited: children } = this.#activity;
+    const isListening = this.listeners > this.stops;
     return { length: state.delivered, open: state.calls.open, children, isListening };
   }
 

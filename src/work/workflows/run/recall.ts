@@ -5,8 +5,11 @@
 
 import type { RecalledCall } from '../../../base/forwarding.ts';
 import { reviveThrown, type Thrown } from '../../../base/thrown.ts';
-import { decoded, stepFailed, waitedTooLong } from '../failures.ts';
+import { fieldOf } from '../../../base/thrown-fields.ts';
+import type { Approval } from '../calls.ts';
+import { decoded, notApproved, stepFailed, waitedTooLong } from '../failures.ts';
 import type { Entry } from '../journal/commands.ts';
+import { approvals, isOfKind, parseLabel } from '../journal/rows/waits.ts';
 import type { OwnJournal } from './own-journal.ts';
 import type { Tenure } from './tenure.ts';
 
@@ -34,11 +37,19 @@ export function recall(tenure: Tenure, journal: OwnJournal, last: string | undef
     return value === undefined ? waitedTooLong(id, name, at - wait.at) : reviveThrown(failure);
   }
 
+  /** A denial is stored as an answer, and then thrown. */
+  const unlessDenied =
+    (label = '') =>
+    (value: unknown): unknown => {
+      if (!isOfKind(approvals, label) || fieldOf(value, 'approved') === true) return value;
+      throw notApproved(tenure.run.id, parseLabel([approvals], label).name, { ...(value as Approval) });
+    };
+
   async function read(number: number): Promise<RecalledCall> {
     const { name, stage } = calls.ahead.get(number) ?? {};
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
     tenure.tell({ type: 'recall', call: { begin() {}, resolve, reject, errorOf } });
-    const [outcome] = await Promise.allSettled(stage === 'settled' ? [promise] : []);
+    const [outcome] = await Promise.allSettled(stage === 'settled' ? [promise.then(unlessDenied(name))] : []);
     const shown = await shownAt(journal, notes.get(number));
     return { number, name, input: shown?.input, outcome };
   }

@@ -1,0 +1,140 @@
+/**
+ * What happens between two model calls of a turn: `beforeStep`, the changes of the window, and the look for a message
+ * that steers. It is the SDK's `prepareStep`, so the turn keeps its one loop.
+ *
+ * A replay runs the hook for every step again, because only that brings back its changes of the state. Its calls then get
+ * what the record has for their round. It has no say about a round that is over: no new call, no summary and no error.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { ModelMessage, PrepareStepFunction, ToolSet, UIMessage } from 'ai';
+import * as v from 'valibot';
+import { ignorePromise } from '../../../base/catching.ts';
+import { checked } from '../../../base/checks/arguments.ts';
+import { type ActionContext, QuorateError } from '../../../index.ts';
+import { guessTokens } from '../token-count.ts';
+import { Declined } from './answer.ts';
+import type { Prompt } from './prompt.ts';
+import { compactStep, outputIn, type Round } from './record.ts';
+import { stoppable } from './stopping.ts';
+import { type Lookup, redirected } from './turn-journal.ts';
+import type { TurnSteps } from './turn-steps.ts';
+import type { ChatCode, ChatStep, ChatTurn } from './types.ts';
+
+type Prepare = PrepareStepFunction<ToolSet>;
+type SdkStep = Parameters<Prepare>[0];
+type Flow = ActionContext<object>['flow'];
+
+export interface StepHookParts {
+  readonly hook: ChatCode<object, unknown>['beforeStep'];
+  readonly call: ActionContext<object>;
+  readonly turn: ChatTurn;
+  readonly steps: TurnSteps;
+  readonly prompt: Prompt;
+  readonly before: UIMessage;
+  readonly stop: AbortSignal;
+  /** Stops the turn if a message waits that should steer it. */
+  readonly giveWay: () => Promise<void>;
+  readonly report: (error: unknown) => void;
+}
+
+export const summaryArgument = v.object({ summary: v.string('must be text') });
+
+/** The methods of `flow` that have no call of their own, or whose calls `redirected` finds again. */
+const usable = ['step', 'call', 'send', 'all', 'map', 'variable', 'patched', 'replay'];
+/** The first words of the labels under which the journal has the calls of these methods. */
+const labels = { sleep: 'sleep', event: 'event', approve: 'approval', child: 'run' } as const;
+
+const isOver = new Error('The hook cannot make a new call for a step that is over.');
+
+/** Returns the `prepareStep` of a turn. `given` is that of its settings, which comes last. */
+export function prepareStepOf(parts: StepHookParts, tools: ToolSet, given: Prepare | undefined): Prepare {
+  const { steps, prompt, before } = parts;
+  // The state that the hook changes is the draft of the turn's action.
+  const inAction = AsyncLocalStorage.snapshot();
+  let applied = 0;
+  return async (step) => {
+    if (parts.hook !== undefined) await inAction(runHook, parts, step);
+    if (!steps.isBehind) await parts.giveWay();
+    const due = steps.record.edits.filter(({ round }) => round <= step.stepNumber);
+    if (due.length === applied) return given?.(step);
+    applied = due.length;
+    const messages = await prompt.messages(prompt.windowAfter(steps.record, due), before, tools, ownMessagesIn(step));
+    const prepared = await given?.({ ...step, messages });
+    return { ...prepared, messages: prepared?.messages ?? messages };
+  };
+}
+
+/** Returns the results of the calls that the user has approved, and then the messages of each step. */
+function ownMessagesIn({ steps, responseMessages }: SdkStep): ModelMessage[][] {
+  const ofSteps = steps.map(({ response }) => response.messages);
+  return [responseMessages.slice(0, responseMessages.length - ofSteps.flat().length), ...ofSteps];
+}
+
+async function runHook(parts: StepHookParts, { stepNumber, steps: done, messages }: SdkStep): Promise<void> {
+  const { hook, call, turn, steps, stop, report } = parts;
+  const { round, isBehind, record } = steps;
+  let summary: string | undefined;
+  const step: ChatStep = {
+    ...turn,
+    stepNumber,
+    toolResults: (done.at(-1)?.toolResults ?? approvedResultsIn(round)) as ChatStep['toolResults'],
+    get contextTokens() {
+      return contextTokensOf(round, messages);
+    },
+    messages: async () => [...messages],
+    compact(text) {
+      summary = checked(summaryArgument, { summary: text }).summary;
+    },
+  };
+  const lookup: Lookup = (name, make) => {
+    const found = steps.ofHook(name, () => (isBehind ? Promise.reject(isOver) : make()));
+    ignorePromise(found);
+    return found;
+  };
+  const flow = flowOfHook(stoppable(call.flow, stop), lookup);
+  const running = redirected(call.flow, 'step', stop, lookup, () => hook?.({ ...call, flow }, step));
+  if (isBehind) return void (await running.catch((error) => error === isOver || report(error)));
+  const verdict = await running;
+  if (verdict?.refused !== undefined) throw new Declined(verdict.refused);
+  const isCompacted = record.edits.some((edit) => edit.round === stepNumber && edit.summary !== undefined);
+  if (summary !== undefined && !isCompacted) record.addSummary(await steps.run(compactStep, () => summary as string));
+}
+
+const approvedResultsIn = ({ calls }: Round): object[] =>
+  calls.flatMap((call) => {
+    const { toolCallId, toolName, input } = call;
+    const output = outputIn(call);
+    return output === undefined ? [] : { type: 'tool-result', toolCallId, toolName, input, output };
+  });
+
+/** No provider has counted what the tools have returned since its last answer. */
+function contextTokensOf({ answer, calls }: Round, messages: readonly ModelMessage[]): number {
+  const { cost } = answer ?? {};
+  return Math.ceil(cost ? cost.input + cost.output + guessTokens(calls.map(outputIn)) : guessTokens(messages));
+}
+
+/** A turn reads its journal as data, so only those calls can be replayed that are wholly described by their outcomes. */
+function flowOfHook(flow: Flow, lookup: Lookup): Flow {
+  const changed: Record<string, unknown> = {};
+  for (const name in flow) {
+    const method: unknown = Object.hasOwn(labels, name) || isMethod(flow, name) ? Reflect.get(flow, name) : undefined;
+    if (typeof method !== 'function' || usable.includes(name)) continue;
+    const word = labels[name as keyof typeof labels];
+    changed[name] = (...given: unknown[]) => {
+      if (word === undefined) throw notUsable(name);
+      return lookup(name === 'sleep' ? word : `${word} ${given[0]}`, () => method(...given));
+    };
+  }
+  return Object.setPrototypeOf(changed, flow);
+}
+
+/** Reading a getter of a flow may write to its journal. */
+function isMethod(flow: object | null, name: string): boolean {
+  const found = flow && Object.getOwnPropertyDescriptor(flow, name);
+  return found ? typeof found.value === 'function' : flow !== null && isMethod(Object.getPrototypeOf(flow), name);
+}
+
+function notUsable(name: string): QuorateError {
+  const text = `beforeStep cannot use flow.${name}, which a turn could not replay there. Use it in beforeTurn or afterTurn, or in an action that the hook calls with flow.call.`;
+  return new QuorateError('NOT_PERMITTED', text, { reason: 'not-replayable' });
+}
