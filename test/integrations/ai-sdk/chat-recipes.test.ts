@@ -1,4 +1,4 @@
-/** The recipes that docs/guide/chat-recipes.md quotes. */
+/** The code that docs/guide/chat-recipes.md and long-turns.md quote. */
 import { createMcpHandler, McpServer } from '@modelcontextprotocol/server';
 import { MockLanguageModelV4 } from 'ai/test';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -7,6 +7,7 @@ import { chatsOf } from '../../../src/ai-sdk.ts';
 import { untilAborted } from '../../../src/base/runtime/waiting.ts';
 import { createMesh } from '../../../src/index.ts';
 import * as recipes from '../../docs/chat-recipes.ts';
+import { cleaner, coderWith, withCleaner } from '../../docs/long-turns.ts';
 import { quiet } from '../../mesh/mesh-nodes.ts';
 import { chatWorld, never, refused, textsIn } from './chat-world.ts';
 import { calls, outputsIn, partsOf, says, scripted } from './scripted.ts';
@@ -134,4 +135,30 @@ it('a sub-agent works at the limit of its user, and is erased with them', async 
   const { name } = exported.find(({ type, name }) => type === 'agent' && name.startsWith('researcher/'))!;
   expect((await access.erase('ada')).kept).toEqual([]);
   expect([await agents.inspect(name), await workflows.list()]).toEqual([undefined, []]);
+});
+
+it('a hook keeps the todos, and compacts in the middle of a turn', async () => {
+  const model = new MockLanguageModelV4({
+    doGenerate: scripted(() => says('Planned.')).doGenerate,
+    async doStream({ prompt }) {
+      const parts = partsOf(prompt.length === 1 ? calls(['plan', { todos: ['test'] }]) : says('ok'));
+      if (prompt.length === 1) Object(parts.at(-1)).usage.inputTokens.total = 150_000;
+      return { stream: ReadableStream.from(parts) };
+    },
+  });
+  const chat = coderWith(model);
+  const t = await chatWorld(chat, { replay: true });
+  await t.ask('task');
+  expect(textsIn(model.doStreamCalls[1]!.prompt)).toEqual(['task', expect.stringContaining('Planned.')]);
+  expect([await t.history(), await t.mesh.agents.get(chat, t.key).todos()]).toEqual([['task', '[Noted.]ok'], ['test']]);
+});
+
+it("the user decides her sub-agent's question", async () => {
+  const model = scripted((turn) => (turn === 0 ? calls(['clean', { folder: 'tmp' }]) : says('ok')));
+  const t = await chatWorld(withCleaner(model), { others: [cleaner] });
+  await t.begin('a');
+  await t.sim.advance(3_000);
+  const [approval] = (await t.chats.subAgents(t.key))[0]!.approvals;
+  expect([approval?.question, await t.chats.approve(t.key, approval!.id, true)]).toEqual(['Delete tmp?', true]);
+  expect(await t.history()).toEqual(['a', '[tmp is gone.]ok']);
 });
