@@ -21,6 +21,8 @@ export type IncarnationId = [epoch: number, count: number];
 
 /** The most agents that one call sweeps, or lists. */
 const portion = 200;
+/** An orphan waits this long for the node to which it is moving, before any other may take it. Milliseconds. */
+const nextHolderMs = 1_000;
 /** A crash after a hold of this length counts as the first in a row. Milliseconds. */
 const goodHoldMs = 60_000;
 
@@ -70,6 +72,8 @@ const withdrawn = table<[incarnation: number, id: string], number>('states.withd
 /** The records that nobody may take before this time, because they are about to be replaced, or are being deleted. */
 export const reservations = table<[id: string], number>('states.reservation');
 const orphans = table<[kind: string, id: string], number>('states.orphan');
+/** The orphans that are moving to a node, and until when. A row goes with that of its orphan. */
+const nextHolders = table<[id: string], readonly [node: NodeId, until: number]>('states.next');
 /** The agents with a durable call that can go on. Each is held, or an orphan. */
 const due = table<[id: string]>('states.due');
 /** The durable calls of each agent, and their descendants, unless they are in the journal's packed index. */
@@ -184,8 +188,8 @@ export function putHold(
 }
 
 /** Removes an agent from the orphans. An expired hold goes too, or the sweep would make the agent an orphan again. */
-export function forgetOrphan(kind: string, id: string, { rows }: RowContext): void {
-  rows.delete(orphans, [kind, id]);
+export function forgetOrphan(kind: string, id: string, { rows, features }: RowContext): void {
+  if (rows.delete(orphans, [kind, id]) && features.nextHolders) rows.delete(nextHolders, [id]);
   if (validHoldOf(rows, id) === undefined) rows.delete(holds, [id]);
 }
 
@@ -205,6 +209,17 @@ export function letGo(
   if ((!isUnfinished || hold.crashes === undefined) && !isDue(rows, id)) return;
   rows.put(orphans, [hold.kind, id], 0, { node, name: hold.kind });
   context.emit(orphanTopic(hold.kind), true);
+}
+
+/** Keeps an orphan for one node. All hosts hear of an orphan at once, so another would often be faster. */
+export function keepFor(next: NodeId, id: string, { kind, node }: Hold, { rows, time }: RowContext): void {
+  if (rows.has(orphans, [kind, id])) rows.put(nextHolders, [id], [next, time + nextHolderMs], { node, name: kind });
+}
+
+/** Returns the only node that may take a free record now, if it is kept for one. */
+export function nextHolderOf(id: string, { rows, time, features }: RowContext): NodeId | undefined {
+  const [next, until = 0] = (features.nextHolders ? rows.get(nextHolders, [id]) : undefined) ?? [];
+  return time < until ? next : undefined;
 }
 
 /**

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import type { Mesh } from '../../../src/index.ts';
 import { noteAfterMs } from '../../../src/work/workflows/run/attempts.ts';
-import { costly, half, seeds, size } from '../seeds.ts';
+import { costly, half, seeds } from '../seeds.ts';
 import { fleet, type Start, sorts } from './rolling-deploy.ts';
 
 const plans = [
@@ -19,40 +19,46 @@ const mostStarts = (starts: Starts): number => Math.max(...starts.values().map((
 const lastOn = (starts: Starts, hosts: readonly Mesh[]): number[] =>
   hosts.map((host) => [...starts.values()].filter((some) => some.at(-1)?.host === host).length);
 
-describe.each(half(plans))('a deploy ($how, $end)', ({ how, end }) => {
-  it.each(seeds(costly(9)))('repeats a long step at most once, if a new host is there: seed %i', async (seed) => {
-    const rng = seededRng(seed);
-    const hosts = 2 + ((seed + 1) % size(3, 9));
-    const version = 1 + rng.below(2);
-    await using all = await fleet({ hosts, seed, steps: 2, stepMs: seed % 2 === 1 ? 70_000 : 200_000 });
-    const { sim, starts } = all;
-    await all.begin(sorts, hosts);
-    const order = all.old.map((host) => ({ host, draw: rng.float() })).sort((a, b) => a.draw - b.draw);
-    const endedAt = new Map<Mesh, number>();
-    for (const { host } of order) {
-      if (how === 'surge') await all.add(version);
-      await sim.advance(1_000 + rng.below(15_000));
-      if (end === 'kill') sim.crash(host);
-      else await host.stop();
-      endedAt.set(host, sim.now);
-      if (how === 'surge') continue;
-      await sim.advance(rng.below(5_000));
-      await all.serve(await sim.restart(host), version);
-    }
-    expect(await all.endings()).toEqual(new Set(['done']));
-    expect(starts.size).toBe(sorts.length * hosts * 2);
+async function checkDeploy({ how, end }: (typeof plans)[number], seed: number): Promise<void> {
+  const rng = seededRng(seed);
+  const hosts = 2 + ((seed + 1) % 9);
+  const version = 1 + rng.below(2);
+  await using all = await fleet({ hosts, seed, steps: 2, stepMs: seed % 2 === 1 ? 70_000 : 200_000 });
+  const { sim, starts } = all;
+  await all.begin(sorts, hosts);
+  const order = all.old.map((host) => ({ host, draw: rng.float() })).sort((a, b) => a.draw - b.draw);
+  const endedAt = new Map<Mesh, number>();
+  for (const { host } of order) {
+    if (how === 'surge') await all.add(version);
+    await sim.advance(1_000 + rng.below(15_000));
+    if (end === 'kill') sim.crash(host);
+    else await host.stop();
+    endedAt.set(host, sim.now);
+    if (how === 'surge') continue;
+    await sim.advance(rng.below(5_000));
+    await all.serve(await sim.restart(host), version);
+  }
+  expect(await all.endings()).toEqual(new Set(['done']));
+  expect(starts.size).toBe(sorts.length * hosts * 2);
 
-    // No new host exists at the first stop in place, and nothing records a step in its first second.
-    const isExcused = ({ host, at }: Start): boolean =>
-      (how === 'in place' && host === order[0]?.host) || (endedAt.get(host) ?? Infinity) - at < noteAfterMs + 100;
-    const tooOften = [...starts].filter(([, some]) => some.length - some.filter(isExcused).length > 2);
-    expect(tooOften.map(([key, some]) => `${key}: ${some.length} starts`)).toEqual([]);
-    const cut = [...starts.values()].flatMap((some) => some.slice(0, -1));
-    expect(cut.length).toBeGreaterThan(0);
-    expect(cut.filter(({ host }) => !endedAt.has(host))).toHaveLength(0);
-    expect(all.errors).toEqual([]);
-  });
+  // No new host exists at the first stop in place, and nothing records a step in its first second.
+  const isExcused = ({ host, at }: Start): boolean =>
+    (how === 'in place' && host === order[0]?.host) || (endedAt.get(host) ?? Infinity) - at < noteAfterMs + 100;
+  const tooOften = [...starts].filter(([, some]) => some.length - some.filter(isExcused).length > 2);
+  expect(tooOften.map(([key, some]) => `${key}: ${some.length} starts`)).toEqual([]);
+  const cut = [...starts.values()].flatMap((some) => some.slice(0, -1));
+  expect(cut.length).toBeGreaterThan(0);
+  expect(cut.filter(({ host }) => !endedAt.has(host))).toHaveLength(0);
+  expect(all.errors).toEqual([]);
+}
+
+describe.each(half(plans))('a deploy ($how, $end)', (plan) => {
+  it.each(seeds(costly(9)))('repeats a long step at most once, if a new host is there: seed %i', (seed) =>
+    checkDeploy(plan, seed),
+  );
 });
+
+it('no old host wakes an agent that is on its way to a new one', () => checkDeploy({ how: 'surge', end: 'kill' }, 12));
 
 it('hosts that start together share the long steps', async () => {
   await using all = await fleet({ hosts: 3 });
@@ -77,23 +83,29 @@ it('long after a deploy, all hosts share the long steps of one that fails', asyn
   for (const count of lastOn(repeated, [other, latest])) expect(count).toBeGreaterThan(0);
 });
 
-it('one new host gets only about twice its share, when many stop at once', { tags: ['large'] }, async () => {
-  await using all = await fleet({ hosts: 10 });
-  await all.begin(['action'], 200);
+it('one new host gets no more agents once it has twice its share', { tags: ['large'] }, async () => {
+  await using all = await fleet({ hosts: 14 });
+  await all.begin(['action'], 280);
   const fresh = await all.add();
   await all.sim.advance(1_000);
-  await Promise.all(all.old.slice(0, 5).map((host) => host.stop()));
+  await Promise.all(all.old.slice(0, 7).map((host, at) => all.sim.advance(500 * at).then(() => host.stop())));
   expect(await all.endings()).toEqual(new Set(['done']));
   const [taken = 0] = lastOn(all.starts, [fresh]);
+  const share = 280 / 8;
   const repeated = [...all.starts.values()].filter((some) => some.length > 1).length;
-  expect(taken).toBeGreaterThan(200 / 6);
-  expect(taken).toBeLessThan(Math.min(repeated, 2.7 * (200 / 6)));
+  expect(taken).toBeGreaterThan(2 * share);
+  // The agents of one host arrive together, and so can exceed the limit.
+  expect(taken).toBeLessThan(2 * share + 16 + 280 / 14);
+  expect(repeated - taken).toBeGreaterThan(20);
 });
 
-it('an old host repeats the step if the new one has no room', async () => {
+it.each([
+  ['has no room', { capacity: { memoryMB: 100 } }],
+  ['refuses it', { registry: { maxAgentsPerNode: 1 } }],
+])('an old host repeats the step if the new one %s', async (_, limits) => {
   await using all = await fleet({ hosts: 2, options: { requires: { memoryMB: 100 } } });
   await all.begin(['action'], 6);
-  const small = await all.serve(await all.sim.add({ capacity: { memoryMB: 100 } }));
+  const small = await all.serve(await all.sim.add(limits));
   await all.sim.advance(1_000);
   all.sim.crash(all.old[0] as Mesh);
   expect(await all.endings()).toEqual(new Set(['done']));

@@ -119,6 +119,7 @@ export const mayBeIdle: Reasons = {
     ...['journal.free', 'journal.doubt', 'schedules.stalled', 'schedules.failed', 'streams.gap', 'states.withdrawn'],
     ...['channels.aside', 'channels.asideByAction', 'channels.asideCount', 'proposals.gone'],
   ),
+  'Only while an agent with open work moves to another host': tables('states.next'),
   'Only while a channel has a backlog. The property tests of turns check that no row is left': tables(
     ...['channels.queue', 'channels.queued', 'channels.queuedParcel', 'channels.line', 'channels.inLine'],
     ...['channels.turn', 'channels.overtaker', 'channels.overtakerSweep'],

@@ -211,6 +211,7 @@ export class Host {
       reason: why === 'idle' ? fallsAsleep : endsHere,
       drain: drains[why],
       isHandOver,
+      next: ending.why === 'failed' ? undefined : ending.next,
       mayPark: () => why === 'idle' && this.#activityOf(instance.id)?.isWorking === false,
       isUnfinished: () => isHandOver && (!instance.hasOpened || this.#activityOf(instance.id)?.isWorking === true),
     });

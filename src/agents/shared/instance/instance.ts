@@ -5,6 +5,7 @@
  */
 
 import { isOneOf, neverUnhandled, reportUnless, whenSettled } from '../../../base/catching.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { OnThrown } from '../../../base/reporting/log.ts';
 import type { Warn } from '../../../base/reporting/warn-once.ts';
 import { backoffDelay } from '../../../base/runtime/backoff.ts';
@@ -69,6 +70,8 @@ export interface StopOptions {
   readonly isHandOver?: boolean;
   /** Returns, after draining, whether the agent leaves work that a successor must take up unasked. Default: no. */
   readonly isUnfinished?: () => boolean;
+  /** The node on which it is meant to go on. */
+  readonly next?: NodeId | undefined;
   /** Asked after draining: whether a durable call that only waits may do so without an instance. Default: no. */
   readonly mayPark?: () => boolean;
 }
@@ -298,7 +301,7 @@ export class AgentInstance {
     return this.stopped;
   }
 
-  async #stop({ reason, drain, isUnfinished, mayPark }: StopOptions): Promise<void> {
+  async #stop({ reason, drain, isUnfinished, next, mayPark }: StopOptions): Promise<void> {
     const { clock, messaging } = this.#parts;
     const { stopTimeoutMs, answerMs } = this.kind.config;
     const answerBy = clock.now() + answerMs;
@@ -316,7 +319,7 @@ export class AgentInstance {
     }
     const lastAt = clock.now() + stopTimeoutMs;
     if (drain === 'calls' && calls !== undefined) await within(clock, stopTimeoutMs, calls);
-    const release = { isUnfinished: isUnfinished?.() === true };
+    const release = { isUnfinished: isUnfinished?.() === true, next };
     this.#abort.abort(reason);
     // The agent must close what it has opened, even when running calls have used up the time.
     if (isDisposable(this.#handler))

@@ -9,6 +9,7 @@ import {
   maxNameLength,
   maxValueBytes,
   name,
+  node,
   since,
   storedValue,
   whole,
@@ -157,6 +158,8 @@ const ofRecords = v.variant('kind', [
     isUnfinished: v.boolean(),
     /** A copy of the take may still be on its way, and must be refused. */
     isDoubtful: v.boolean(),
+    /** If the agent becomes an orphan, it is kept for this node for a moment. */
+    next: since(11, v.optional(node)),
   }),
   /** The trial of a suspect has begun, so that crashes count against it, or has been passed, which resets its count. */
   v.strictObject({

@@ -4,6 +4,7 @@ import * as v from 'valibot';
 import { snapshotOf } from '../../../base/encoding/snapshot.ts';
 import { stateCap } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import { msToStamp } from '../../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
 import { type Answer, maxValueBytes } from '../../../protocols/store/declare.ts';
@@ -24,7 +25,7 @@ import type { Claimed } from '../../../work/workflows/worker/owned-runs.ts';
 import { attendedSchema, type ListEdit, type Listing, withdrawnSchema } from './commands.ts';
 import { minPatchedBytes } from './patch-rows.ts';
 import { asPatch, type Encoded, type KnownSave, maxPatchedBytes } from './patching.ts';
-import { encodeState, SaveQueue, type StateStore, snapshotToStore } from './state-store.ts';
+import { encodeState, type ReleaseOptions, SaveQueue, type StateStore, snapshotToStore } from './state-store.ts';
 import { defaultZone } from './terms.ts';
 import { fencedAfter, includes, maxStateBytes, type SaveName } from './version-vector.ts';
 
@@ -195,8 +196,8 @@ export class FencedStore implements StateStore {
   }
 
   /** Waits for the saves that were begun. Resolves at the latest when the lease ends. A take by this node waits for it. */
-  release({ isUnfinished = false } = {}): Promise<void> {
-    this.releasing ??= this.#release(isUnfinished);
+  release({ isUnfinished = false, next }: ReleaseOptions = {}): Promise<void> {
+    this.releasing ??= this.#release(isUnfinished, next);
     return this.releasing;
   }
 
@@ -282,7 +283,7 @@ export class FencedStore implements StateStore {
       });
   }
 
-  async #release(isUnfinished: boolean): Promise<void> {
+  async #release(isUnfinished: boolean, next: NodeId | undefined): Promise<void> {
     await this.#queue.last;
     this.#abort('released');
     const { id, attempt, isDoubtful } = this;
@@ -290,7 +291,9 @@ export class FencedStore implements StateStore {
     const command = { kind: 'states.release', turn: this.#holder.turn, id, attempt, isUnfinished, isDoubtful };
     try {
       if (signal.aborted) return;
-      const answer = await this.store.client.repeat(command, resentUntil(signal));
+      const { client } = this.store;
+      const hasNext = next !== undefined && client.isKnownToSupport('nextHolders');
+      const answer = await client.repeat(hasNext ? { ...command, next } : command, resentUntil(signal));
       this.#holder.confirm(parseReply(v.number(), unwrap(answer)));
     } catch (error) {
       if (signal.aborted) return;

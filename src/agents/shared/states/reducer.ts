@@ -53,8 +53,10 @@ import {
   incarnationOf,
   isDue,
   isWithdrawn,
+  keepFor,
   lease,
   letGo,
+  nextHolderOf,
   nextWithRuns,
   onTimer,
   pageOfOrphans,
@@ -363,12 +365,13 @@ function asIncarnation(
     lease(session, context);
     return done({ session: number, withdrawn: withdrawnFrom(rows, number) });
   }
-  const { id, attempt, isUnfinished, isDoubtful } = command;
+  const { id, attempt, isUnfinished, isDoubtful, next } = command;
   const [last, isKept] = rows.get(attempts, [number, id]) ?? [0, false];
   if (last > attempt) return done(number);
   const hold = validHoldOf(rows, id);
   letGo(session, id, isUnfinished, context);
   if (hold?.incarnation === number) moveRun(id, 'left', context);
+  if (hold?.incarnation === number && next !== undefined) keepFor(next, id, hold, context);
   const fallsAsleep = hold?.incarnation === number && hold.crashes !== undefined && !isUnfinished;
   if (fallsAsleep && context.features.dropsBlank) dropIfBlank(id, agentRows, context);
   if (isDoubtful || isKept) rows.put(attempts, [number, id], [attempt, true], asHolder(session.node));
@@ -381,6 +384,8 @@ function take(command: CommandOf<'take'>, { node, number: session }: Incarnation
   const { rows } = context;
   let hold = validHoldOf(rows, id);
   if (hold !== undefined && hold.incarnation !== session) return refused('CONFLICT', { id, node: hold.node });
+  const next = nextHolderOf(id, context) ?? node;
+  if (next !== node) return refused('CONFLICT', { id, node: next });
   const [last, isKept] = rows.get(attempts, [session, id]) ?? [0, false];
   // The holder has given this attempt up, or the record was deleted.
   if (attempt < last || (attempt === last && hold === undefined)) return refused('NOT_FOUND', { id });

@@ -3,7 +3,13 @@ import { whenSettled } from '../../../base/catching.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
 import { metered } from '../../../base/encoding/payload-copy.ts';
 import { snapshotOf } from '../../../base/encoding/snapshot.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
+
+export interface ReleaseOptions {
+  readonly isUnfinished?: boolean;
+  readonly next?: NodeId | undefined;
+}
 
 export interface StateStore {
   /** The fencing token, if saves are fenced. It is higher than that of every earlier writer. */
@@ -18,9 +24,9 @@ export interface StateStore {
   save(state: Value): Promise<void>;
   /**
    * Resolves when another instance can have the state. Never rejects. With `isUnfinished`, a sleeping agent becomes an
-   * orphan, which wakes without a message.
+   * orphan, which wakes without a message, on `next` if that node takes it.
    */
-  release(options?: { readonly isUnfinished?: boolean }): Promise<void>;
+  release(options?: ReleaseOptions): Promise<void>;
 }
 
 /** Throws `PAYLOAD_TOO_LARGE` or `UNSUPPORTED_VALUE`. */

@@ -190,6 +190,8 @@ export const featureFormats = {
   cleanups: 11,
   /** A worker's offer has its time, and an interrupted run prefers the newest workers. */
   datedOffers: 11,
+  /** A release can name the node that takes the record next. */
+  nextHolders: 11,
 } as const;
 
 export type Feature = keyof typeof featureFormats;
