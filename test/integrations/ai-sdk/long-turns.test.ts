@@ -112,6 +112,40 @@ describe('beforeStep', () => {
     expect(await t.mesh.agents.get(chat, t.key).seen()).toEqual([1, 2, 3, 4, 5]);
   });
 
+  it.each(['afterTurn', 'settings'])(
+    'its changes of the state outlast a crash that skips the loop: %s',
+    async (why) => {
+      const { chatWith, compacting, summarizer, hasStalled } = reader(4, { stall: why === 'settings' ? 5 : 0 });
+      let hasEnded = false;
+      const bill = () => {
+        hasEnded = true;
+        return never();
+      };
+      const t = await chatWorld(chatWith({ ...compacting, afterTurn: ({ flow }) => flow.step('bill', bill) }));
+      await t.begin('task');
+      await t.until(() => hasEnded || hasStalled());
+      const chat = chatWith({ ...compacting, settings: () => Promise.reject(refused(503)) });
+      await t.crash(chat);
+      await t.history();
+      expect(await t.mesh.agents.get(chat, t.key).seen()).toEqual(hasEnded ? [1, 2, 3, 4] : [1, 2, 3]);
+      expect(summarizer.doGenerateCalls).toHaveLength(1);
+    },
+  );
+
+  it('gets the results of a step in which another call has waited for approval', async () => {
+    const { chatWith, compacting } = reader(0);
+    const model = scripted((answers) => (answers === 0 ? calls(['read', { n: 1 }], ['read', { n: 2 }]) : says('ok')));
+    const chat = chatWith(compacting, {
+      model,
+      toolApproval: { read: ({ n }) => (n === 2 ? 'user-approval' : undefined) },
+    });
+    const t = await chatWorld(chat, { replay: true });
+    const { approvalId } = (await t.ask('task')).find((chunk) => chunk.type === 'tool-approval-request')!;
+    await t.chats.approve(t.key, approvalId, true);
+    await t.history();
+    expect(await t.mesh.agents.get(chat, t.key).seen()).toEqual([1, 2]);
+  });
+
   it('replays its waits and messages, and asks nobody twice', async () => {
     const { chatWith, hasStalled } = reader(3, { stall: 3 });
     const notes = defineAgent({
@@ -206,6 +240,14 @@ describe('a turn that outgrows the context', () => {
     await t.until(() => read.length === 3);
     await t.ask('hint');
     expect(read).toHaveLength(30);
+    expect(textsIn(accepted.at(-1)!).slice(0, 2)).toEqual(['task', 'hint']);
+  });
+
+  it('keeps its task when that message comes in the place of an approval', async () => {
+    const { accepted, chatWith } = reader(30, { written: 10_000, window: 100_000 });
+    const toolApproval = { read: () => (accepted.length === 3 ? ('user-approval' as const) : undefined) };
+    const t = await chatWorld(chatWith({ overlap: 'steer' } as object, { toolApproval }));
+    for (const text of ['task', 'hint']) await t.ask(text);
     expect(textsIn(accepted.at(-1)!).slice(0, 2)).toEqual(['task', 'hint']);
   });
 });

@@ -151,7 +151,7 @@ export class Prompt {
 }
 
 /** Splits the parts of an answer. Those before its first step count as a part of that. */
-function stepsOf(parts: readonly Part[]): Part[][] {
+export function stepsOf(parts: readonly Part[]): Part[][] {
   const steps: Part[][] = [];
   let hasBegun = false;
   for (const part of parts) {

@@ -6,18 +6,26 @@
  * what the record has for their round. It has no say about a round that is over: no new call, no summary and no error.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { ModelMessage, PrepareStepFunction, ToolSet, UIMessage } from 'ai';
+import {
+  getToolName,
+  isToolUIPart,
+  type ModelMessage,
+  type PrepareStepFunction,
+  type ToolSet,
+  type UIMessage,
+} from 'ai';
 import * as v from 'valibot';
 import { ignorePromise } from '../../../base/catching.ts';
 import { checked } from '../../../base/checks/arguments.ts';
 import { type ActionContext, QuorateError } from '../../../index.ts';
 import { guessTokens } from '../token-count.ts';
 import { Declined } from './answer.ts';
-import type { Prompt } from './prompt.ts';
+import { type Prompt, stepsOf } from './prompt.ts';
 import { compactStep, outputIn, type Round } from './record.ts';
-import { stoppable } from './stopping.ts';
-import { type Lookup, redirected } from './turn-journal.ts';
+import { isStop, stoppable } from './stopping.ts';
+import { type Lookup, recordedOr, redirected, take } from './turn-journal.ts';
 import type { TurnSteps } from './turn-steps.ts';
+import { stepsIn } from './turns.ts';
 import type { ChatCode, ChatStep, ChatTurn } from './types.ts';
 
 type Prepare = PrepareStepFunction<ToolSet>;
@@ -35,6 +43,17 @@ export interface StepHookParts {
   /** Stops the turn if a message waits that should steer it. */
   readonly giveWay: () => Promise<void>;
   readonly report: (error: unknown) => void;
+  /** For how many steps this execution has run the hook. */
+  hooked: number;
+}
+
+/** What the hook is told of a step. */
+interface Told {
+  readonly stepNumber: number;
+  readonly isBehind: boolean;
+  readonly toolResults: readonly object[];
+  readonly contextTokens: () => number;
+  readonly messages: () => Promise<ModelMessage[]>;
 }
 
 export const summaryArgument = v.object({ summary: v.string('must be text') });
@@ -53,7 +72,7 @@ export function prepareStepOf(parts: StepHookParts, tools: ToolSet, given: Prepa
   const inAction = AsyncLocalStorage.snapshot();
   let applied = 0;
   return async (step) => {
-    if (parts.hook !== undefined) await inAction(runHook, parts, step);
+    if (parts.hook !== undefined) await inAction(runHook, parts, toldIn(step, parts));
     if (!steps.isBehind) await parts.giveWay();
     const due = steps.record.edits.filter(({ round }) => round <= step.stepNumber);
     if (due.length === applied) return given?.(step);
@@ -70,42 +89,86 @@ function ownMessagesIn({ steps, responseMessages }: SdkStep): ModelMessage[][] {
   return [responseMessages.slice(0, responseMessages.length - ofSteps.flat().length), ...ofSteps];
 }
 
-async function runHook(parts: StepHookParts, { stepNumber, steps: done, messages }: SdkStep): Promise<void> {
+function toldIn({ stepNumber, steps: done, messages }: SdkStep, { steps, before }: StepHookParts): Told {
+  const { round, isBehind } = steps;
+  return {
+    stepNumber,
+    isBehind,
+    toolResults: done.at(-1)?.toolResults ?? resultsIn(round, before),
+    contextTokens: () => contextTokensOf(round, messages),
+    messages: async () => [...messages],
+  };
+}
+
+/**
+ * Runs the hook for those of the first `count` steps that the loop has not replayed: it is left out once `answer` is
+ * stored, and does not begin if the settings fail.
+ */
+export async function catchUp(parts: StepHookParts, count: number, answer: UIMessage): Promise<void> {
+  const { prompt, before, hook } = parts;
+  const { record } = parts.steps;
+  while (hook !== undefined && parts.hooked < count) {
+    const stepNumber = parts.hooked;
+    const round = record.rounds[stepNumber] as Round;
+    const sofar = {
+      ...answer,
+      parts: stepsOf(answer.parts)
+        .slice(0, stepsIn(before.parts) + stepNumber)
+        .flat(),
+    };
+    const edits = record.edits.filter((edit) => edit.round < stepNumber);
+    const messages = () => prompt.messages(prompt.windowAfter(record, edits), sofar, {});
+    const tokens = contextTokensOf(round, round.answer?.cost ? [] : await messages());
+    const toolResults = resultsIn(round, sofar);
+    await runHook(parts, { stepNumber, isBehind: true, toolResults, contextTokens: () => tokens, messages });
+  }
+}
+
+async function runHook(parts: StepHookParts, told: Told): Promise<void> {
   const { hook, call, turn, steps, stop, report } = parts;
-  const { round, isBehind, record } = steps;
+  const { stepNumber, isBehind } = told;
+  const { record } = steps;
+  const { others } = record.rounds[stepNumber] as Round;
+  parts.hooked = stepNumber + 1;
   let summary: string | undefined;
   const step: ChatStep = {
     ...turn,
     stepNumber,
-    toolResults: (done.at(-1)?.toolResults ?? approvedResultsIn(round)) as ChatStep['toolResults'],
+    toolResults: told.toolResults as ChatStep['toolResults'],
     get contextTokens() {
-      return contextTokensOf(round, messages);
+      return told.contextTokens();
     },
-    messages: async () => [...messages],
+    messages: told.messages,
     compact(text) {
       summary = checked(summaryArgument, { summary: text }).summary;
     },
   };
   const lookup: Lookup = (name, make) => {
-    const found = steps.ofHook(name, () => (isBehind ? Promise.reject(isOver) : make()));
+    const recorded = take(others, (one) => one.name === name);
+    const found = recordedOr(call.flow, recorded, () => (isBehind ? Promise.reject(isOver) : make()));
     ignorePromise(found);
     return found;
   };
   const flow = flowOfHook(stoppable(call.flow, stop), lookup);
   const running = redirected(call.flow, 'step', stop, lookup, () => hook?.({ ...call, flow }, step));
-  if (isBehind) return void (await running.catch((error) => error === isOver || report(error)));
+  if (isBehind) return void (await running.catch((error) => error === isOver || isStop(error) || report(error)));
   const verdict = await running;
   if (verdict?.refused !== undefined) throw new Declined(verdict.refused);
   const isCompacted = record.edits.some((edit) => edit.round === stepNumber && edit.summary !== undefined);
   if (summary !== undefined && !isCompacted) record.addSummary(await steps.run(compactStep, () => summary as string));
 }
 
-const approvedResultsIn = ({ calls }: Round): object[] =>
-  calls.flatMap((call) => {
-    const { toolCallId, toolName, input } = call;
-    const output = outputIn(call);
-    return output === undefined ? [] : { type: 'tool-result', toolCallId, toolName, input, output };
-  });
+/** The last step of `answer` also has the results that the round lacks: those of a page, a provider or an earlier turn. */
+function resultsIn({ calls }: Round, answer: UIMessage): object[] {
+  const others = (stepsOf(answer.parts).at(-1) ?? [])
+    .filter(isToolUIPart)
+    .filter((part) => part.state === 'output-available' && !calls.some((call) => call.toolCallId === part.toolCallId))
+    .map((part) => ({ ...part, toolName: getToolName(part) }));
+  const own = calls.map((call) => ({ ...call, input: call.input ?? call.written, output: outputIn(call) }));
+  return [...others, ...own.filter(({ output }) => output !== undefined)].map(
+    ({ toolCallId, toolName, input, output }) => ({ type: 'tool-result', toolCallId, toolName, input, output }),
+  );
+}
 
 /** No provider has counted what the tools have returned since its last answer. */
 function contextTokensOf({ answer, calls }: Round, messages: readonly ModelMessage[]): number {

@@ -18,7 +18,7 @@ import { answerName, LiveAnswer, retention } from './live.ts';
 import { giveWay } from './overlap.ts';
 import { Prompt } from './prompt.ts';
 import { resultIn, TurnRecord } from './record.ts';
-import { prepareStepOf, type StepHookParts, summaryArgument } from './step-hook.ts';
+import { catchUp, prepareStepOf, type StepHookParts, summaryArgument } from './step-hook.ts';
 import { type Stop, stopError, stoppable } from './stopping.ts';
 import { type StoredMessage, withoutNote } from './stored-message.ts';
 import { subAgentsType } from './sub-agent-status.ts';
@@ -145,13 +145,16 @@ async function commit(
   }
   const stored = await chat.files.store(answered.message, undefined, async (one) => one).catch(chat.report);
   const message = stored ?? answered.message;
-  const isSteered = overlap !== 'queue' && ending.type === 'finish' && ending.finishReason === 'interrupted';
+  const waits = message.parts.some(isOpen);
+  // A message that comes in the place of an approval goes on with the task too.
+  const isUnfinished = waits || (ending.type === 'finish' && ending.finishReason === 'interrupted');
+  const isSteered = overlap !== 'queue' && isUnfinished;
   const { resume, ...notes } = prompt.notes(record, { isRefused, isSteered, summary });
   const asks = message.parts.some((part) => isToolUIPart(part) && part.state === 'approval-requested');
   keep(chat, {
     ...message,
     ...notes,
-    ...(resume && message.parts.some(isOpen) && { resume }),
+    ...(resume && waits && { resume }),
     ...(asks && { keySeed: seedOf(record.rounds.length - 1) }),
   });
   state.ending = ending;
@@ -160,7 +163,7 @@ async function commit(
 }
 
 async function answerOf(current: OpenTurn): Promise<[Answer, TurnSteps]> {
-  const { chat, call, turn, before, prompt, journal, live, stop, overlap } = current;
+  const { chat, call, turn, before, prompt, journal, live, stop } = current;
   const { config, node, report } = chat;
   const { flow } = call;
   const admitted = beforeTurn(current);
@@ -182,22 +185,17 @@ async function answerOf(current: OpenTurn): Promise<[Answer, TurnSteps]> {
     seedOf: current.seedOf,
   });
   const watch = watchOf(current, steps);
+  const between = betweenStepsOf(current, steps);
   const json = last && resultIn(last);
   if (typeof json === 'string') {
-    const stored: Omit<Answer, 'message'> = JSON.parse(json);
+    const { hooked = 0, ...stored }: Omit<Answer, 'message'> & { hooked?: number } = JSON.parse(json);
     stored.chunks.forEach(show);
     await watch.end();
-    return [{ ...stored, message: await messageAfter(before, stored.chunks) }, steps];
+    const message = await messageAfter(before, stored.chunks);
+    await catchUp(between, hooked, message);
+    return [{ ...stored, message }, steps];
   }
   if (record.wasStopped) stop.asked.abort(stopError());
-  const between: StepHookParts = {
-    ...current,
-    hook: config.beforeStep,
-    steps,
-    report,
-    stop: stop.asked.signal,
-    giveWay: async () => (overlap === 'queue' ? undefined : giveWay(chat, stop.asked, true)),
-  };
   const answered = await answer({
     steps,
     prompt,
@@ -210,11 +208,26 @@ async function answerOf(current: OpenTurn): Promise<[Answer, TurnSteps]> {
     endsToAsk: !current.isDelegated,
   });
   await watch.end();
+  await catchUp(between, record.rounds.length - 1, answered.message);
   if (config.afterTurn !== undefined) {
-    const store = () => flow.step(answerStep, () => JSON.stringify({ ...answered, message: undefined }));
+    const { hooked } = between;
+    const store = () => flow.step(answerStep, () => JSON.stringify({ ...answered, message: undefined, hooked }));
     await recordedOr(flow, last, store).catch(report);
   }
   return [answered, steps];
+}
+
+function betweenStepsOf(current: OpenTurn, steps: TurnSteps): StepHookParts {
+  const { chat, stop, overlap } = current;
+  return {
+    ...current,
+    hook: chat.config.beforeStep,
+    hooked: 0,
+    steps,
+    report: chat.report,
+    stop: stop.asked.signal,
+    giveWay: async () => (overlap === 'queue' ? undefined : giveWay(chat, stop.asked, true)),
+  };
 }
 
 /** Also makes the turn known to the methods of its pages, until this execution is over. */

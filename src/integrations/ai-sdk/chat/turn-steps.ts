@@ -205,12 +205,6 @@ export class TurnSteps extends Steps {
     return this.#track(recordedOr(this.flow, recorded, () => super.approve(name, question, options)));
   }
 
-  /** Returns the outcome of a call of `beforeStep` in this round, or has `call` make it. */
-  ofHook(name: string, call: () => Promise<unknown>): Promise<unknown> {
-    const recorded = take(this.round.others, (one) => one.name === name);
-    return recordedOr(this.flow, recorded, call);
-  }
-
   override async pause(ms: number, signal: AbortSignal | undefined, error: unknown): Promise<void> {
     await recordedOr(
       this.flow,

@@ -95,7 +95,10 @@ export interface ChatTurn {
 export interface ChatStep<Tools extends ToolSet = ToolSet> extends ChatTurn {
   /** How many model calls the turn has had answered. */
   readonly stepNumber: number;
-  /** Of the calls that have succeeded since the hook last ran. At first, those are the calls that the user has approved. */
+  /**
+   * Of the calls that have succeeded in the previous step, also if that has waited for the user. A turn that ends with its
+   * tools, as by `stopWhen`, has their results only in `afterTurn`.
+   */
   readonly toolResults: readonly StaticToolResult<Tools>[];
   /** The size of the next prompt: the tokens of the last call, and a guess for what has come since. */
   readonly contextTokens: number;
