@@ -26,6 +26,12 @@ export const differences: readonly Difference[] = [
     kind: 'addition',
     reason: 'The roll call draws random numbers, so a seed gives other trials. The test holds for nine seeds of ten.',
   },
+  {
+    file: 'test/integrations/ai-sdk/sub-agent.test.ts',
+    tests: ['health names a cycle through a sub-agent, although Stop could end it'],
+    kind: 'corrected result',
+    reason: 'A cycle through a sub-agent fails, as any other does. The chat hung until somebody stopped it.',
+  },
 ];
 
 /** Returns what is wrong with these outcomes of tests, if exactly the `known` ones should fail. */
