@@ -2,7 +2,6 @@
 import type { UIMessage } from 'ai';
 import { useEffect, useMemo, useState } from 'react';
 import { QuorateError } from '../base/errors.ts';
-import { pause, realClock } from '../base/runtime/clock.ts';
 import type { Client } from '../client/client.ts';
 import type { ChatDecision, SubAgentStatus } from '../integrations/ai-sdk/chat/sub-agent-status.ts';
 import type { ChatWait } from '../integrations/ai-sdk/chat/wait.ts';
@@ -59,7 +58,12 @@ export interface ChatHelpers {
 
 export interface ChatHistory {
   readonly isLoaded: boolean;
-  /** Why the messages may be behind. */
+  /**
+   * An answer is being written, or waits for its turn. Use it in place of the `status` of `useChat` if the page can send
+   * during an answer: that is `ready` from the end of the first answer until the second has a word.
+   */
+  readonly isAnswering: boolean;
+  /** Why the messages may be behind, or why one that was sent during an answer has failed. */
   readonly error: QuorateError | undefined;
   /** Why the answer does not go on, and until when. */
   readonly wait?: ChatWait | undefined;
@@ -89,7 +93,8 @@ export function useChatHistory(
   const [news, setNews] = useState(0);
   const [loaded, setLoaded] = useState<Transport>();
   const [failure, setFailure] = useState<{ transport: Transport; error: unknown }>();
-  const isIdle = status !== 'submitted' && status !== 'streaming';
+  const { isBusy, unsent } = useRequests(transport);
+  const isIdle = !isBusy && status !== 'submitted' && status !== 'streaming';
   const isConnected = connection.phase === 'connected';
   const [wait, setWait] = useState<ChatWait>();
 
@@ -108,7 +113,7 @@ export function useChatHistory(
     const left = new AbortController();
     const fail = (error: unknown): void => void (left.signal.aborted || setFailure({ transport, error }));
     async function follow(): Promise<void> {
-      for (; !left.signal.aborted; await pause(realClock, lookEveryMs, left.signal))
+      for (; !left.signal.aborted; await new Promise((resolve) => setTimeout(resolve, lookEveryMs)))
         await (transport as Transport).loadSubAgents(left.signal);
     }
     recovering(open(), left.signal, follow, fail).catch(fail);
@@ -141,9 +146,24 @@ export function useChatHistory(
   const error = failure?.transport === transport ? (failure.error as QuorateError) : undefined;
   return {
     isLoaded: loaded === transport,
-    error: connection.error ?? error,
+    isAnswering: !isIdle,
+    error: connection.error ?? error ?? unsent,
     wait: isIdle ? undefined : wait,
     subAgents,
+  };
+}
+
+/** What `useChat` loses when requests overlap, because they share its `status` and its `error`. */
+function useRequests(transport: Transport): { isBusy: boolean; unsent: QuorateError | undefined } {
+  const [busy, setBusy] = useState<Transport>();
+  const [unsent, setUnsent] = useState<{ transport: Transport; error: unknown }>();
+  useEffect(() => {
+    transport.onBusy = (isBusy) => setBusy((one) => (isBusy ? transport : one === transport ? undefined : one));
+    transport.onUnsent = (error) => setUnsent({ transport, error });
+  }, [transport]);
+  return {
+    isBusy: busy === transport,
+    unsent: unsent?.transport === transport ? (unsent.error as QuorateError | undefined) : undefined,
   };
 }
 

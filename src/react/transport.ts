@@ -35,6 +35,10 @@ export class Transport implements Stock {
   onWait: ((wait: ChatWait | undefined) => void) | undefined;
   /** Called with the list of sub-agents whenever an answer or a read brings one. */
   onSubAgents: ((subAgents: SubAgentStatus[]) => void) | undefined;
+  /** Called when the page begins to send or read, and when it has ceased. */
+  onBusy: ((isBusy: boolean) => void) | undefined;
+  /** Called with the error of a message that was sent during an answer, and without one when the next is sent. */
+  onUnsent: ((error?: unknown) => void) | undefined;
   readonly #open: () => Client;
   /** The runs that have begun since the last load, and an object for each other reason to load. */
   readonly #news = new Set<unknown>();
@@ -44,7 +48,7 @@ export class Transport implements Stock {
   #loaded: LatestAnswer | undefined;
   #stopping: Promise<void> | undefined;
   #sends = 0;
-  /** How many answers are being read. `useChat` is idle when the first of several has ended. */
+  /** How many answers are being asked for or read. `useChat` is idle when the first of several has ended. */
   #reading = 0;
   #resumes = 0;
 
@@ -67,11 +71,24 @@ export class Transport implements Stock {
   }: Parameters<Stock['sendMessages']>[0]): Promise<Chunks> {
     this.#sends += 1;
     const body = JSON.stringify({ message: messages.at(-1), trigger, messageId });
-    // A stop does not abort this, since only the reply tells which run to stop.
-    const answer = await this.#ask('submit', { body, key: crypto.getRandomValues(new Uint32Array(4)).join() });
-    if ('refused' in answer) throw errorOfRefusal(answer);
-    this.#followed.add(answer.run);
-    return this.#read(answer, false, abortSignal);
+    const overlaps = this.#reading > 0;
+    this.onUnsent?.();
+    this.#count(1);
+    try {
+      // A stop does not abort this, since only the reply tells which run to stop.
+      const answer = await this.#ask('submit', { body, key: crypto.getRandomValues(new Uint32Array(4)).join() });
+      if ('refused' in answer) throw errorOfRefusal(answer);
+      this.#followed.add(answer.run);
+      // `useChat` puts an answer behind all questions so far, and the history behind its own.
+      if (overlaps) this.#note({});
+      return this.#read(answer, false, abortSignal);
+    } catch (error) {
+      // `useChat` forgets this error with the next word of the running answer.
+      if (overlaps) this.onUnsent?.(error);
+      throw error;
+    } finally {
+      this.#count(-1);
+    }
   }
 
   async reconnectToStream({ abortSignal }: Parameters<Stock['reconnectToStream']>[0]): Promise<Chunks | null> {
@@ -154,6 +171,12 @@ export class Transport implements Stock {
     this.onNews?.();
   }
 
+  #count(change: number): void {
+    this.#reading += change;
+    this.onBusy?.(this.#reading > 0);
+    if (this.#reading === 0 && !this.#news.isSubsetOf(this.#followed)) this.onNews?.();
+  }
+
   async #view(last: number | undefined, signal?: AbortSignal): Promise<View> {
     return asWanted(this.#open().streams, await this.#ask('view', { last, loadsFiles: true }, signal));
   }
@@ -177,10 +200,7 @@ export class Transport implements Stock {
     };
     const note = (chunk: UIMessageChunk): void =>
       chunk.type === subAgentsType ? this.onSubAgents?.(chunk.data as SubAgentStatus[]) : noteWait(chunk);
-    const count = (change: number): void => {
-      this.#reading += change;
-      if (this.#reading === 0 && !this.#news.isSubsetOf(this.#followed)) this.onNews?.();
-    };
+    const count = (change: number): void => this.#count(change);
     // The SDK also aborts a request just before it resumes again, and when it is disposed of. Neither is a stop.
     const halt = (): void =>
       queueMicrotask(() => {
