@@ -1,7 +1,7 @@
 // Chats use the tools of an MCP server. One agent for each user refreshes the OAuth token.
-import { createMCPClient, createMCPTools, type MCPClient } from '@ai-sdk/mcp';
+import { createMCPClient } from '@ai-sdk/mcp';
 import type { LanguageModel, ToolSet } from 'ai';
-import { type Agents, defineAgent } from 'quorate';
+import { defineAgent } from 'quorate';
 import { defineChat } from 'quorate/ai-sdk';
 
 async function refresh(refresh_token: string): Promise<unknown> {
@@ -26,30 +26,20 @@ export const login = defineAgent({
   queries: { token: ({ state }) => state.access_token },
 });
 
-async function withMcp<T>(agents: Agents, chatKey: string, use: (mcp: MCPClient) => Promise<T>): Promise<T> {
-  const user = agents.get(login, chatKey.split('/')[0]!);
-  const signed: typeof fetch = async (url, { headers, ...init } = {}) => {
-    const send = (token: string) => fetch(url, { ...init, headers: { ...headers, authorization: `Bearer ${token}` } });
-    const token = await user.token();
-    const response = await send(token);
-    return response.status === 401 ? send(await user.renew(token)) : response;
-  };
-  const mcp = await createMCPClient({ transport: { type: 'http', url: process.env.MCP_URL!, fetch: signed } });
-  return use(mcp).finally(() => mcp.close());
-}
-
 export const chatWith = (model: LanguageModel) =>
   defineChat({
     name: 'chat',
-    state: { tools: [] as unknown[] },
-    async beforeTurn({ state, flow, agents, key }) {
-      state.tools = (await flow.step('list tools', () => withMcp(agents, key, (mcp) => mcp.listTools()))).tools;
-    },
-    settings({ state, agents, key }) {
-      const tools = createMCPTools(state.tools) as ToolSet;
-      for (const [name, tool] of Object.entries(tools))
-        tool.execute = (args, { abortSignal: signal }) =>
-          withMcp(agents, key, (mcp) => mcp.callTool({ name, arguments: args, options: { signal: signal! } }));
-      return { model, tools };
+    async settings({ agents, key, defer }) {
+      const user = agents.get(login, key.split('/')[0]!);
+      const signed: typeof fetch = async (url, { headers, ...init } = {}) => {
+        const send = (token: string) =>
+          fetch(url, { ...init, headers: { ...headers, authorization: `Bearer ${token}` } });
+        const token = await user.token();
+        const response = await send(token);
+        return response.status === 401 ? send(await user.renew(token)) : response;
+      };
+      const mcp = await createMCPClient({ transport: { type: 'http', url: process.env.MCP_URL!, fetch: signed } });
+      defer(() => mcp.close());
+      return { model, tools: (await mcp.tools()) as ToolSet };
     },
   });

@@ -4,7 +4,6 @@ import { expect, it } from 'vitest';
 
 const folder = join(import.meta.dirname, '../../examples/recipes');
 
-it.each(globSync('*.ts', { cwd: folder }))('%s has fewer than 50 lines, without blank lines and comments', (name) => {
-  const lines = readFileSync(join(folder, name), 'utf8').split('\n');
-  expect(lines.filter((line) => !/^\s*($|\/\/|\/?\*)/.test(line)).length).toBeLessThan(50);
+it.each(globSync('*.ts', { cwd: folder }))('%s has fewer than 50 lines, with its blank lines and comments', (name) => {
+  expect(readFileSync(join(folder, name), 'utf8').trimEnd().split('\n').length).toBeLessThan(50);
 });

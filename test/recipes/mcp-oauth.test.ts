@@ -1,20 +1,17 @@
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { text } from 'node:stream/consumers';
 import { createMcpHandler, McpServer } from '@modelcontextprotocol/server';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import * as z from 'zod';
 import { chatsOf } from '../../src/ai-sdk.ts';
+import { until } from '../integrations/ai-sdk/page.ts';
 import { calls, outputsIn, says, scripted } from '../integrations/ai-sdk/scripted.ts';
-import { fromSources, hosting } from './hosts.ts';
+import { fromSources, hosting, serveFetch } from './hosts.ts';
 
 const { chatWith, login } = await fromSources(() => import('../../examples/recipes/mcp-oauth.ts'));
 
 const tokensOf = (generation: number) => ({ access_token: `a${generation}`, refresh_token: `r${generation}` });
 
-/** Serves MCP and a token endpoint on loopback. Refresh tokens rotate, and the last spent one has a grace period. */
-async function provider() {
+/** Serves MCP and a token endpoint. Refresh tokens rotate, and the last spent one has a grace period. */
+function provider() {
   const p = { generation: 0, isExpired: true, rejected: 0, refreshes: [] as string[], hold() {} };
   const mcp = createMcpHandler(() => {
     const server = new McpServer({ name: 'weather', version: '1' });
@@ -34,21 +31,14 @@ async function provider() {
     await p.hold();
     return Response.json({ ...tokens, token_type: 'Bearer' });
   }
-  async function answer(request: Request): Promise<Response> {
+  serveFetch(async (request) => {
     if (request.url.endsWith('/token')) return refresh(new URLSearchParams(await request.text()));
     if (!p.isExpired && request.headers.get('authorization') === `Bearer a${p.generation}`) return mcp.fetch(request);
     p.rejected += 1;
     return new Response(null, { status: 401 });
-  }
-  const server = createServer(async (incoming, outgoing) => {
-    const init = { method: incoming.method!, headers: incoming.headers as Record<string, string> };
-    const response = await answer(new Request(url + incoming.url, { ...init, body: (await text(incoming)) || null }));
-    outgoing.writeHead(response.status, Object.fromEntries(response.headers)).end(await response.text());
-  }).listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  });
+  const url = 'http://provider.invalid';
   vi.stubEnv('MCP_URL', `${url}/mcp`).stubEnv('TOKEN_URL', `${url}/token`).stubEnv('CLIENT_ID', 'app');
-  onTestFinished(() => server.close().closeAllConnections());
   return p;
 }
 
@@ -60,37 +50,47 @@ async function signedIn(thinking: () => unknown = () => {}) {
     return calls(['weather', { city: 'Rome' }]);
   });
   const chat = chatWith(model);
-  const { mesh, loseHost } = await hosting([login, chat], { realTime: true });
+  const { sim, mesh, loseHost } = await hosting([login, chat]);
   const ada = mesh.agents.get(login, 'ada');
   await ada.signIn(tokensOf(0));
+  const chats = chatsOf(mesh, chat);
   async function ask(id: number): Promise<string> {
-    const chats = chatsOf(mesh, chat);
     const { type } = await (await chats.send(`ada/${id}`, 'Weather?')).result();
     if (type === 'error') throw new Error('The turn has failed.');
     return JSON.stringify((await chats.messages(`ada/${id}`)).at(-1)!.parts.at(-1));
   }
-  return { ada, ask, loseHost };
+  return { sim, chats, ada, ask, loseHost };
 }
 
 const sunny = expect.stringContaining('Sun in Rome');
 
 it('parallel chats share each refresh, also one in mid-turn whose answer is lost with the host', async () => {
-  const p = await provider();
+  const p = provider();
   let thoughts = 0;
-  const { ask, loseHost } = await signedIn(async () => {
+  const { sim, ask, loseHost } = await signedIn(async () => {
     if (++thoughts === 4) p.isExpired = true; // All have listed the tools, and none has called one.
-    await expect.poll(() => thoughts).toBeGreaterThanOrEqual(4);
+    await until(sim, () => thoughts >= 4);
   });
   p.hold = async () => {
-    await expect.poll(() => p.rejected).toBeGreaterThanOrEqual(p.generation === 1 ? 4 : 8);
+    await until(sim, () => p.rejected >= (p.generation === 1 ? 4 : 8));
     if (p.generation === 2) loseHost();
   };
   expect(await Promise.all([1, 2, 3, 4].map(ask))).toEqual(Array(4).fill(sunny));
   expect(p.refreshes).toEqual(['r0', 'r1', 'r1']);
 });
 
+it('Stop does not discard a refresh that the settings wait for', async () => {
+  const p = provider();
+  const { sim, chats, ask } = await signedIn();
+  p.hold = () => sim.advance(30_000);
+  await chats.send('ada/1', 'Weather?');
+  await until(sim, () => p.refreshes.length === 1);
+  await chats.stop('ada/1');
+  expect([await ask(2), p.refreshes]).toEqual([sunny, ['r0']]);
+});
+
 it('turns fail while the refresh token is refused, and work after a new sign-in', async () => {
-  const p = await provider();
+  const p = provider();
   const { ada, ask } = await signedIn();
   p.generation = 5;
   await expect(ask(1)).rejects.toThrow('The turn has failed.');
