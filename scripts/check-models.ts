@@ -1,16 +1,21 @@
 /**
  * `npm run check:models [-- WORD...]` runs the three frameworks with a real language model in three worker processes,
- * and kills a worker or the model server in mid-answer. With words, it runs the scenarios whose names contain one of them.
+ * and kills a worker or the model server in mid-answer. Two chats are then compacted, steered, and refused for their size.
+ * With words, it runs the scenarios whose names contain one of them.
  *
  * Only the installation uses the network. The workers inherit no keys, proxies or addresses for traces.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { EventEmitter, on } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { createOpenAICompatible } from '@ai-sdk/openai-compatible';
+import { type Chats, chatsOf } from '../src/ai-sdk.ts';
 import { createMesh } from '../src/index.ts';
+import { chatsWith, correction, problemsOfOverflow, problemsOfSteering, steeredCall, task } from './models/chats.ts';
+import { documents } from './models/documents.ts';
 import { killedCall, labelOf, problemsOf } from './models/log.ts';
 import { freePort, install, kill, ModelServer, modelName } from './models/server.ts';
 
@@ -20,16 +25,43 @@ const scenarioTimeoutMs = 180_000;
 /** The time that the server's log may lag behind its answers. */
 const logLagMs = 2_000;
 const meshName = 'check-models';
-/** The model reads about a hundred tokens a second on one core, so it gets only the first paragraphs. */
-const documents = ['ARCHITECTURE.md', 'docs/guide/workflows.md', 'docs/guide/streams.md'].map((path) =>
-  readFileSync(join(import.meta.dirname, '..', path), 'utf8')
-    .slice(0, 800)
-    .replace(/\s+\S*$/, ''),
-);
+const chatKey = 'ada';
 
-const all = ['ai-sdk', 'langgraph', 'openai-agents'].flatMap((framework) =>
-  (['worker', 'server'] as const).map((victim) => ({ framework, victim, name: `${framework}-${victim}` })),
+interface Scenario {
+  readonly name: string;
+  /** Who is killed, in which call, and what happens just before. */
+  readonly fault?: { readonly victim: 'worker' | 'server'; readonly call: number; before?(): Promise<unknown> };
+  /** Resolves with the texts of the model's answers. */
+  run(signal: AbortSignal): Promise<string[]>;
+  problemsOf(answers: readonly string[], logs: readonly string[]): string[];
+}
+
+const ofFrameworks = ['ai-sdk', 'langgraph', 'openai-agents'].flatMap((framework) =>
+  (['worker', 'server'] as const).map((victim): Scenario => {
+    const name = `${framework}-${victim}`;
+    return {
+      name,
+      fault: { victim, call: killedCall },
+      async run(signal) {
+        const run = await mesh.workflows.start(framework, documents, { id: name });
+        return (await run.result({ signal })) as string[];
+      },
+      problemsOf: (answers, logs) => problemsOf(name, answers, logs),
+    };
+  }),
 );
+/** A repeat has no effect, and returns the same turn. */
+const say = (chats: Chats, text: string) => chats.send(chatKey, text, { idempotencyKey: text });
+const all: Scenario[] = [
+  ...ofFrameworks,
+  {
+    name: 'chat-steering',
+    fault: { victim: 'worker', call: steeredCall, before: () => say(steering, correction) },
+    run: (signal) => answersTo(steering, [task, correction], signal),
+    problemsOf: problemsOfSteering,
+  },
+  { name: 'chat-overflow', run: (signal) => answersTo(overflow, [task], signal), problemsOf: problemsOfOverflow },
+];
 const words = process.argv.slice(2);
 const unknown = words.find((word) => !all.some(({ name }) => name.includes(word)));
 if (unknown !== undefined) {
@@ -61,34 +93,42 @@ function startWorker(): Promise<void> {
   });
 }
 
+async function answersTo(chats: Chats, texts: readonly string[], signal: AbortSignal): Promise<string[]> {
+  for (const text of texts) {
+    const ending = await (await say(chats, text)).result({ signal });
+    if (ending.type === 'error') throw new Error(ending.errorText);
+  }
+  const answers = (await chats.messages(chatKey)).filter(({ role }) => role === 'assistant');
+  return answers.flatMap(({ parts }) => parts).flatMap((part) => (part.type === 'text' ? part.text : []));
+}
+
 /** Kills the victim when some pieces of the answer have arrived, and starts another in its place. */
-async function killInAnswer({ name, victim }: (typeof all)[number], signal: AbortSignal): Promise<void> {
+async function killInAnswer({ name, fault }: Scenario, signal: AbortSignal): Promise<void> {
+  if (fault === undefined) return;
   let pieces = 0;
-  for await (const [worker] of on(news, labelOf(name, killedCall), { signal })) {
+  for await (const [worker] of on(news, labelOf(name, fault.call), { signal })) {
     if (++pieces < piecesBeforeKill) continue;
-    await kill(victim === 'server' ? server.process : worker);
-    if (victim === 'server') return server.start();
+    await fault.before?.();
+    await kill(fault.victim === 'server' ? server.process : worker);
+    if (fault.victim === 'server') return server.start();
     workers.delete(worker);
     return startWorker();
   }
 }
 
-async function problemsIn(scenario: (typeof all)[number]): Promise<string[]> {
-  const { framework, name } = scenario;
+async function problemsIn(scenario: Scenario): Promise<string[]> {
   const ended = new AbortController();
   const killing = killInAnswer(scenario, ended.signal).then(
     () => [],
-    (error) => [`no ${scenario.victim} was killed and replaced: ${error}`],
+    (error) => [`no ${scenario.fault?.victim} was killed and replaced: ${error}`],
   );
-  const run = await mesh.workflows.start(framework, documents, { id: name });
-  const [outcome] = await Promise.allSettled([run.result({ signal: AbortSignal.timeout(scenarioTimeoutMs) })]);
+  const [outcome] = await Promise.allSettled([scenario.run(AbortSignal.timeout(scenarioTimeoutMs))]);
   ended.abort();
   const unkilled = await killing;
   if (outcome.status === 'rejected') return [`the run has no result: ${outcome.reason}`, ...unkilled];
-  const answers = outcome.value as string[];
-  const inLog = (): string[] => problemsOf(name, answers, server.logs);
+  const inLog = (): string[] => scenario.problemsOf(outcome.value, server.logs);
   if (inLog().length > 0) await sleep(logLagMs);
-  console.log(`      ${JSON.stringify(answers[killedCall - 1])}`);
+  console.log(`      ${JSON.stringify(outcome.value[killedCall - 1])}`);
   return [...unkilled, ...inLog()];
 }
 
@@ -96,6 +136,9 @@ const secondsSince = (start: number): string => `${((performance.now() - start) 
 
 const start = performance.now();
 const mesh = await createMesh({ mode: 'cluster', mesh: meshName, logLevel: 'error' });
+const definitions = chatsWith(createOpenAICompatible({ name: 'local', baseURL: server.url })(modelName));
+const steering = chatsOf(mesh, definitions.steering);
+const overflow = chatsOf(mesh, definitions.overflow);
 await Promise.all([server.start(), ...Array.from({ length: workerCount }, startWorker)]);
 console.log(`${modelName}, ${workerCount} workers (${secondsSince(start)})`);
 let failed = 0;
@@ -103,7 +146,7 @@ for (const scenario of chosen) {
   const began = performance.now();
   const problems = await problemsIn(scenario);
   const verdict = problems.length === 0 ? 'ok  ' : 'FAIL';
-  console.log(`${verdict}  ${scenario.framework}, ${scenario.victim} killed (${secondsSince(began)})`);
+  console.log(`${verdict}  ${scenario.name} (${secondsSince(began)})`);
   for (const problem of problems) console.log(`      ${problem}`);
   if (problems.length > 0) failed += 1;
 }

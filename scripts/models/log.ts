@@ -17,32 +17,64 @@ interface Chunk {
   readonly __verbose?: { readonly prompt: string };
 }
 
+interface Finished {
+  readonly prompt: string;
+  readonly text: string;
+}
+
+// A kill may cut the last line.
+const linesOf = (logs: readonly string[]): string[] => logs.flatMap((log) => log.split('\n').slice(0, -1));
+
+/** Returns how often the server has refused a prompt that is larger than its context. */
+export const overflowsIn = (logs: readonly string[]): number =>
+  linesOf(logs).filter((line) => /log_server_r: response:.*exceed_context_size_error/.test(line)).length;
+
 /** Returns how often the server was asked for a call, and the answers that it sent to their end. */
-function served(logs: readonly string[], label: string): { readonly asked: number; readonly finished: string[] } {
-  // A kill may cut the last line.
-  const lines = logs.flatMap((log) => log.split('\n').slice(0, -1));
+export function served(logs: readonly string[], label: string): { asked: number; finished: Finished[] } {
+  const lines = linesOf(logs);
   const asked = lines.filter((line) => line.includes('log_server_r: request:') && line.includes(label)).length;
   const chunks = lines.flatMap((line): Chunk[] => {
     const json = /(?:^|streamed chunk: )data: (\{"choices".*)$/.exec(line)?.[1];
     return json === undefined ? [] : [JSON.parse(json)];
   });
-  const finished = [...Map.groupBy(chunks, ({ id }) => id).values()]
-    .filter((answer) => answer.some(({ __verbose }) => __verbose?.prompt.includes(label)))
-    .map((answer) => answer.flatMap(({ choices }) => choices))
-    .filter((choices) => choices.some((choice) => choice.finish_reason !== null))
-    .map((choices) => choices.map(({ delta }) => delta.content ?? '').join(''));
+  const finished = [...Map.groupBy(chunks, ({ id }) => id).values()].flatMap((answer): Finished[] => {
+    const prompt = answer.find(({ __verbose }) => __verbose?.prompt.includes(label))?.__verbose?.prompt;
+    const choices = answer.flatMap(({ choices }) => choices);
+    if (prompt === undefined || choices.every((choice) => choice.finish_reason === null)) return [];
+    return [{ prompt, text: choices.map(({ delta }) => delta.content ?? '').join('') }];
+  });
   return { asked, finished };
 }
 
+/** What the log must show of a call. By default it is asked once, and finished once. */
+export interface Due {
+  readonly asked?: number;
+  readonly finished?: number;
+  /** What the caller has got. */
+  readonly answer?: string | undefined;
+  /** Texts in the prompt that was answered. */
+  readonly has?: readonly string[];
+  readonly lacks?: readonly string[];
+}
+
+export function problemsOfCall(logs: readonly string[], label: string, due: Due): string[] {
+  const { asked, finished } = served(logs, label);
+  const { asked: dueAsked = 1, finished: dueFinished = 1, answer, has = [], lacks = [] } = due;
+  const texts = finished.map(({ text }) => text);
+  const prompt = finished[0]?.prompt ?? '';
+  return [
+    finished.length !== dueFinished && `${label} was finished ${finished.length} times, not ${dueFinished}`,
+    asked !== dueAsked && `${label} was made ${asked} times, not ${dueAsked}`,
+    'answer' in due &&
+      (!answer || !texts.includes(answer)) &&
+      `${label} gave ${JSON.stringify(answer)}, and the server sent ${JSON.stringify(texts)}`,
+    ...has.map((text) => !prompt.includes(text) && `the prompt of ${label} lacks ${JSON.stringify(text)}`),
+    ...lacks.map((text) => prompt.includes(text) && `the prompt of ${label} still has ${JSON.stringify(text)}`),
+  ].filter((problem) => problem !== false);
+}
+
 export function problemsOf(run: string, answers: readonly string[], logs: readonly string[]): string[] {
-  return Array.from({ length: callsPerRun }, (_, at) => at + 1).flatMap((call) => {
-    const { asked, finished } = served(logs, labelOf(run, call));
-    const [answer, due] = [answers[call - 1], call === killedCall ? 2 : 1];
-    return [
-      finished.length !== 1 && `call ${call} was finished ${finished.length} times, not once`,
-      asked !== due && `call ${call} was made ${asked} times, not ${due}`,
-      (!answer || !finished.includes(answer)) &&
-        `call ${call} gave ${JSON.stringify(answer)}, and the server sent ${JSON.stringify(finished)}`,
-    ].filter((problem) => problem !== false);
-  });
+  return Array.from({ length: callsPerRun }, (_, at) => at + 1).flatMap((call) =>
+    problemsOfCall(logs, labelOf(run, call), { answer: answers[call - 1], asked: call === killedCall ? 2 : 1 }),
+  );
 }

@@ -1,4 +1,7 @@
-/** A process that defines one workflow for each framework. Each sums up some documents, with one streamed call for each. */
+/**
+ * A process that hosts the chats, and defines one workflow for each framework. A workflow sums up some documents, with one
+ * streamed call for each.
+ */
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { createOpenAICompatible } from '@ai-sdk/openai-compatible';
@@ -10,6 +13,7 @@ import * as aiSdk from '../../src/ai-sdk.ts';
 import { createMesh } from '../../src/index.ts';
 import { MeshSaver } from '../../src/langgraph.ts';
 import * as openaiAgents from '../../src/openai-agents.ts';
+import { chatsWith } from './chats.ts';
 import { labelOf } from './log.ts';
 
 const [meshName, baseURL, modelName] = process.argv.slice(2) as [string, string, string];
@@ -39,8 +43,10 @@ async function read(label: string, pieces: AsyncIterable<string>): Promise<strin
   return text;
 }
 
+const model = createOpenAICompatible({ name: 'local', baseURL, apiKey })(modelName);
+for (const chat of Object.values(chatsWith(model, (label) => process.send?.(label)))) mesh.agents.host(chat);
+
 mesh.workflows.define('ai-sdk', async (flow, documents: string[]) => {
-  const model = createOpenAICompatible({ name: 'local', baseURL, apiKey })(modelName);
   const answers: string[] = [];
   for (const [at, document] of documents.entries()) {
     const label = labelOf(flow.id, at + 1);
