@@ -181,6 +181,26 @@ describe('beforeStep', () => {
     expect(numbersIn(accepted[2]!)).toEqual([1, 2]);
   });
 
+  it.each<[string, Partial<ChatCode<{ seen: number[] }, unknown>>, string]>([
+    ['beforeStep', { beforeStep: (_, { stepNumber }) => (stepNumber === 1 ? never() : undefined) }, '[1 1 xxxxxx]'],
+    ['beforeTurn', { beforeTurn: () => never() }, ''],
+  ])('Stop keeps the turn if %s hangs outside of a step', async (_, code, answer) => {
+    const t = await chatWorld(reader(3).chatWith(code));
+    await t.begin('task');
+    await t.sim.advance(1_000);
+    await t.chats.stop(t.key);
+    expect(await t.history()).toEqual(['task', answer]);
+  });
+
+  it('refuses an empty summary, which would make the model forget its work', async () => {
+    const { accepted, chatWith } = reader(1);
+    const t = await chatWorld(chatWith({ beforeStep: (_, step) => void (step.stepNumber === 1 && step.compact('')) }));
+    await t.ask('task');
+    await t.ask('more');
+    expect(t.logged.join()).toContain('summary is empty');
+    expect(numbersIn(accepted.at(-1)!)).toEqual([1]);
+  });
+
   it('refuses a wait that it could not replay', async () => {
     const t = await chatWorld(reader(1).chatWith({ beforeStep: async ({ flow }) => void (await flow.lock('desk')) }));
     expect((await t.ask('task')).at(-1)?.type).toBe('error');

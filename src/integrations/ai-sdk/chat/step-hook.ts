@@ -22,7 +22,7 @@ import { guessTokens } from '../token-count.ts';
 import { Declined } from './answer.ts';
 import { type Prompt, stepsOf } from './prompt.ts';
 import { compactStep, outputIn, type Round } from './record.ts';
-import { isStop, stoppable } from './stopping.ts';
+import { isStop, type Stop, stoppable } from './stopping.ts';
 import { type Lookup, recordedOr, redirected, take } from './turn-journal.ts';
 import type { TurnSteps } from './turn-steps.ts';
 import { stepsIn } from './turns.ts';
@@ -39,7 +39,7 @@ export interface StepHookParts {
   readonly steps: TurnSteps;
   readonly prompt: Prompt;
   readonly before: UIMessage;
-  readonly stop: AbortSignal;
+  readonly stop: Stop;
   /** Stops the turn if a message waits that should steer it. */
   readonly giveWay: () => Promise<void>;
   readonly report: (error: unknown) => void;
@@ -57,6 +57,13 @@ interface Told {
 }
 
 export const summaryArgument = v.object({ summary: v.string('must be text') });
+/** A model that answers with a tool call, or runs out of tokens while it reasons, leaves an empty text. */
+const stepSummaryArgument = v.object({
+  summary: v.pipe(
+    summaryArgument.entries.summary,
+    v.regex(/\S/, 'is empty, so the model would forget its work. Call compact only if there is a summary'),
+  ),
+});
 
 /** The methods of `flow` that have no call of their own, or whose calls `redirected` finds again. */
 const usable = ['step', 'call', 'send', 'all', 'map', 'variable', 'patched', 'replay'];
@@ -140,7 +147,7 @@ async function runHook(parts: StepHookParts, told: Told): Promise<void> {
     },
     messages: told.messages,
     compact(text) {
-      summary = checked(summaryArgument, { summary: text }).summary;
+      summary = checked(stepSummaryArgument, { summary: text }).summary;
     },
   };
   const lookup: Lookup = (name, make) => {
@@ -149,8 +156,10 @@ async function runHook(parts: StepHookParts, told: Told): Promise<void> {
     ignorePromise(found);
     return found;
   };
-  const flow = flowOfHook(stoppable(call.flow, stop), lookup);
-  const running = redirected(call.flow, 'step', stop, lookup, () => hook?.({ ...call, flow }, step));
+  const flow = flowOfHook(stoppable(call.flow, stop.asked.signal), lookup);
+  const running = redirected(call.flow, 'step', stop.asked.signal, lookup, () =>
+    stop.unlessOverdue(hook?.({ ...call, flow }, step)),
+  );
   if (isBehind) return void (await running.catch((error) => error === isOver || isStop(error) || report(error)));
   const verdict = await running;
   if (verdict?.refused !== undefined) throw new Declined(verdict.refused);

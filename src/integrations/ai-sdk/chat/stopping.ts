@@ -18,8 +18,13 @@ export const isStop = (error: unknown): boolean =>
 /** The stop of one turn. */
 export class Stop {
   readonly asked = new AbortController();
-  /** Aborts if the turn has still not ended a while later. It then gives up on its settings and its last hook. */
+  /** Aborts if the turn has still not ended a while later. It then gives up on its settings and its hooks. */
   readonly overdue = new AbortController();
+
+  /** Gives up on a hook that hangs outside of a step. To cancel its run instead would lose all that the turn has done. */
+  unlessOverdue<T>(hook: T | PromiseLike<T>): Promise<T> {
+    return untilAborted(Promise.resolve(hook), this.overdue.signal);
+  }
 }
 
 export const orStop = (given: AbortSignal | undefined, stop: AbortSignal): AbortSignal =>

@@ -225,7 +225,6 @@ function betweenStepsOf(current: OpenTurn, steps: TurnSteps): StepHookParts {
     hooked: 0,
     steps,
     report: chat.report,
-    stop: stop.asked.signal,
     giveWay: async () => (overlap === 'queue' ? undefined : giveWay(chat, stop.asked, true)),
   };
 }
@@ -253,7 +252,7 @@ async function beforeTurn({ chat: { config }, call, turn, journal, stop }: OpenT
   const { beforeTurn: hook } = config;
   if (hook === undefined) return;
   const verdict = await journal.inHook('before', stop.asked.signal, () =>
-    hook({ ...call, flow: stoppable(call.flow, stop.asked.signal) }, turn),
+    stop.unlessOverdue(hook({ ...call, flow: stoppable(call.flow, stop.asked.signal) }, turn)),
   );
   if (verdict?.refused !== undefined) throw new Declined(verdict.refused);
 }
