@@ -1,9 +1,10 @@
 /** What the user of a chat sees of its sub-agents, what she may decide, and those that run in the background. */
 import { generateText, isStepCount, tool, type UIMessageChunk } from 'ai';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import * as z from 'zod';
 import { type ChatOptions, chatsOf, defineChat, durable, type SubAgentStatus, subAgent } from '../../../src/ai-sdk.ts';
 import { defineAgent } from '../../../src/index.ts';
+import { simulateMesh } from '../../../src/testing.ts';
 import { chatWorld, textsIn } from './chat-world.ts';
 import { calls, outputsIn, says, scripted } from './scripted.ts';
 
@@ -135,6 +136,22 @@ it('showProgress tells the number of steps, and the one that runs', async () => 
   const { t, seen } = await cleaning([0], { showProgress: true }, { action: 'scan' });
   await t.begin('clean');
   expect(await seen()).toMatchObject([{ waitsForApproval: false, progress: { steps: 1, step: 'read disk' } }]);
+});
+
+it('across a link it shows no progress, and does not fail the decision of another approval', async () => {
+  const grant = { agents: [{ prefix: 'cleaner/', methods: ['scan'] }] };
+  const sim = await simulateMesh({ nodes: [{}, { zone: 'shop', link: { grant } }] });
+  onTestFinished(() => sim.stop());
+  const model = scripted(() => calls(['clean', { depth: 0 }]));
+  const tools = { clean: subAgent('cleaner', 'scan', { key: 'a', inputSchema, showProgress: true }) };
+  const chat = defineChat({ name: 'chat', home: 'byKey', settings: () => ({ model, tools }) });
+  sim.nodes[0]!.agents.host(cleaner);
+  sim.nodes[1]!.agents.host(chat);
+  const chats = chatsOf(sim.nodes[1]!, chat);
+  await chats.send('shop/1', 'clean');
+  await sim.advance(10_000);
+  expect(await chats.subAgents('shop/1')).toEqual([{ ...waiting, waitsForApproval: false }]);
+  expect(await chats.approve('shop/1', 'decided', true)).toBe(false);
 });
 
 it('refuses wrong options at once', () => {

@@ -18,7 +18,10 @@ export interface SubAgentStatus {
   readonly waitsForApproval: boolean;
   /** The open questions that `askUser` names. */
   readonly approvals: readonly SubAgentApproval[];
-  /** With `showProgress`: how many calls its action has ended, and the name of a step that has run for a second. */
+  /**
+   * With `showProgress`: how many calls its action has ended, and the name of a step that has run for a second. Missing
+   * while its run cannot be read.
+   */
   readonly progress?: { readonly steps: number; readonly step: string | undefined };
 }
 

@@ -51,6 +51,8 @@ export class SubAgents {
     const reads = new Map<string, ReturnType<Read>>();
     const orUnread = (error: unknown): 'ended' | undefined => {
       if (!isQuorateError(error)) throw error;
+      // No grant opens the run of a message across a link, so to ask again would not help.
+      if (error.code === 'NOT_PERMITTED') return undefined;
       return error.code === 'NOT_FOUND' ? 'ended' : void onUnread?.(error);
     };
     const read: Read = (id) => getOrInsert(reads, id, () => this.#read(id, following).catch(orUnread));
@@ -87,9 +89,16 @@ async function sightingOf(delegated: Delegated, read: Read): Promise<Sighting | 
   const isBackground = tag === undefined;
   if (!isBackground && !showProgress && asked.length === 0) return undefined;
   const [own] = runs;
-  const progress = { steps: own?.status.steps ?? 0, step: own?.calls.findLast(({ kind }) => kind === 'step')?.name };
+  const progress = own && { steps: own.status.steps, step: own.calls.findLast(({ kind }) => kind === 'step')?.name };
   const waitsForApproval = asked.length > 0;
-  return { toolCallId, toolName, isBackground, waitsForApproval, approvals, ...(showProgress && { progress }) };
+  return {
+    toolCallId,
+    toolName,
+    isBackground,
+    waitsForApproval,
+    approvals,
+    ...(showProgress && progress && { progress }),
+  };
 }
 
 /** Returns the names that are listed for a workflow, or for the kind of an action, which is named `KIND.ACTION`. */
