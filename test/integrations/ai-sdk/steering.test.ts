@@ -237,3 +237,9 @@ describe('approve', () => {
     await expect(t.chats.approve(t.key, id!, 'yes' as never)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 });
+
+it('send refuses a misspelt option, also beside a subject', async () => {
+  const t = await chatWorld(defineChat({ name: 'chat', settings: () => ({ model: scripted(() => says('Hi.')) }) }));
+  const options = { subject: 'ada', idempotencyKy: 'event-1' };
+  await expect(t.chats.send(t.key, 'Hello', options)).rejects.toThrow("Did you mean 'idempotencyKey'?");
+});

@@ -36,8 +36,9 @@ const openAnswer = (chat: string, run: string): OpenAnswer => ({ run, stream: `$
 type Start = (turn: Turn, options: { idempotencyKey: string; subject?: string }) => Promise<WorkflowRun<Ending>>;
 
 /** Stores a turn with one of the chat's actions. */
-export const storeTurn = (action: { readonly start: Start }, turn: Turn): Promise<WorkflowRun<Ending>> =>
+export const storeTurn = (action: { readonly start: Start }, turn: Turn, options = {}): Promise<WorkflowRun<Ending>> =>
   action.start(turn, {
+    ...options,
     idempotencyKey: checkedKey(turn.id + (turn.subject ?? '')),
     ...(turn.subject !== undefined && { subject: turn.subject }),
   });

@@ -142,7 +142,11 @@ export function served(mesh: Mesh, definition: AgentDefinition<ChatApi>, chatOf:
       const { idempotencyKey = randomUUID() } = given;
       // The input of `send` has no room for an author.
       if (subject !== undefined)
-        return storeTurn(chatOf(key).turn, { ...serverTurn(idFrom(`${subject} ${idempotencyKey}`), text), subject });
+        return storeTurn(
+          chatOf(key).turn,
+          { ...serverTurn(idFrom(`${subject} ${idempotencyKey}`), text), subject },
+          given,
+        );
       return chatOf(key).send.start(text, { ...given, idempotencyKey: checkedKey(idempotencyKey) });
     },
     async add(key, text, given) {
