@@ -146,6 +146,16 @@ describe('beforeStep', () => {
     expect(await t.mesh.agents.get(chat, t.key).seen()).toEqual([1, 2]);
   });
 
+  it('gets results in the order of their calls, as a replay does', async () => {
+    const { chatWith, compacting } = reader(0);
+    const model = scripted((answers) => (answers === 0 ? calls(['read', { n: 9 }], ['read', { n: 1 }]) : says('ok')));
+    const read = tool({ inputSchema, execute: ({ n }): Promise<void> => t.sim.advance(n * 100) });
+    const chat = chatWith(compacting, { model, tools: { read } });
+    const t = await chatWorld(chat, { replay: true });
+    await t.ask('task');
+    expect(await t.mesh.agents.get(chat, t.key).seen()).toEqual([9, 1]);
+  });
+
   it('replays its waits and messages, and asks nobody twice', async () => {
     const { chatWith, hasStalled } = reader(3, { stall: 3 });
     const notes = defineAgent({

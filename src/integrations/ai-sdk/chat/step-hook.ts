@@ -96,12 +96,19 @@ function ownMessagesIn({ steps, responseMessages }: SdkStep): ModelMessage[][] {
   return [responseMessages.slice(0, responseMessages.length - ofSteps.flat().length), ...ofSteps];
 }
 
+/** The SDK lists results as they arrive, which a replay would not repeat. */
+function inOrderOfCalls({ toolCalls, toolResults }: SdkStep['steps'][number]): object[] {
+  const ids = toolCalls.map(({ toolCallId }) => toolCallId);
+  return toolResults.toSorted((one, other) => ids.indexOf(one.toolCallId) - ids.indexOf(other.toolCallId));
+}
+
 function toldIn({ stepNumber, steps: done, messages }: SdkStep, { steps, before }: StepHookParts): Told {
   const { round, isBehind } = steps;
+  const last = done.at(-1);
   return {
     stepNumber,
     isBehind,
-    toolResults: done.at(-1)?.toolResults ?? resultsIn(round, before),
+    toolResults: last ? inOrderOfCalls(last) : resultsIn(round, before),
     contextTokens: () => contextTokensOf(round, messages),
     messages: async () => [...messages],
   };
@@ -125,7 +132,7 @@ export async function catchUp(parts: StepHookParts, count: number, answer: UIMes
     };
     const edits = record.edits.filter((edit) => edit.round < stepNumber);
     const messages = () => prompt.messages(prompt.windowAfter(record, edits), sofar, {});
-    const tokens = contextTokensOf(round, round.answer?.cost ? [] : await messages());
+    const tokens = contextTokensOf(round, round.answer?.cost ? [] : ((await messages().catch(parts.report)) ?? []));
     const toolResults = resultsIn(round, sofar);
     await runHook(parts, { stepNumber, isBehind: true, toolResults, contextTokens: () => tokens, messages });
   }

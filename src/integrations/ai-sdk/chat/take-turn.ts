@@ -26,7 +26,7 @@ import { withoutRuns } from './sub-agents.ts';
 import { controlOf, recordedOr, TurnJournal, take } from './turn-journal.ts';
 import { stalled, TurnSteps } from './turn-steps.ts';
 import { TurnWatch } from './turn-watch.ts';
-import { idFrom, isOpen, type Turn } from './turns.ts';
+import { idFrom, isOpen, stepsIn, type Turn } from './turns.ts';
 import type { ChatSettings, ChatTurn, EndedChatTurn } from './types.ts';
 import { type ChatWait, waitType } from './wait.ts';
 
@@ -209,7 +209,10 @@ async function answerOf(current: OpenTurn): Promise<[Answer, TurnSteps]> {
   });
   await watch.end();
   await catchUp(between, record.rounds.length - 1, answered.message);
-  if (config.afterTurn !== undefined) {
+  // The journal lacks what a model call has said before it was stopped.
+  const hasHalfStep =
+    stop.asked.signal.aborted && stepsIn(answered.message.parts) >= stepsIn(before.parts) + record.rounds.length;
+  if (config.afterTurn !== undefined || hasHalfStep) {
     const { hooked } = between;
     const store = () => flow.step(answerStep, () => JSON.stringify({ ...answered, message: undefined, hooked }));
     await recordedOr(flow, last, store).catch(report);
