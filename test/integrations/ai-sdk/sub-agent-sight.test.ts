@@ -138,9 +138,12 @@ it('showProgress tells the number of steps, and the one that runs', async () => 
   expect(await seen()).toMatchObject([{ waitsForApproval: false, progress: { steps: 1, step: 'read disk' } }]);
 });
 
-it('across a link it shows no progress, and does not fail the decision of another approval', async () => {
+it('across a link the log says that it shows no progress, and it does not fail the decision of another approval', async () => {
   const grant = { agents: [{ prefix: 'cleaner/', methods: ['scan'] }] };
-  const sim = await simulateMesh({ nodes: [{}, { zone: 'shop', link: { grant } }] });
+  const logged: string[] = [];
+  const log = (...given: unknown[]) => void logged.push(`${given[0]}`);
+  const logger = { debug() {}, info() {}, warn: log, error: log };
+  const sim = await simulateMesh({ nodes: [{}, { zone: 'shop', link: { grant }, logger }] });
   onTestFinished(() => sim.stop());
   const model = scripted(() => calls(['clean', { depth: 0 }]));
   const tools = { clean: subAgent('cleaner', 'scan', { key: 'a', inputSchema, showProgress: true }) };
@@ -152,6 +155,7 @@ it('across a link it shows no progress, and does not fail the decision of anothe
   await sim.advance(10_000);
   expect(await chats.subAgents('shop/1')).toEqual([{ ...waiting, waitsForApproval: false }]);
   expect(await chats.approve('shop/1', 'decided', true)).toBe(false);
+  expect(logged.filter((line) => line.includes("'clean' has showProgress or askUser"))).toHaveLength(1);
 });
 
 it('refuses wrong options at once', () => {

@@ -81,7 +81,7 @@ export class Conversation {
     this.changes = context.streams.get(changesName, retention);
     this.files = new Files(context);
     this.openTurns = new OpenTurns(this.node.workflows, context.id);
-    this.#subAgents = new SubAgents(this.node.workflows);
+    this.#subAgents = new SubAgents(this.node.workflows, this.report);
   }
 
   get #state(): ChatState {

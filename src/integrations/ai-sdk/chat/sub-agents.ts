@@ -5,7 +5,7 @@
  * It follows calls and children, but not a queue: the run ahead of ours may be another user's.
  */
 import { getOrInsert } from '../../../base/collections/maps.ts';
-import { isQuorateError } from '../../../base/errors.ts';
+import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import type { WorkflowStatus, WorkflowStep, Workflows } from '../../../index.ts';
 import type { Sight } from '../steps.ts';
 import type { SubAgentApproval, SubAgentStatus } from './sub-agent-status.ts';
@@ -38,8 +38,13 @@ export class SubAgents {
   /** By run: what lets the next look read only the entries that are new. A look drops those that it has not used. */
   #following = new Map<string, object>();
 
-  constructor(workflows: Workflows) {
+  /** The tools of which the log has said that their sub-agent is out of sight. */
+  readonly #reported = new Set<string>();
+  readonly #report: (error: unknown) => void;
+
+  constructor(workflows: Workflows, report: (error: unknown) => void) {
     this.#workflows = workflows;
+    this.#report = report;
   }
 
   /**
@@ -49,16 +54,23 @@ export class SubAgents {
   async look(all: readonly Delegated[], onUnread?: (error: unknown) => void): Promise<Sighting[]> {
     const following = new Map<string, object>();
     const reads = new Map<string, ReturnType<Read>>();
-    const orUnread = (error: unknown): 'ended' | undefined => {
-      if (!isQuorateError(error)) throw error;
-      // No grant opens the run of a message across a link, so to ask again would not help.
-      if (error.code === 'NOT_PERMITTED') return undefined;
-      return error.code === 'NOT_FOUND' ? 'ended' : void onUnread?.(error);
-    };
-    const read: Read = (id) => getOrInsert(reads, id, () => this.#read(id, following).catch(orUnread));
-    const found = await Promise.all(all.map((one) => sightingOf(one, read)));
+    const readFor = (delegated: Delegated, id: string): ReturnType<Read> =>
+      getOrInsert(reads, id, () => this.#read(id, following)).catch((error: unknown) => {
+        if (!isQuorateError(error)) throw error;
+        if (error.code === 'NOT_FOUND') return 'ended';
+        return void (error.code === 'NOT_PERMITTED' ? this.#onAcrossLink(delegated) : onUnread?.(error));
+      });
+    const found = await Promise.all(all.map((one) => sightingOf(one, (id) => readFor(one, id))));
     this.#following = following;
     return found.filter((one) => one !== undefined);
+  }
+
+  /** No grant opens the run of a message across a link, so to ask again would not help. */
+  #onAcrossLink({ toolName, showProgress, askUser }: Delegated): void {
+    if (!(showProgress || askUser) || this.#reported.has(toolName)) return;
+    this.#reported.add(toolName);
+    const text = `The tool '${toolName}' has showProgress or askUser, but waits for an agent across a link, whose run the chat cannot read. Host that agent on this side, or decide its questions on the other.`;
+    this.#report(new QuorateError('NOT_PERMITTED', text, { tool: toolName }));
   }
 
   async #read(id: string, following: Map<string, object>): Promise<OpenRun | 'ended'> {
