@@ -17,7 +17,10 @@ export const chatList = defineAgent({
       if (!state.entries.some(({ key }) => key === entry.key)) state.entries.unshift(entry);
     },
     async drop({ state, flow, agents }, key: string) {
-      await flow.step('delete', () => agents.delete(`chat/${key}`));
+      await flow.step('delete', async () => {
+        await agents.delete(`chat/${key}`);
+        await agents.delete(`planner/${key}`);
+      });
       state.entries = state.entries.filter((entry) => entry.key !== key);
     },
   },

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { isTextUIPart, isToolUIPart } from 'ai';
 import { simulateMesh } from 'quorate/testing';
 import { hostChats, tokenFor } from './chat.ts';
+import { agency } from './planner.ts';
 import { scriptedModel, story } from './scripted-model.ts';
 
 test('another node finishes the answer of one that crashes', async (t) => {
@@ -34,6 +35,23 @@ test('a booking waits for its approval', async (t) => {
   await turn.result();
   const [, answer] = await chats.messages('ada/1');
   assert.equal(answer?.parts.find(isToolUIPart)?.state, 'approval-requested');
+});
+
+test('the planner asks before it reserves, and the answer heeds a message that came meanwhile', async (t) => {
+  const sim = await simulateMesh({ nodes: 3, replay: true });
+  t.after(() => sim.stop());
+  t.mock.method(agency, 'ask', () => sim.advance(2_500));
+  const model = scriptedModel((ms) => sim.advance(ms));
+  const chats = hostChats(sim.nodes[0], model);
+
+  await chats.send('ada/1', 'Plan a trip to Rome');
+  await sim.advance(10_000);
+  const wish = await chats.send('ada/1', 'No museums');
+  const [planning] = await chats.subAgents('ada/1');
+  assert.ok(await chats.approve('ada/1', planning!.approvals[0]!.id, true));
+  await wish.result();
+  const answer = (await chats.messages('ada/1')).at(-1);
+  assert.match(answer!.parts.find(isTextUIPart)!.text, /is reserved.*No museums/);
 });
 
 test("a token opens only its user's chats", async (t) => {

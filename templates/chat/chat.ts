@@ -1,10 +1,11 @@
 // The application: an agent for each chat, its tools, and what a user may do.
 import { type LanguageModel, tool } from 'ai';
 import type { Mesh } from 'quorate';
-import { type Chats, chatsOf, defineChat, stepOf } from 'quorate/ai-sdk';
+import { type Chats, chatsOf, defineChat, stepOf, subAgent } from 'quorate/ai-sdk';
 import * as z from 'zod';
 import { chatList } from './chat-list.ts';
 import { limits } from './limits.ts';
+import { planner } from './planner.ts';
 import { scriptedModel } from './scripted-model.ts';
 
 /** The key of a chat is `USER/ID`. */
@@ -19,10 +20,11 @@ export function hostChats(mesh: Mesh, model: LanguageModel): Chats {
     settings: ({ key }) => ({
       model,
       instructions: 'You are a travel assistant. Be brief.',
-      tools: { bookRoom: bookRoom(mesh, ownerOf(key)) },
+      tools: { bookRoom: bookRoom(mesh, ownerOf(key)), planTrip: planTrip(key) },
       toolApproval: { bookRoom: 'user-approval' },
       ui: { messageMetadata: showProcess },
     }),
+    overlap: 'steer', // The model reads a message that comes during an answer in its next step.
     state: { isListed: false },
     async beforeTurn({ state, flow, key }, { text }) {
       if (state.isListed) return;
@@ -34,6 +36,7 @@ export function hostChats(mesh: Mesh, model: LanguageModel): Chats {
   });
   mesh.agents.host(chat);
   mesh.agents.host(chatList);
+  mesh.agents.host(planner);
   return chatsOf(mesh, chat);
 }
 
@@ -50,6 +53,15 @@ const bookRoom = (mesh: Mesh, user: string) =>
       await mesh.coordination.map('bookings').set(`${user}/${key}`, { city }, { subject: user });
       return `Your room in ${city} is booked.`;
     },
+  });
+
+const planTrip = (key: string) =>
+  subAgent(planner, 'plan', {
+    description: 'Plans a trip, and reserves it if the user agrees',
+    inputSchema: z.object({ city: z.string() }),
+    key, // It begins with the user's name, so the planner is erased with them.
+    showProgress: true,
+    askUser: { planner: ['reserve'] },
   });
 
 /** A token that opens this user's chats, and nothing else in the mesh. */

@@ -88,7 +88,7 @@ beforeAll(async () => {
 afterAll(() => rmSync(home, { recursive: true, maxRetries: 5 }));
 
 it('chat: passes its tests, can be backed up, and stops on SIGTERM', async () => {
-  expect(await run(chat, 'npm', 'test')).toContain('pass 3');
+  expect(await run(chat, 'npm', 'test')).toContain('pass 4');
   const server = await start(chat);
   expect(server.out()).toContain('.env');
   expect((await fetch(`http://127.0.0.1:${server.port}/token`)).status).toBe(401);
@@ -142,12 +142,50 @@ async function ask(page: Page, question: string): Promise<void> {
 }
 
 async function conversation(page: Page): Promise<string[]> {
-  const shown = await page.waitForFunction(`document.querySelector('[type=submit]:enabled') &&
+  const shown =
+    await page.waitForFunction(`document.querySelector('[type=submit]:enabled') && document.querySelector('[aria-busy=false]') &&
     [...document.querySelectorAll('article p, [role=alert]')].map((one) => one.textContent)`);
   return (await shown.jsonValue()) as string[];
 }
 
-it.skipIf(chromiumProgram === undefined)('chat: keeps two users apart, and goes on after a kill', async () => {
+/** Leaves the user's chats as they were. */
+async function steerAndApprove(one: Page, two: Page): Promise<void> {
+  const [trip, wish, earlier] = ['Plan a trip to Rome', 'No museums, please', one.url()];
+  const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true });
+  await one.goto(two.url());
+  await one.getByText('Hello, bob').waitFor();
+  await button(one, trip).click();
+  await one.getByText(/Finding trains|Comparing hotels|Waits for approval/).waitFor();
+  await one.getByLabel('Message').fill(wish);
+  await button(one, 'Send').click();
+  await expect.poll(() => quorate('workflows', 'list', '--open')).toContain('queued');
+  await one.reload();
+  for (const page of [one, two]) await page.getByText('Reserve a train and two nights in Rome').waitFor();
+  await two.reload();
+  for (const page of [one, two]) {
+    for (const text of [wish, 'Waits for approval']) await page.getByText(text).waitFor();
+    expect(await button(page, 'Stop').isVisible()).toBe(true);
+  }
+  await button(two, 'Approve').click();
+  await button(one, 'Approve').waitFor({ state: 'detached' });
+  await one.reload();
+  for (const page of [one, two]) {
+    await page.getByText('I have changed the plan').waitFor();
+    expect(await conversation(page)).toEqual([
+      ...[trip, 'I will ask the planner. You can add a wish meanwhile.', wish],
+      `Your trip to Rome is reserved. I have changed the plan, as you wrote: “${wish}”`,
+    ]);
+  }
+  await two.close();
+  await one.goto(earlier);
+  expect(await quorate('agents', '--all', 'planner')).toContain('planner/bob/');
+  one.once('dialog', (dialog) => void dialog.accept());
+  await button(one, `Delete ${trip}`).click();
+  await button(one, `Delete ${trip}`).waitFor({ state: 'detached' });
+  expect(await quorate('agents', '--all', 'planner')).not.toContain('planner/bob/');
+}
+
+it.skipIf(chromiumProgram === undefined)('chat: keeps users apart, is steered, and goes on after a kill', async () => {
   const [browser, ...servers] = await Promise.all([startBrowser(), start(chat), start(chat)]);
   onTestFinished(() => browser.close());
   let [current] = servers;
@@ -178,6 +216,8 @@ it.skipIf(chromiumProgram === undefined)('chat: keeps two users apart, and goes 
   expect(await conversation(ada)).toEqual([hers, story]);
   expect(await ada.locator('main :is(b, img)').count()).toBe(0);
   expect(await quorate('map', 'list', 'bookings')).toMatch(/bob.*Rome/);
+
+  await steerAndApprove(bob, await signIn('bob'));
 
   // A second chat with a file, which the reloaded page loads by reference.
   await ada.getByRole('button', { name: 'New chat' }).click();

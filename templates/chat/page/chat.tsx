@@ -1,14 +1,14 @@
 /** @jsxImportSource react */
 import { useChat } from '@ai-sdk/react';
-import { getToolName, isToolUIPart, lastAssistantMessageIsCompleteWithApprovalResponses, type UIMessage } from 'ai';
+import { isToolUIPart, lastAssistantMessageIsCompleteWithApprovalResponses, type UIMessage } from 'ai';
 import { useChatHistory, useChatTransport, useClient } from 'quorate/react';
 import { Attachment } from './attachment.tsx';
 import { Composer } from './composer.tsx';
+import { Tool } from './tool.tsx';
 
 type Message = UIMessage<{ pid?: number }>;
 
-const ideas = ['Tell me a story', 'Book a room in Rome'];
-const outcomes: Record<string, string> = { 'output-available': 'Done', 'output-denied': 'Denied' };
+const ideas = ['Tell me a story', 'Book a room in Rome', 'Plan a trip to Rome'];
 const waits = { budget: 'The budget is spent', 'rate-limit': 'The model is busy', unavailable: 'The model has failed' };
 
 export function Chat({ user, chatKey }: { user: string; chatKey: string }) {
@@ -21,35 +21,22 @@ export function Chat({ user, chatKey }: { user: string; chatKey: string }) {
   const history = useChatHistory(chat, transport, { last: 100 });
   const client = useClient();
   const isConnecting = client.phase === 'connecting';
-  const isBusy = chat.status === 'submitted' || chat.status === 'streaming';
-  const canSend = history.isLoaded && !isBusy && client.phase !== 'refused';
+  const isBusy = history.isAnswering;
+  const canSend = history.isLoaded && client.phase !== 'refused';
   const error = client.error ?? chat.error ?? history.error;
 
   function show(part: Message['parts'][number], index: number) {
     if (part.type === 'text') return <p key={index}>{part.text}</p>;
     if (part.type === 'file') return <Attachment key={index} file={part} />;
     if (!isToolUIPart(part)) return null;
-    const decide = (approved: boolean) => {
-      chat.addToolApprovalResponse({ id: part.approval!.id, approved });
-    };
     return (
-      <div key={index} className="tool">
-        <code>
-          {getToolName(part)} {JSON.stringify(part.input)}
-        </code>
-        {part.state === 'approval-requested' ? (
-          <>
-            <button type="button" className="primary" disabled={isBusy} onClick={() => decide(true)}>
-              Approve
-            </button>
-            <button type="button" disabled={isBusy} onClick={() => decide(false)}>
-              Deny
-            </button>
-          </>
-        ) : (
-          <small>{part.errorText ?? outcomes[part.state] ?? 'Running'}</small>
-        )}
-      </div>
+      <Tool
+        key={index}
+        part={part}
+        subAgent={history.subAgents.find(({ toolCallId }) => toolCallId === part.toolCallId)}
+        onDecideCall={isBusy ? undefined : (id, approved) => chat.addToolApprovalResponse({ id, approved })}
+        onDecideQuestion={(id, approved) => transport.approve(id, approved).catch((error) => alert(error.message))}
+      />
     );
   }
 
@@ -74,7 +61,7 @@ export function Chat({ user, chatKey }: { user: string; chatKey: string }) {
       )}
       <div className="ideas">
         {ideas.map((text) => (
-          <button type="button" key={text} disabled={!canSend} onClick={() => chat.sendMessage({ text })}>
+          <button type="button" key={text} disabled={!canSend || isBusy} onClick={() => chat.sendMessage({ text })}>
             {text}
           </button>
         ))}

@@ -51,15 +51,15 @@ export function Composer({ onSend, onStop }: Props) {
         <input
           name="text"
           aria-label="Message"
-          placeholder="Ask something"
+          placeholder={onStop ? 'Add a wish' : 'Ask something'}
           autoComplete="off"
           required={!files.length}
         />
-        <button type="submit" className="primary" hidden={Boolean(onStop)} disabled={!onSend || isTooLarge}>
-          Send
-        </button>
         <button type="button" hidden={!onStop} onClick={onStop}>
           Stop
+        </button>
+        <button type="submit" className="primary" disabled={!onSend || isTooLarge}>
+          Send
         </button>
       </form>
     </>
