@@ -6,6 +6,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { asSchema, jsonSchema, NoSuchToolError, type Tool, type ToolSet } from 'ai';
+import { nextSlice } from '../../../base/run-scope.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import { boundCopy } from '../../wrappers.ts';
 import type { Decide } from '../approvals.ts';
@@ -15,6 +16,9 @@ import type { TurnSteps } from './turn-steps.ts';
 import type { ChatSettings } from './types.ts';
 
 type Settings = Pick<ChatSettings, 'prepareStep' | 'toolApproval' | 'stopWhen' | 'activeTools'>;
+
+/** About the processor time in which the SDK passes through a recorded round. Milliseconds. */
+const roundCostMs = 1;
 
 /** `settings` are those of `durableTurn`, whose `tools` may be changed. */
 export function continuing<Given extends Settings & { tools: ToolSet }>(steps: TurnSteps, settings: Given): Given {
@@ -51,6 +55,8 @@ export function continuing<Given extends Settings & { tools: ToolSet }>(steps: T
       restore();
       const prepared = await settings.prepareStep?.(step);
       if (!steps.isBehind) return prepared;
+      // Recorded rounds wait for no I/O, so a long turn would hold up its node's votes and leases.
+      await nextSlice(roundCostMs);
       admit(steps.nextRound);
       const active = prepared?.activeTools ?? settings.activeTools;
       return { ...prepared, toolChoice: 'auto', ...(active && { activeTools: [...active, ...replaced.keys()] }) };
