@@ -5,6 +5,7 @@ import { describe, expect, expectTypeOf, it } from 'vitest';
 import * as z from 'zod';
 import { type ChatCode, type ChatSettings, defineChat, durable } from '../../../src/ai-sdk.ts';
 import { defineAgent } from '../../../src/index.ts';
+import { fitted } from '../../../src/integrations/ai-sdk/chat/stored-message.ts';
 import { chatWorld, never, refused, textsIn } from './chat-world.ts';
 import { calls, outputsIn, says, scripted } from './scripted.ts';
 
@@ -296,4 +297,23 @@ it('settings can query an agent', async () => {
   const t = await chatWorld(chat, { others: [memory], replay: true });
   await t.ask('a');
   expect([textsIn(model.doStreamCalls[0]!.prompt), t.logged]).toEqual([['tea', 'a'], []]);
+});
+
+describe('an answer that is too large to store', () => {
+  it('loses only as many of its oldest outputs as it must', () => {
+    const outputs = ['short', 'a'.repeat(1_000), 'b'.repeat(1_000), 'c'.repeat(1_000)];
+    const parts = outputs.map((output) => ({ type: 'tool-read', state: 'output-available', output }));
+    const keptIn = (most: number) =>
+      fitted({ parts } as never, most).parts.map((part) => Object(part).output ?? Object(part).errorText);
+    expect(keptIn(4_000)).toEqual(outputs);
+    expect(keptIn(2_500)).toEqual(['short', expect.stringContaining('not kept'), ...outputs.slice(2)]);
+  });
+
+  it('keeps its turn', async () => {
+    const { chatWith } = reader(7, { bytes: 10 << 20 });
+    const t = await chatWorld(chatWith({ afterTurn() {} }));
+    await t.begin('task');
+    const [question, answer] = await t.history();
+    expect([question, answer?.match(/output-error/g)?.length, answer?.slice(-5)]).toEqual(['task', 2, 'Done.']);
+  });
 });

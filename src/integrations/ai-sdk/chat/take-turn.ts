@@ -20,7 +20,7 @@ import { Prompt } from './prompt.ts';
 import { resultIn, TurnRecord } from './record.ts';
 import { catchUp, prepareStepOf, type StepHookParts, summaryArgument } from './step-hook.ts';
 import { type Stop, stopError, stoppable } from './stopping.ts';
-import { type StoredMessage, withoutNote } from './stored-message.ts';
+import { fitted, type StoredMessage, withoutNote } from './stored-message.ts';
 import { subAgentsType } from './sub-agent-status.ts';
 import { withoutRuns } from './sub-agents.ts';
 import { controlOf, recordedOr, TurnJournal, take } from './turn-journal.ts';
@@ -144,7 +144,7 @@ async function commit(
     state.$background = await current.journal.inHook('after', current.stop.overdue.signal, find);
   }
   const stored = await chat.files.store(answered.message, undefined, async (one) => one).catch(chat.report);
-  const message = stored ?? answered.message;
+  const message = fitted(stored ?? answered.message);
   const waits = message.parts.some(isOpen);
   // A message that comes in the place of an approval goes on with the task too.
   const isUnfinished = waits || (ending.type === 'finish' && ending.finishReason === 'interrupted');
