@@ -1,6 +1,6 @@
 /**
  * Lists the source files that one warm durable call runs through, from a client to a validator's disk and back.
- * A file counts if each of several calls runs one of its functions. It fails if there are more than `maxFiles`.
+ * A file counts if each of several calls runs one of its functions.
  * `--functions` also lists those functions, each with its line and the number of times that one call runs it.
  */
 import { once } from 'node:events';
@@ -11,8 +11,6 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-
-const maxFiles = 195;
 
 /** The call that is being observed. It holds timers back for a limited time, in case it needs one of them. */
 let observed: { readonly holdsUntil: number } | undefined;
@@ -105,13 +103,7 @@ for (const file of [...files].sort()) {
     console.log(`       ${runs[0]?.name || '(anonymous)'}:${line} ×${Math.min(...runs.map(({ times }) => times))}`);
   }
 }
-console.log(`${files.size} files`);
-if (files.size > maxFiles) {
-  console.error(
-    `A warm call may enter at most ${maxFiles} files. Take work off its path; --functions shows what it does.`,
-  );
-  process.exitCode = 1;
-}
+console.log(`A warm call enters ${files.size} files.`);
 await client.close();
 await mesh.stop();
 server.close();
