@@ -7,8 +7,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isQuorateError } from '../../base/errors.ts';
 import type { Mesh, NewTask, Task, Tasks } from '../../index.ts';
+import { runTurn, type Turn } from './call-agent.ts';
 import { isLogName, TaskLog } from './task-log.ts';
-import { runTurn, type Turn } from './turn.ts';
 
 type Job = { readonly log: string } & ({ readonly turn: string } | { readonly keepMs: number });
 

@@ -9,7 +9,7 @@ import { jsonOf } from './chat/chunks.ts';
 import { configMark } from './chat/config.ts';
 import { textArgument } from './chat/conversation.ts';
 import type { SubAgentEnding } from './chat/following.ts';
-import { idFrom, serverAction, serverTurn } from './chat/turns.ts';
+import { idFrom, serverAction, serverTurn } from './chat/opening.ts';
 import type { ChatApi } from './chat/types.ts';
 import { Delegation, delegating, stepOf } from './tool-steps.ts';
 

@@ -6,7 +6,7 @@
 
 import * as v from 'valibot';
 import { messageOf, QuorateError } from '../../base/errors.ts';
-import { Turns } from '../../base/runtime/turns.ts';
+import { Turns } from '../../base/runtime/yielding.ts';
 import type { Value } from '../../base/value.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { isExpected, parseReply } from '../../protocols/store/store.ts';

@@ -1,7 +1,6 @@
 import { isToolUIPart, type UIMessage } from 'ai';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { wishIn } from '../../../src/integrations/ai-sdk/chat/requests.ts';
 import {
   isOpen,
   Opened,
@@ -9,7 +8,8 @@ import {
   serverMessage,
   stepsIn,
   type Turn,
-} from '../../../src/integrations/ai-sdk/chat/turns.ts';
+} from '../../../src/integrations/ai-sdk/chat/opening.ts';
+import { wishIn } from '../../../src/integrations/ai-sdk/chat/requests.ts';
 
 const mostly = <T>(usual: fc.Arbitrary<T>) => fc.oneof({ arbitrary: usual, weight: 9 }, fc.jsonValue({ maxDepth: 2 }));
 const id = fc.constantFrom('a', 'b', 'c', 'turn-0', 'turn-1', 'turn-2');

@@ -12,11 +12,11 @@ import { type RowCommandContext, table } from '../../../protocols/store/declare.
 import { type ChannelKey, type CommandOf, channelsTopic, type Leftover } from './commands.ts';
 import { formerChannel } from './former-names.ts';
 import { lastPlace, save } from './head.ts';
+import { append } from './numbering.ts';
 import { post } from './posting.ts';
 import { unwatchExpiry } from './reading-rows.ts';
 import { setAside } from './refused.ts';
 import { countWaiting, heads, noParcel, ofGroup, type Parcel, payerOf, putParcel, sent } from './rows.ts';
-import { append } from './turns.ts';
 
 type Of<Kind> = Extract<Leftover, { kind: Kind }>;
 

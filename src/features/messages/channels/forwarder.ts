@@ -3,7 +3,7 @@
  * receiver's cursor. The window grows while all is taken. After a failure it is one message, which spares a slow link
  * or a full receiver, and lets all messages pass up to one that is at fault. Only an operator gives that one up.
  *
- * Each acknowledgement gives the next window of queued messages their numbers (`turns.ts`).
+ * Each acknowledgement gives the next window of queued messages their numbers (`numbering.ts`).
  *
  * A forwarder keeps nothing that matters, so any validator can take over at any time.
  */

@@ -15,6 +15,7 @@ import { type CommandOf, channelsTopic, type Envelope, refused } from './command
 import { formerChannel } from './former-names.ts';
 import { countHeld, takeHeld } from './held.ts';
 import { bounce } from './losses.ts';
+import { append } from './numbering.ts';
 import { noteOnReading, readingIn, unwatchExpiry, withReading } from './reading-rows.ts';
 import { replaceEarlier } from './readings.ts';
 import { takeAside } from './refused.ts';
@@ -35,7 +36,6 @@ import {
   unlistToSelf,
   writeParcel,
 } from './rows.ts';
-import { append } from './turns.ts';
 
 /** `origin` is that of the former group which has left the message, if one has. */
 export function post(context: RowCommandContext, command: Omit<CommandOf<'post'>, 'kind'>, origin?: string): void {

@@ -7,6 +7,7 @@ import type { Fill, RowReader } from '../../../protocols/store/declare.ts';
 import { withoutChain } from '../migrate/without-chain.ts';
 import { delayedOf } from './by-agent.ts';
 import { batchBytes, type ChannelKey, type ChannelQuery, type ChannelState, pageSize } from './commands.ts';
+import { countUnacknowledged, stateOfQueue } from './numbering.ts';
 import { envelopeOf, readPage } from './pages.ts';
 import { isQueued, oldestIn, queues } from './queue.ts';
 import { droppedHere, droppedTo } from './reading-rows.ts';
@@ -14,7 +15,6 @@ import { refusalAhead, summaryOfAside } from './refused.ts';
 import { largeBacklogs, roomOfLink } from './room.ts';
 import { cursors, delayed, heads, held, heldByAge, heldCount, losses, noParcel, parcels, sent } from './rows.ts';
 import { nextStep } from './sealing.ts';
-import { countUnacknowledged, stateOfQueue } from './turns.ts';
 import { overdueCalls } from './unknown-kinds.ts';
 
 const maxScanned = 1_000;

@@ -1,7 +1,7 @@
 /** Finds the homes of the messages that are held back, and has them passed on. A unit that must wait holds up no other. */
 import * as v from 'valibot';
 import { isQuorateError, messageOf } from '../../../base/errors.ts';
-import { Turns } from '../../../base/runtime/turns.ts';
+import { Turns } from '../../../base/runtime/yielding.ts';
 import { accepted, pageSize } from './commands.ts';
 import type { ForwarderParts } from './forwarder.ts';
 

@@ -17,10 +17,10 @@ import type { RowReader } from '../../../protocols/store/declare.ts';
 import { type ChannelKey, type Mark, maxSealedBytes, type QueryOf, type SealingStep } from './commands.ts';
 import { lastPlace, placeAt } from './head.ts';
 import { isSameMark, isSameRow, markOf } from './history.ts';
+import { nextSealable } from './numbering.ts';
 import { readPage } from './pages.ts';
 import { leavingAt } from './readings.ts';
 import { type Head, heads, type Place } from './rows.ts';
-import { nextSealable } from './turns.ts';
 
 type Known = QueryOf<'sealing'>;
 

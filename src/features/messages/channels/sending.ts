@@ -5,6 +5,7 @@ import { batchSize, type ChannelKey, type CommandOf, keepSentMs, type Mark } fro
 import { lastPlace, placeAt, save } from './head.ts';
 import { beginning, countRefusals, isSameMark, locate, locateInQueue, withEpoch } from './history.ts';
 import { bounce, bounceAwaited, noteLoss } from './losses.ts';
+import { announceGap, append, countUnacknowledged, numberInOrder, numberInTurn, numberSealable } from './numbering.ts';
 import { entries, oldestIn, queues } from './queue.ts';
 import { droppedTo, unlistReading } from './reading-rows.ts';
 import { takeAside, takeBackRefused } from './refused.ts';
@@ -21,7 +22,6 @@ import {
   sent,
   stopCounting,
 } from './rows.ts';
-import { announceGap, append, countUnacknowledged, numberInOrder, numberInTurn, numberSealable } from './turns.ts';
 
 /** Ends the epoch of each channel, because the numbers that follow may have been used before the restore. */
 export function beginEpochs(context: RowContext): void {

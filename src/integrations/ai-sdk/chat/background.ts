@@ -7,8 +7,8 @@ import { isQuorateError } from '../../../base/errors.ts';
 import { type Addressed, type Messaging, messaging } from '../../../base/forwarding.ts';
 import type { MeshFlow, Workflows } from '../../../index.ts';
 import { jsonOf } from './chunks.ts';
+import { idFrom, serverAction, serverMessage, type Turn } from './opening.ts';
 import type { Delegated } from './sub-agents.ts';
-import { idFrom, serverAction, serverMessage, type Turn } from './turns.ts';
 
 const stopEvent = 'stop';
 

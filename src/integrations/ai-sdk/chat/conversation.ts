@@ -7,12 +7,21 @@ import { Files } from './files.ts';
 import { changesName, type Ending } from './following.ts';
 import { retention } from './live.ts';
 import { OpenTurns } from './open-turns.ts';
+import {
+  type History,
+  idFrom,
+  Opened,
+  type Opening,
+  openingOf,
+  reopening,
+  serverAction,
+  type Turn,
+} from './opening.ts';
 import type { TurnRecord } from './record.ts';
 import { Stop } from './stopping.ts';
 import type { StoredMessage } from './stored-message.ts';
 import { type Delegated, type Sighting, SubAgents } from './sub-agents.ts';
 import type { Tail } from './tail.ts';
-import { type History, idFrom, Opened, type Opening, openingOf, reopening, serverAction, type Turn } from './turns.ts';
 import type { ChatCode, ChatOptions } from './types.ts';
 
 /** The fields that a chat keeps beside those of the application. */

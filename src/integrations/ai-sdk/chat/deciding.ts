@@ -3,8 +3,8 @@ import { isToolUIPart } from 'ai';
 import { isQuorateError } from '../../../base/errors.ts';
 import { pause } from '../../../base/runtime/clock.ts';
 import type { Conversation } from './conversation.ts';
+import { idFrom, isOpen, recentMessages, stepsIn, type Turn } from './opening.ts';
 import type { Decision } from './requests.ts';
-import { idFrom, isOpen, recentMessages, stepsIn, type Turn } from './turns.ts';
 
 /** After a move, a turn has this long to read its journal, which tells its sub-agents. Milliseconds. */
 const resumeMs = 5_000;

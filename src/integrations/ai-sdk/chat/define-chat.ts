@@ -18,9 +18,9 @@ import { relay } from './background.ts';
 import { chatOptions, configMark } from './config.ts';
 import { type ChatConfig, type ChatState, Conversation, textArgument } from './conversation.ts';
 import { tailReply } from './live.ts';
+import { idFrom, serverAction, serverTurn, type Turn } from './opening.ts';
 import { pageMethods } from './page-methods.ts';
 import { takeCheckedTurn, takeTurn } from './take-turn.ts';
-import { idFrom, serverAction, serverTurn, type Turn } from './turns.ts';
 import type { ChatApi, ChatCode, ChatOptions } from './types.ts';
 
 /** The argument of `defineChat`. `idleMs` is 60,000 by default. */

@@ -1,7 +1,7 @@
 /** Reads the end of the history that the prompts of a turn can have. */
 import { isToolUIPart, type UIMessage } from 'ai';
+import type { History } from './opening.ts';
 import { type ChatMessage, type StoredMessage, withoutNote } from './stored-message.ts';
-import type { History } from './turns.ts';
 import type { Bounds, Window } from './window.ts';
 
 type Part = UIMessage['parts'][number];

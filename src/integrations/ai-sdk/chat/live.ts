@@ -12,8 +12,8 @@ import { type Flow, isQuorateError, type Mesh, type Stream } from '../../../inde
 import { keepAliveMs } from '../responses.ts';
 import { append, chunksOf } from './chunks.ts';
 import { isEnding, ofMesh, type Start, type StreamCall, tailTimeoutMs } from './following.ts';
+import { idFrom } from './opening.ts';
 import { isToken, Tail } from './tail.ts';
-import { idFrom } from './turns.ts';
 
 export const retention = { keepMs: 60_000 };
 

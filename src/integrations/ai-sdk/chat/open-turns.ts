@@ -1,7 +1,7 @@
 /** The turns of a chat that run or wait. They are its open runs, so no state of the chat lists them. */
 import { ignoring } from '../../../base/catching.ts';
 import type { WorkflowStatus, Workflows } from '../../../index.ts';
-import { idFrom, serverAction, serverTurn, type Turn } from './turns.ts';
+import { idFrom, serverAction, serverTurn, type Turn } from './opening.ts';
 
 const turnWorkflow = new RegExp(`\\.(turn|send|${serverAction})$`);
 /** More than the queue of an agent holds. */

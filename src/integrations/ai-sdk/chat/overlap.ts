@@ -5,8 +5,8 @@
 import { ignoring } from '../../../base/catching.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import type { Conversation } from './conversation.ts';
+import { openingOf } from './opening.ts';
 import { stopError } from './stopping.ts';
-import { openingOf } from './turns.ts';
 
 /** A turn goes on without the answer after this long. Milliseconds. */
 const askMs = 2_000;

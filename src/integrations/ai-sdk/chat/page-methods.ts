@@ -14,12 +14,12 @@ import { decide } from './deciding.ts';
 import { asWanted } from './file-references.ts';
 import type { Ending, LatestAnswer, OpenAnswer, PageMethods, Refusal } from './following.ts';
 import { answerName } from './live.ts';
+import { questionOf, serverAction, type Turn } from './opening.ts';
 import { turnOf } from './requests.ts';
 import { stopError } from './stopping.ts';
 import { withoutNote } from './stored-message.ts';
 import type { SubAgentStatus } from './sub-agent-status.ts';
 import { withoutRuns } from './sub-agents.ts';
-import { questionOf, serverAction, type Turn } from './turns.ts';
 
 export const all = 2 ** 32;
 /** After a stop, turns have this long to end in good order. */

@@ -4,9 +4,9 @@ import { getOrInsert } from '../../../base/collections/maps.ts';
 import { guessTokens } from '../token-count.ts';
 import { type Entry, type Excerpt, withoutOutput } from './excerpt.ts';
 import { type FileSource, isReference, withDataUrls } from './file-references.ts';
+import { stepsIn } from './opening.ts';
 import { type Edit, outputIn, type Round, type TurnRecord } from './record.ts';
 import type { ChatMessage, Note, StoredMessage } from './stored-message.ts';
-import { stepsIn } from './turns.ts';
 import { compacted, hasMessage, isBefore, type Piece, shortened, type Window } from './window.ts';
 
 type Part = UIMessage['parts'][number];

@@ -5,7 +5,7 @@ import { attempt } from '../../../base/catching.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import { isReference } from './file-references.ts';
 import type { Refusal } from './following.ts';
-import { idFrom, questionOf, stepsIn, type Turn, type Wish } from './turns.ts';
+import { idFrom, questionOf, stepsIn, type Turn, type Wish } from './opening.ts';
 
 /** By default a page sends its whole history. */
 const maxBodyBytes = 64 * 1024 * 1024;

@@ -18,9 +18,9 @@ import { fileResponse } from './files.ts';
 import { changesName, countsBy, type Ending, follow, type OpenAnswer, type View } from './following.ts';
 import { changesIn, tailsIn } from './live.ts';
 import { openRuns } from './open-turns.ts';
+import { idFrom, serverAction, serverMessage, serverTurn } from './opening.ts';
 import { all, busyText, messagesArguments, startTurn, storeTurn } from './page-methods.ts';
 import { bodyOf, bytesOfFiles, decisionArguments, refusal, turnOf, withoutHistory } from './requests.ts';
-import { idFrom, serverAction, serverMessage, serverTurn } from './turns.ts';
 import type { ChatApi, Chats } from './types.ts';
 
 const requestArgument = v.object({

@@ -20,12 +20,12 @@ import { checked } from '../../../base/checks/arguments.ts';
 import { type ActionContext, QuorateError } from '../../../index.ts';
 import { guessTokens } from '../token-count.ts';
 import { Declined } from './answer.ts';
+import { stepsIn } from './opening.ts';
 import { type Prompt, stepsOf } from './prompt.ts';
 import { compactStep, outputIn, type Round } from './record.ts';
 import { isStop, type Stop, stoppable } from './stopping.ts';
 import { type Lookup, recordedOr, redirected, take } from './turn-journal.ts';
 import type { TurnSteps } from './turn-steps.ts';
-import { stepsIn } from './turns.ts';
 import type { ChatCode, ChatStep, ChatTurn } from './types.ts';
 
 type Prepare = PrepareStepFunction<ToolSet>;

@@ -15,6 +15,7 @@ import { type ChatConfig, type ChatState, type Conversation, hasCheckedKey, rela
 import { excerptOf } from './excerpt.ts';
 import type { Ending, SubAgentEnding } from './following.ts';
 import { answerName, LiveAnswer, retention } from './live.ts';
+import { idFrom, isOpen, stepsIn, type Turn } from './opening.ts';
 import { giveWay } from './overlap.ts';
 import { Prompt } from './prompt.ts';
 import { resultIn, TurnRecord } from './record.ts';
@@ -26,7 +27,6 @@ import { withoutRuns } from './sub-agents.ts';
 import { controlOf, recordedOr, TurnJournal, take } from './turn-journal.ts';
 import { stalled, TurnSteps } from './turn-steps.ts';
 import { TurnWatch } from './turn-watch.ts';
-import { idFrom, isOpen, stepsIn, type Turn } from './turns.ts';
 import type { ChatSettings, ChatTurn, EndedChatTurn } from './types.ts';
 import { type ChatWait, waitType } from './wait.ts';
 

@@ -24,6 +24,7 @@ import { type AskOptions, type CallOfTool, type Sight, Steps, storable } from '.
 import type { CallParams, ModelPart } from '../token-count.ts';
 import { type RelayInput, startedText } from './background.ts';
 import { Meter } from './meter.ts';
+import { idFrom } from './opening.ts';
 import {
   errorIn,
   isRefused,
@@ -36,7 +37,6 @@ import {
 import { orStop, stoppable } from './stopping.ts';
 import type { Delegated } from './sub-agents.ts';
 import { controlOf, recordedOr, take } from './turn-journal.ts';
-import { idFrom } from './turns.ts';
 import type { ChatWait } from './wait.ts';
 
 export interface TurnStepsParts {

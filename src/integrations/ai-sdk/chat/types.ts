@@ -10,9 +10,9 @@ import type {
 } from '../../../index.ts';
 import type { ToolStepOptions } from '../tool-steps.ts';
 import type { Ending, PageMethods } from './following.ts';
+import type { serverAction, Turn } from './opening.ts';
 import type { ChatMessage } from './stored-message.ts';
 import type { ChatDecision, SubAgentStatus } from './sub-agent-status.ts';
-import type { serverAction, Turn } from './turns.ts';
 
 /** An alarm with `{ method: 'send', input: text }` starts a turn. Set alarms in tools. */
 export interface ChatContext extends Pick<AgentContext, 'id' | 'alarms'> {

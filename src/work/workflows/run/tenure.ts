@@ -6,7 +6,7 @@ import { invalid } from '../../../base/checks/arguments.ts';
 import type { QuorateError } from '../../../base/errors.ts';
 import { type RunScope, runScope } from '../../../base/run-scope.ts';
 import type { Semaphore } from '../../../base/runtime/semaphore.ts';
-import type { Turns } from '../../../base/runtime/turns.ts';
+import type { Turns } from '../../../base/runtime/yielding.ts';
 import type { Thrown } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';

@@ -6,8 +6,8 @@ import { encodeMessage } from '../../../../base/encoding/codec.ts';
 import { QuorateError, stopped } from '../../../../base/errors.ts';
 import { during } from '../../../../base/reporting/telemetry.ts';
 import { closable, endsNormally } from '../../../../base/runtime/closable.ts';
-import { Turns } from '../../../../base/runtime/turns.ts';
 import { firstOf, hasLeft, within } from '../../../../base/runtime/waiting.ts';
+import { Turns } from '../../../../base/runtime/yielding.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { OrderingOptions, ReadOptions } from '../../../store/options.ts';
 import {

@@ -10,8 +10,8 @@
 import { taskScope } from '../../../../base/run-scope.ts';
 import type { Timer } from '../../../../base/runtime/clock.ts';
 import { endsNormally } from '../../../../base/runtime/closable.ts';
-import { Turns } from '../../../../base/runtime/turns.ts';
 import { firstOf } from '../../../../base/runtime/waiting.ts';
+import { Turns } from '../../../../base/runtime/yielding.ts';
 import type { Answer } from '../../../store/declare.ts';
 import { type Store, underLease } from '../../../store/store.ts';
 import { maxExchanged } from './commands.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Turns } from '../../../src/base/runtime/turns.ts';
+import { Turns } from '../../../src/base/runtime/yielding.ts';
 
 function setUp() {
   const time = { now: 0, timers: 0 };
