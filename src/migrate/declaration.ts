@@ -17,8 +17,9 @@ import {
 } from '../protocols/coordination/primitives/state-machines/reducer.ts';
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import type { Member } from '../protocols/membership/membership.ts';
+import { storeRules } from '../protocols/store/declare.ts';
 import { goneMs } from '../protocols/store/group/seats.ts';
-import { clientFormat, featureFormats, newestFormat, rowsFormat } from '../protocols/store/machine/formats.ts';
+import { clientFormat, newestFormat, rowsFormat } from '../protocols/store/machine/formats.ts';
 import type { Store } from '../protocols/store/store.ts';
 import {
   declaredFormats,
@@ -103,7 +104,7 @@ export async function declareFormats(declaration: Declaration): Promise<void> {
     await pause(clock, askAgainMs, signal);
   }
   if (withoutAbsent.length + all.length <= maxMachines) return;
-  const needed = machines.length > maxMachines ? featureFormats.manyMachines : clientFormat;
+  const needed = machines.length > maxMachines ? storeRules.manyMachines : clientFormat;
   const read = async (over: AbortSignal) => (await client.hasFormat(needed, { signal: over })) || undefined;
   await client.until({ topic: topicOf(formatMachine.name), read, signal });
   await declareMachines(store, all, signal);

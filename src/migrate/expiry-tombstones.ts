@@ -5,8 +5,9 @@
 
 import { ExpiryReducer } from '../agents/durable/expiry/reducer.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
-import type { Features, RowContext, RowDeadline } from '../protocols/store/declare.ts';
+import type { Follows, RowContext, RowDeadline } from '../protocols/store/declare.ts';
 import { tombstones } from '../work/gone.ts';
+import { workRules } from '../work/rules.ts';
 
 /** Begins the key of the deadline for the next portion. The last digest follows. */
 const timerPrefix = 'tombstones after ';
@@ -14,8 +15,13 @@ const portionRows = 256;
 const nobody = { node: '' as NodeId, name: '' };
 
 export class ConvertingExpiryReducer extends ExpiryReducer {
-  upgraded(before: Features, context: RowContext): void {
-    if (context.features.freshAfterExpiry && before.idleExpiry && !before.freshAfterExpiry) deleteSome('', context);
+  upgraded(before: Follows, context: RowContext): void {
+    if (
+      context.follows(workRules.freshAfterExpiry) &&
+      before(workRules.idleExpiry) &&
+      !before(workRules.freshAfterExpiry)
+    )
+      deleteSome('', context);
   }
 
   override expire(deadline: RowDeadline, context: RowContext): void {

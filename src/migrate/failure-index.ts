@@ -1,11 +1,12 @@
 /** Format 9 has no index of failed runs. The move to a later format builds it, in portions. */
 
 import type { NodeId } from '../base/identity/node-id.ts';
-import type { Features, RowContext, RowDeadline } from '../protocols/store/declare.ts';
+import type { Follows, RowContext, RowDeadline } from '../protocols/store/declare.ts';
 import { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import { indexFailure, unindexedBelow } from '../work/workflows/journal/rows/failures.ts';
 import { isKeptFailure } from '../work/workflows/journal/rows/run.ts';
 import { allRuns } from '../work/workflows/journal/rows/walks.ts';
+import { journalRules } from '../work/workflows/journal/rules.ts';
 
 const timerKey = 'index failures';
 /** At this pace, a million runs take a few minutes, and calls go on meanwhile. */
@@ -13,8 +14,8 @@ const [portionRuns, pauseMs] = [256, 50];
 const payer = { node: '' as NodeId, name: '' };
 
 export class ConvertingJournalReducer extends JournalReducer {
-  upgraded(before: Features, context: RowContext): void {
-    if (context.features.failureIndex && !before.failureIndex) indexSome(context);
+  upgraded(before: Follows, context: RowContext): void {
+    if (context.follows(journalRules.failureIndex) && !before(journalRules.failureIndex)) indexSome(context);
   }
 
   override expire(deadline: RowDeadline, context: RowContext): void {

@@ -1,7 +1,8 @@
 /** Format 10 does not list noted waits by agent. The move to a later format reads the open runs for that, in portions. */
 
 import type { NodeId } from '../base/identity/node-id.ts';
-import type { Features, RowContext, RowDeadline } from '../protocols/store/declare.ts';
+import type { Follows, RowContext, RowDeadline } from '../protocols/store/declare.ts';
+import { workRules } from '../work/rules.ts';
 import { followNotes, unlistedAfter } from '../work/workflows/journal/noted-waits.ts';
 import type { Declared, JournalWaits } from '../work/workflows/journal/rows/change.ts';
 import { type Run, readRun } from '../work/workflows/journal/rows/run.ts';
@@ -20,9 +21,9 @@ export class ListingJournalReducer extends ConvertingJournalReducer {
     this.#waits = declared.waits;
   }
 
-  override upgraded(before: Features, context: RowContext): void {
+  override upgraded(before: Follows, context: RowContext): void {
     super.upgraded(before, context);
-    if (context.features.awaitedAgents && !before.awaitedAgents) listSome(this.#waits, context);
+    if (context.follows(workRules.awaitedAgents) && !before(workRules.awaitedAgents)) listSome(this.#waits, context);
   }
 
   override expire(deadline: RowDeadline, context: RowContext): void {

@@ -5,7 +5,8 @@ import type { Value } from '../base/value.ts';
 import { CounterReducer, SequenceReducer } from '../protocols/coordination/primitives/atoms/number-reducers.ts';
 import { BarrierReducer } from '../protocols/coordination/primitives/barrier/reducer.ts';
 import { StateMachinesReducer } from '../protocols/coordination/primitives/state-machines/reducer.ts';
-import { featuresOf } from '../protocols/store/machine/formats.ts';
+import { storeRules } from '../protocols/store/declare.ts';
+import { rulesOf } from '../protocols/store/machine/formats.ts';
 import { FormatNotLoadedError, isOnRows, type Reducers } from '../protocols/store/machine/machine.ts';
 import type { AnyReducer } from '../protocols/store/machine/reducer.ts';
 import type { Converter } from '../protocols/store/machine/row-reducer.ts';
@@ -68,7 +69,7 @@ export function inFormat(format: number, today: Reducers): Reducers {
   for (const machines of today.filter((reducer) => reducer instanceof StateMachinesReducer)) {
     machines.define(formatMachines);
     machines.hasReservedSlots = format >= 7;
-    machines.hasManyMachines = featuresOf(format).manyMachines;
+    machines.hasManyMachines = rulesOf(format)(storeRules.manyMachines);
   }
   if (format >= 10) return today;
   const upTo9 = [new Format9TasksReducer(), new MemoryQuotas(), new MemoryTotals()];

@@ -1,7 +1,9 @@
 /** The kinds whose idle agents expire, and how any reducer reports the use of an agent (`agents/durable/expiry`). */
+
 import type { NodeId } from '../base/identity/node-id.ts';
 import { type RowContext, table, whole } from '../protocols/store/declare.ts';
 import { kindAbove } from './host-lists.ts';
+import { workRules } from './rules.ts';
 
 /** The range of `deleteAfterIdleMs`: from a second to a hundred years. */
 export const shortestExpiryMs = 1_000;
@@ -32,8 +34,8 @@ export interface ExpiryRule {
 export const expiryRules = table<[kind: string], ExpiryRule>('expiry.rule');
 
 /** Returns whether a name lies below a kind whose agents expire. */
-export const mayExpire = (name: string, { rows, features }: RowContext): boolean =>
-  features.idleExpiry && rows.has(expiryRules, [kindAbove(name)]);
+export const mayExpire = (name: string, { rows, follows }: RowContext): boolean =>
+  follows(workRules.idleExpiry) && rows.has(expiryRules, [kindAbove(name)]);
 
 /** Starts an agent's idle time anew. Also call it when an agent begins or ceases to exist. */
 export function resetIdleTime(id: string, context: RowContext): void {

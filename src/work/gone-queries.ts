@@ -1,9 +1,11 @@
 /** Asks a home what `gone.ts` keeps about its agents. */
+
 import * as v from 'valibot';
 import type { AgentId } from '../base/value.ts';
 import type { OrderingOptions } from '../protocols/store/options.ts';
 import { parseReply, type Store, unwrap } from '../protocols/store/store.ts';
 import { maxProbedIds } from './gone.ts';
+import { workRules } from './rules.ts';
 
 const idsSchema = v.array(v.string());
 
@@ -20,7 +22,7 @@ export async function agentsThatAre(
 ): Promise<AgentId[]> {
   const found: AgentId[] = [];
   if (agents.length === 0) return found;
-  const isDated = after !== undefined && (await client.supports('earlierDeletions', options));
+  const isDated = after !== undefined && (await client.supports(workRules.earlierDeletions, options));
   for (let at = 0; at < agents.length; at += maxProbedIds) {
     const query = { kind: `states.${what}`, ids: agents.slice(at, at + maxProbedIds), ...(isDated && { after }) };
     found.push(...parseReply(idsSchema, unwrap(await client.query(query, options))));

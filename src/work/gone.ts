@@ -9,10 +9,12 @@
  * An agent that has stored nothing, or has expired, is not gone either. It answers as a *guest*: no search finds it, and its record ends
  * with its sleep.
  */
+
 import { hash } from 'node:crypto';
 import type { RowCommandContext, RowContext, RowDeadline, RowReader } from '../protocols/store/declare.ts';
 import { dateAt, table } from '../protocols/store/declare.ts';
 import { hostLists, kindAbove } from './host-lists.ts';
+import { workRules } from './rules.ts';
 
 /** How long a deleted agent counts as gone, unless space runs short. Milliseconds. */
 const tombstoneMs = 90 * 86_400_000;
@@ -49,11 +51,11 @@ export const isOfKnownKind = (rows: RowReader, agent: string): boolean =>
 
 /** For the reducer `states`, which passes the tombstone's deadline to `expireTombstone`. */
 export function putTombstone(agent: string, context: RowCommandContext): void {
-  const { rows, time, client, features, schedule, unschedule, emit } = context;
+  const { rows, time, client, follows, schedule, unschedule, emit } = context;
   const digest = digestOf(agent);
   emit(deletedTopic, agent);
   if (rows.has(tombstones, [digest])) {
-    if (!features.earlierDeletions) return;
+    if (!follows(workRules.earlierDeletions)) return;
     unschedule(expiryOf(digest, rows.get(tombstones, [digest]) as number));
   }
   const payer = { node: client, name: kindAbove(agent) };

@@ -4,10 +4,12 @@
  * Invariant: a hold counts only while its incarnation is the node's present one. So that ends in constant time, and its
  * rows are swept afterwards, in batches. Its agents become orphans then, unless it was closed.
  */
+
 import type { NodeId } from '../base/identity/node-id.ts';
 import type { RowCommandContext, RowContext, RowDeadline } from '../protocols/store/declare.ts';
 import { type Payer, type RowReader, type Rows, shareOf, table } from '../protocols/store/declare.ts';
 import { resetIdleTime } from './expiring-kinds.ts';
+import { workRules } from './rules.ts';
 
 /** Time until the records of an unresponsive node are free. Locks and workflows use the same. Milliseconds. */
 export const recordLeaseMs = 10_000;
@@ -188,8 +190,8 @@ export function putHold(
 }
 
 /** Removes an agent from the orphans. An expired hold goes too, or the sweep would make the agent an orphan again. */
-export function forgetOrphan(kind: string, id: string, { rows, features }: RowContext): void {
-  if (rows.delete(orphans, [kind, id]) && features.nextHolders) rows.delete(nextHolders, [id]);
+export function forgetOrphan(kind: string, id: string, { rows, follows }: RowContext): void {
+  if (rows.delete(orphans, [kind, id]) && follows(workRules.nextHolders)) rows.delete(nextHolders, [id]);
   if (validHoldOf(rows, id) === undefined) rows.delete(holds, [id]);
 }
 
@@ -217,8 +219,8 @@ export function keepFor(next: NodeId, id: string, { kind, node }: Hold, { rows, 
 }
 
 /** Returns the only node that may take a free record now, if it is kept for one. */
-export function nextHolderOf(id: string, { rows, time, features }: RowContext): NodeId | undefined {
-  const [next, until = 0] = (features.nextHolders ? rows.get(nextHolders, [id]) : undefined) ?? [];
+export function nextHolderOf(id: string, { rows, time, follows }: RowContext): NodeId | undefined {
+  const [next, until = 0] = (follows(workRules.nextHolders) ? rows.get(nextHolders, [id]) : undefined) ?? [];
   return time < until ? next : undefined;
 }
 
@@ -262,15 +264,15 @@ export function countRun(rows: Rows, agent: string, subject: string | undefined,
 export const isDue = (rows: RowReader, id: string): boolean => rows.has(due, [id]);
 
 /** Marks the agent `KIND/KEY` as due, for the call that `payer` pays for. Without one, the agent is no longer due. */
-export function setDue(id: string, payer: Payer | undefined, { rows, emit, features }: RowContext): void {
+export function setDue(id: string, payer: Payer | undefined, { rows, emit, follows }: RowContext): void {
   if (payer === undefined) rows.delete(due, [id]);
   if (payer === undefined || isDue(rows, id)) return;
   const { node } = payer;
   const kind = id.slice(0, id.indexOf('/'));
-  rows.put(due, [id], true, features.leanCalls ? payer : { node, name: kind });
+  rows.put(due, [id], true, follows(workRules.leanCalls) ? payer : { node, name: kind });
   if (isHeldOrOrphan(rows, kind, id)) return;
   rows.put(orphans, [kind, id], 0, { node, name: kind });
-  emit(orphanTopic(kind), features.messages ? id : true);
+  emit(orphanTopic(kind), follows(workRules.messages) ? id : true);
 }
 
 /** Takes a record away from its holder, and tells it. Returns whether it was held. */

@@ -27,7 +27,7 @@ const allowed = {
   'integrations/sessions/checkout.ts': 'stored names of files',
   'node/neighbours/folders.ts': 'folders whose names are escaped today',
   'protocols/store/client/client.ts': 'hasFormat, and the gate for data',
-  'protocols/store/machine/formats.ts': 'the rules that each format adds',
+  'protocols/store/machine/formats.ts': 'the formats, and which rules a group follows',
   'protocols/coordination/primitives/tasks/questions.ts': 'the questions of workers of format 5',
   'storage/document-records.ts': 'stored copies that name no owner',
   'work/workflows/journal/rows/large-runs.ts': 'which runs a node of format 5 could not execute',

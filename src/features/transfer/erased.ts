@@ -1,6 +1,8 @@
 /** Removes from the lines of an export what an erasure has removed from the mesh since. */
+
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { type CommandClient, parseReply, unwrap } from '../../protocols/store/store.ts';
+import { workRules } from '../../work/rules.ts';
 import type { ExportLine, LineOf } from './format/lines.ts';
 import { type Erased, erasedSchema, maxChecked, pathOf } from './validator/import-commands.ts';
 
@@ -30,7 +32,7 @@ export async function withoutErased<Line extends ExportLine>(
   line: Line,
   options?: OrderingOptions,
 ): Promise<Line | undefined> {
-  if (!mayBeOfUser(line) || !(await client.supports('imports', options))) return line;
+  if (!mayBeOfUser(line) || !(await client.supports(workRules.imports, options))) return line;
   const { subject, at } = line;
   const alarms = (line.type === 'agent' && line.alarms) || [];
   const unasked = [{ path: pathIn(line), subject }, ...alarms.map((one) => ({ path: one.name, subject: one.subject }))];

@@ -11,6 +11,7 @@ import { keysOfGroup } from '../../protocols/store/archive/heirs.ts';
 import { type Lineage, listGroups, roleIn } from '../../protocols/store/archive/lineage.ts';
 import { asMessage, findingOfRole } from '../../protocols/store/archive/role.ts';
 import { lostHead, passHead, takeHead } from '../../protocols/store/archive/succession.ts';
+import { storeRules } from '../../protocols/store/declare.ts';
 import {
   decodeDefinition,
   defineGroup,
@@ -18,7 +19,7 @@ import {
   type GroupDefinition,
   idOf,
 } from '../../protocols/store/group/definition.ts';
-import { featuresOf } from '../../protocols/store/machine/formats.ts';
+import { rulesOf } from '../../protocols/store/machine/formats.ts';
 import { readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { keyName, readNodeId, replaceIdentity } from '../../storage/key-file.ts';
 import type { ObjectStore } from '../../storage/objects/object-store.ts';
@@ -99,7 +100,7 @@ export async function inheritPool(
   format: number,
   next: GroupDefinition,
 ): Promise<void> {
-  if (!featuresOf(format).archiveHeirs) return;
+  if (!rulesOf(format)(storeRules.archiveHeirs)) return;
   const heir = { group: idOf(next), parent: part.group, pool: part.poolId };
   for (const key of keysOfGroup(heir.group, heir)) await root.put(key, encodeDefinition(next));
 }

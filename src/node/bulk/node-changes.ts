@@ -28,6 +28,7 @@ import type { Reach, Turn } from '../../work/bulk/sites.ts';
 import { widestOf } from '../../work/homes/homes.ts';
 import { mayNameSites } from '../../work/selection/sites.ts';
 import { bulkWorkflow } from '../../work/workflows/journal/commands.ts';
+import { journalRules } from '../../work/workflows/journal/rules.ts';
 import type { MeshFlow } from '../../work/workflows/mesh-flow.ts';
 import { inRun } from '../../work/workflows/run/tenure.ts';
 import { flagsOf, setFlags } from './flags.ts';
@@ -140,7 +141,7 @@ export class NodeBulkChanges implements BulkChanges {
     const id = idOf(order);
     const input = encodeInput('A bulk change', { order, progress });
     // This node serves first, because it may be among the `hosts` of a kind where the validators are not.
-    if (await client.supports('bulkChanges', { signal })) this.serve();
+    if (await client.supports(journalRules.bulkChanges, { signal })) this.serve();
     const fields = { id, workflow: bulkWorkflow, input, generated: true, bulk: true, ...subjectField(order.subject) };
     unwrap(await client.repeat({ kind: 'journal.start', ...fields }, { signal }));
     return id;

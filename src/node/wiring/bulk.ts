@@ -1,9 +1,11 @@
 /** The service of bulk changes. Their code loads when this node begins one, or validates one that nobody serves. */
+
 import { reportUnless } from '../../base/catching.ts';
 import { type Following, isExpected } from '../../protocols/store/store.ts';
 import { readBulkFacts } from '../../work/bulk/facts.ts';
 import { widestOf } from '../../work/homes/homes.ts';
 import { bulkTopic } from '../../work/workflows/journal/commands.ts';
+import { journalRules } from '../../work/workflows/journal/rules.ts';
 import type { NodeBulkChanges } from '../bulk/node-changes.ts';
 import type { BulkParts } from '../bulk/verb.ts';
 import { defineService } from '../service.ts';
@@ -36,7 +38,7 @@ export const bulkService = defineService({
       const options = { signal, consistency: 'local' } as const;
       const executed = coordination.status().replica?.executed;
       if (executed !== undefined && executed === idleAt) return;
-      if (!(await client.supports('bulkChanges', options))) return;
+      if (!(await client.supports(journalRules.bulkChanges, options))) return;
       if ((await readBulkFacts(client, undefined, options)).isUnserved) (await load()).serve();
       else idleAt = executed;
     };

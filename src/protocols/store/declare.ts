@@ -26,7 +26,7 @@ export {
   type SetBack,
   timeOfDate,
 } from './machine/dates.ts';
-export type { Feature, Features } from './machine/formats.ts';
+export { defineRules, type Follows, type Rule } from './machine/formats.ts';
 export { maxLeaseMs, maxNameLength, maxThings, maxValueBytes, minLeaseMs, strongIdsCap } from './machine/limits.ts';
 export type { Reducers } from './machine/machine.ts';
 export { isCrowded } from './machine/quota.ts';
@@ -55,6 +55,7 @@ export {
   table,
   uncharged,
 } from './machine/rows.ts';
+export { storeRules } from './machine/rules.ts';
 export { endHolding, onSession, renewed, sessionEndOf } from './machine/sessions.ts';
 export {
   bytes,

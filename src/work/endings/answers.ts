@@ -6,6 +6,7 @@
  * An expiry deletes the answered records instead, which frees their keys. It spares those without an answer, because
  * their requests may be about to reach the next agent.
  */
+
 import * as v from 'valibot';
 import { agentInIds, answerEndsMap, answersMap } from '../../base/access/owned-ids.ts';
 import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
@@ -19,6 +20,7 @@ import {
   type RowReader,
   table,
 } from '../../protocols/store/declare.ts';
+import { workRules } from '../rules.ts';
 
 type Place = readonly [map: string, key: string];
 type Link = readonly [agent: string, token: number];
@@ -51,7 +53,7 @@ const recordIn = (stored: Uint8Array) => decodedAs(recordSchema, stored, maxBegu
 export function followAnswer(
   place: Place,
   stored: Uint8Array | undefined,
-  context: Pick<RowCommandContext, 'rows' | 'client' | 'nextToken' | 'features'>,
+  context: Pick<RowCommandContext, 'rows' | 'client' | 'nextToken' | 'follows'>,
 ): void {
   const { rows, client: node } = context;
   const record = stored && recordIn(stored);
@@ -62,7 +64,8 @@ export function followAnswer(
   const link: Link = [record.agent, context.nextToken()];
   const erased = encodeValue({ request: record.request, id: record.id, state: 'begun', isDeleted: true });
   const payer = { node, name: place[0] };
-  const end = context.features.freshAfterExpiry && v.is(name, record.end) ? ([record.end] as const) : ([] as const);
+  const end =
+    context.follows(workRules.freshAfterExpiry) && v.is(name, record.end) ? ([record.end] as const) : ([] as const);
   rows.put(byAgent, link, [...place, erased, node, ...end], payer);
   rows.put(links, place, link, payer);
 }
@@ -110,11 +113,11 @@ export function sweepAnswers(id: string, context: RowContext): void {
 }
 
 /** Deletes a record of an expired agent, or passes it on to the next agent if its request has no outcome yet. */
-function freeKey(link: Link, { rows, features, nextToken, forward }: RowContext): void {
+function freeKey(link: Link, { rows, follows, nextToken, forward }: RowContext): void {
   const [map, key, , node, end] = rows.get(byAgent, link) as Linked;
   const stored = rows.get(entries, [map, key])?.[0];
   if (stored && recordIn(stored)?.state === 'begun') {
-    followAnswer([map, key], stored, { rows, features, nextToken, client: node });
+    followAnswer([map, key], stored, { rows, follows, nextToken, client: node });
     return;
   }
   const commands = [{ kind: 'map.delete', name: map, key }];

@@ -1,4 +1,5 @@
 /** A ban is an entry in a home's ledger of tokens. The command that writes the entry also puts it in force for work. */
+
 import { hash } from 'node:crypto';
 import * as v from 'valibot';
 import { decodeValue } from '../../base/encoding/codec.ts';
@@ -6,6 +7,7 @@ import { shortNameOf } from '../../base/links/users.ts';
 import { accessMap, entries } from '../../protocols/coordination/primitives/atoms/map-reducer.ts';
 import { decodedAs, name, type RowCommandContext, type RowReader } from '../../protocols/store/declare.ts';
 import { bans } from '../ended-work.ts';
+import { workRules } from '../rules.ts';
 import { suspensions } from '../schedules/alarm-subjects.ts';
 import { bansTopic, type Command } from './commands.ts';
 
@@ -50,15 +52,15 @@ export function followBan(
   if (ban === undefined || rows.get(bans, [ban.banned])?.bannedAt === ban.at) return;
   const row = { token: context.nextToken(), at: time, bannedAt: ban.at };
   rows.put(bans, [ban.banned], row, { node: client, name: 'bans' });
-  const { debts } = context.features;
+  const debts = context.follows(workRules.debts);
   if (debts) rows.put(suspensions, [shortNameOf(ban.banned)], true, { node: client, name: 'bans' });
   const command: Command = { kind: 'endings.end', of: ban.banned, scope: debts ? 'ban' : 'all' };
   context.forward(command, client);
   context.emit(bansTopic, true);
 }
 
-function lift(subject: string, { rows, features, client, forward }: RowCommandContext): void {
+function lift(subject: string, { rows, follows, client, forward }: RowCommandContext): void {
   rows.delete(bans, [subject]);
   const command: Command = { kind: 'endings.lift', of: shortNameOf(subject) };
-  if (features.debts && rows.delete(suspensions, [command.of])) forward(command, client);
+  if (follows(workRules.debts) && rows.delete(suspensions, [command.of])) forward(command, client);
 }

@@ -19,6 +19,7 @@ import {
 } from '../../protocols/store/declare.ts';
 import type { Sent } from '../../protocols/store/store.ts';
 import { bans, type Ending, endings, type Piece, precedes, type Scope } from '../ended-work.ts';
+import { workRules } from '../rules.ts';
 import { isOnlyFor, nextAlarm, ringOf, suspensions } from '../schedules/alarm-subjects.ts';
 import { schedules, suspended } from '../schedules/store.ts';
 import { findRun, type Run } from '../workflows/journal/rows/run.ts';
@@ -62,12 +63,12 @@ const deletingAlarms: Pass = {
 
 const ofRuns = (isMeant: (run: Run) => boolean): Pass => ({
   next: (rows, subject, after) => nextThing(rows, subject, 'openRun', after),
-  commandsFor({ rows, features }, [id], ending) {
+  commandsFor({ rows, follows }, [id], ending) {
     const run = findRun(rows, id);
     if (run === undefined || run.undoing !== undefined || !isMeant(run)) return [];
     // A run that continues as new between two portions gets a later number.
     if (!precedes(run, ending) && run.continued === 0) return [];
-    return [{ ...cancel(id), ...(features.debts && { withSubject: true }) }];
+    return [{ ...cancel(id), ...(follows(workRules.debts) && { withSubject: true }) }];
   },
 });
 
@@ -124,7 +125,7 @@ export class EndingsReducer implements RowReducer<Command, Query> {
     }
     const { of: subject, scope } = command;
     // Each erasure begins with this scope, also one that is cut off before its end.
-    if (scope === 'all' && context.features.imports) noteErasure(subject, context);
+    if (scope === 'all' && context.follows(workRules.imports)) noteErasure(subject, context);
     const { rows, time, client: by } = context;
     const former = rows.get(endings, [subject, scope]);
     if (former !== undefined) context.unschedule(deadlineOf(subject, scope, former));

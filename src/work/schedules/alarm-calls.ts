@@ -5,6 +5,7 @@
 
 import { numbers } from '../../protocols/coordination/primitives/tasks/task.ts';
 import { type RowCommandContext, type RowContext, type RowReader, table } from '../../protocols/store/declare.ts';
+import { workRules } from '../rules.ts';
 import { alarmsQueue, alarmsTopic } from './commands.ts';
 import { forgetFailure, noteFailure, type StartedCall, stateOfCall } from './failed-alarms.ts';
 import { backoffAfter, payerOf, type Schedule } from './store.ts';
@@ -69,7 +70,7 @@ export function checkCall(context: RowContext, token: number): void {
     forget(context, token, call);
     return;
   }
-  const isNew = state === 'failed' && context.features.failedAlarms && !call.isNoted && call.phase !== 'last';
+  const isNew = state === 'failed' && context.follows(workRules.failedAlarms) && !call.isNoted && call.phase !== 'last';
   if (isNew) noteFailure(context, token, call);
   const pauseMs = backoffAfter(context.time - call.startedAt, 5_000, call.run === undefined ? dayMs : runCheckMs);
   checkIn(context, token, isNew ? { ...call, isNoted: true } : call, state === 'failed' ? dayMs : pauseMs);

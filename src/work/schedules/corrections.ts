@@ -27,7 +27,7 @@ export function noteStarted(schedule: Schedule, from: number, to: number, follow
 export function dueDate({ next, cursor, changedAt, isDelay, definition }: Schedule, dates: Dates): number | undefined {
   if (next === undefined || 'cron' in definition.timing) return next;
   if ('everyMs' in definition.timing) return endOfDelay(cursor, next, dates);
-  // An alarm from before the feature `dates` has no `isDelay`. But if it was set under a clock that was years ahead,
+  // An alarm from before the rule `dates` has no `isDelay`. But if it was set under a clock that was years ahead,
   // for a still later date, then that date was computed from the wrong clock.
   const isRelative = isDelay === true || (changedAt - dates.date > yearMs && next >= changedAt);
   return isRelative ? endOfDelay(changedAt, next, dates) : next;

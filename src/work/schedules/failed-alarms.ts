@@ -1,5 +1,7 @@
 /** The alarms whose latest call has failed for good. Health shows them until a call succeeds, or they are deleted. */
+
 import { type RowContext, type RowReader, table } from '../../protocols/store/declare.ts';
+import { workRules } from '../rules.ts';
 import { entryAt } from '../workflows/journal/rows/entries.ts';
 import { findRun } from '../workflows/journal/rows/run.ts';
 import { alarmsQueue, alarmsTopic, type FailedAlarms } from './commands.ts';
@@ -23,18 +25,18 @@ export function stateOfCall(rows: RowReader, call: Pick<StartedCall, 'id' | 'run
   return run && (run.rerunAs === undefined ? (run.ended ?? 'running') : 'cancelled');
 }
 
-export function noteFailure({ rows, emit, features }: RowContext, token: number, call: StartedCall): void {
+export function noteFailure({ rows, emit, follows }: RowContext, token: number, call: StartedCall): void {
   if ((rows.get(failed, [call.name])?.[0] ?? 0) > token) return;
   rows.put(failed, [call.name], [token, call.id, call.run], payerOf(call));
-  emit(alarmsTopic, !features.alarmEvents);
+  emit(alarmsTopic, !follows(workRules.alarmEvents));
 }
 
 /** Forgets the failure of this call, or of an earlier one. */
-export function forgetFailure({ rows, emit, features }: RowContext, token: number, name: string): void {
+export function forgetFailure({ rows, emit, follows }: RowContext, token: number, name: string): void {
   const [failedCall] = rows.get(failed, [name]) ?? [];
   if (failedCall === undefined || failedCall > token) return;
   rows.delete(failed, [name]);
-  if (features.alarmEvents) emit(alarmsTopic, false);
+  if (follows(workRules.alarmEvents)) emit(alarmsTopic, false);
 }
 
 export function failedAlarms(rows: RowReader): FailedAlarms {

@@ -1,6 +1,7 @@
 /** What becomes of ticks: they are missed, skipped, queued or started. It only compares times that a node computed. */
 
-import { type Answer, done, type RowCommandContext } from '../../protocols/store/declare.ts';
+import { type Answer, done, type RowCommandContext, storeRules } from '../../protocols/store/declare.ts';
+import { workRules } from '../rules.ts';
 import { hasOpenRun, noteCall } from './alarm-calls.ts';
 import { isAlarm } from './alarm-names.ts';
 import { noteRing } from './alarm-subjects.ts';
@@ -69,7 +70,7 @@ function fits(span: Span | undefined, plan: Plan | undefined): boolean {
 }
 
 /** Moves the cursor, and returns the ticks that are not missed. */
-function advance(schedule: Schedule, plan: Plan, { date, features }: RowCommandContext): number[] {
+function advance(schedule: Schedule, plan: Plan, { date, follows }: RowCommandContext): number[] {
   const { earlier, upTo, next } = plan;
   const ticks = plan.ticks.filter((tick) => !isHandled(schedule, tick) && startedUntil(schedule, tick) === undefined);
   const { missed, graceMs } = schedule.definition;
@@ -77,7 +78,12 @@ function advance(schedule: Schedule, plan: Plan, { date, features }: RowCommandC
   const latest = missed === 'latest' && !isLaterDue ? ticks.at(-1) : undefined;
   const starts = (tick: number): boolean => date - tick <= graceMs || missed === 'all' || tick === latest;
   const first = ticks.find(starts);
-  if (features.dates && first !== undefined && 'cron' in schedule.definition.timing && schedule.former.length === 0)
+  if (
+    follows(storeRules.dates) &&
+    first !== undefined &&
+    'cron' in schedule.definition.timing &&
+    schedule.former.length === 0
+  )
     noteStarted(schedule, first, upTo, earlier === 0 && first === ticks[0]);
   schedule.cursor = upTo;
   schedule.next = next;
@@ -122,7 +128,7 @@ export function start(
   if (isAlarm(schedule.name)) noteCall(context, schedule, work[1], id);
   noteRing(context, schedule, work[1], id);
   if (target.kind === 'agent') context.emit(isAlarm(schedule.name) ? alarmsTopic : callsTopic, true);
-  if (context.features.zoneTicks && work[2]?.startsWith(zoneQueues)) context.emit(zoneTicksTopic, true);
+  if (context.follows(workRules.zoneTicks) && work[2]?.startsWith(zoneQueues)) context.emit(zoneTicksTopic, true);
   schedule.open = [...schedule.open, work].slice(-maxOpen);
   schedule.counts.started += 1;
   remember(schedule, [what, work, context.date]);

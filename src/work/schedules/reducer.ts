@@ -21,6 +21,7 @@ import {
   type RowDeadline,
   type RowReader,
   type RowReducer,
+  storeRules,
 } from '../../protocols/store/declare.ts';
 import { holderToken } from '../holds.ts';
 import { checkCall, follow, recallAll, recallUnrung, ring, withdrawAll, withdrawWaiting } from './alarm-calls.ts';
@@ -146,7 +147,7 @@ function set(context: RowCommandContext, known: Schedule | undefined, command: C
   if (isRetimed && isAlarm(name)) Object.assign(schedule, { createdAt: date, cursor: date, recent: [] });
   else if (isRetimed) retireTiming(schedule, date);
   Object.assign(schedule, { definition, owner: client, changedAt: date });
-  if (context.features.dates) schedule.isDelay = command.delayMs !== undefined;
+  if (context.follows(storeRules.dates)) schedule.isDelay = command.delayMs !== undefined;
   if (isRetimed) delete schedule.stretches;
   if (schedule.problem !== undefined) schedule.problem = { ...schedule.problem, retryAt: date };
   if (known === undefined || isRetimed) restart(schedule);

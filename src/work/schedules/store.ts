@@ -2,6 +2,7 @@
 
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { type Payer, type RowContext, type RowReader, table, timeOfDate } from '../../protocols/store/declare.ts';
+import { workRules } from '../rules.ts';
 import { alarmsPrefix, isAlarm } from './alarm-names.ts';
 import { type Blocker, blockedTopic, dueTopic, maxOverlapMs, maxScheduleName, type Span } from './commands.ts';
 import { dueDate, followDate, startedUntil } from './corrections.ts';
@@ -90,7 +91,8 @@ export function save(context: RowContext, schedule: Schedule): void {
     remove(context, schedule);
     return;
   }
-  const blocker = context.features.blockers && schedule.problem === undefined ? blockerOf(rows, schedule) : undefined;
+  const blocker =
+    context.follows(workRules.blockers) && schedule.problem === undefined ? blockerOf(rows, schedule) : undefined;
   const isBlocked = blocker !== undefined && date - blocker.at >= maxOverlapMs;
   if (isBlocked && rows.get(stalled, [name]) === undefined) context.emit(blockedTopic, [name, blocker]);
   dequeue(context, schedule);

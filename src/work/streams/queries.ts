@@ -17,7 +17,7 @@ const [pageBytes, stampsBytes, batchBytes, entryBytes] = [120, 40, 16, 3];
 export const isWithin = ({ prefix, depth }: { prefix: string; depth: Depth }, name: string): boolean =>
   depth === 'any' || name.includes('/', prefix.length) === (depth === 'nested');
 
-/** Leaves out a stamp that is undefined, because answers without the feature `stamps` have no such field. */
+/** Leaves out a stamp that is undefined, because answers without the rule `stamps` have no such field. */
 const stamped = (field: string, stamp: number | undefined): object | undefined =>
   stamp === undefined ? undefined : { [field]: stamp };
 

@@ -8,6 +8,7 @@
  * - Every entry is in an event, with its number. So a reader notices a lost event at the next one.
  * - A part that is refused changes nothing, except that a writer whose items are missing has its stream interrupted.
  */
+
 import type { NodeId } from '../../base/identity/node-id.ts';
 import {
   type Answer,
@@ -18,9 +19,11 @@ import {
   type RowDeadline,
   type RowReader,
   type RowReducer,
+  storeRules,
 } from '../../protocols/store/declare.ts';
 import { resetIdleTime } from '../expiring-kinds.ts';
 import { holderToken } from '../holds.ts';
+import { workRules } from '../rules.ts';
 import { answerOne, type Move, movePrefix, moveSome, onRequest } from './answering.ts';
 import {
   maxStreamReaders,
@@ -155,11 +158,11 @@ function open({ changes, node, epoch }: Sender, part: Part<'open'>): Outcome {
   if (part.work === undefined) delete head.work;
   else head.work = [part.work, context.time];
   // A workflow may share a writer that has no token with the runs of other subjects.
-  const isOwn = context.features.subjects && (part.token ?? part.agentToken) !== undefined;
+  const isOwn = context.follows(storeRules.subjects) && (part.token ?? part.agentToken) !== undefined;
   const subject = isOwn && part.work !== undefined ? subjectOfWork(context.rows, part.work) : undefined;
   if (subject === undefined) delete head.subject;
   else head.subject = subject;
-  const mayFallBack = context.features.streamFallbacks && part.token !== undefined;
+  const mayFallBack = context.follows(workRules.streamFallbacks) && part.token !== undefined;
   if (mayFallBack && part.work !== undefined && !isDurableCall(context.rows, part.work)) head.awaitsFallback = true;
   else delete head.awaitsFallback;
   adopt(head, part);

@@ -12,6 +12,7 @@ import {
   shareOf,
   table,
 } from '../../protocols/store/declare.ts';
+import { workRules } from '../rules.ts';
 import {
   allStreamsTopic,
   type Batch,
@@ -135,8 +136,8 @@ export class Changes {
   }
 
   add(name: string, head: Head, entries: Batch[1], node: NodeId, subject = head.subject, chain?: Chain): void {
-    const { rows, time, date, features } = this.context;
-    const isStamped = features.stamps;
+    const { rows, time, date, follows } = this.context;
+    const isStamped = follows(workRules.stamps);
     const batch: Batch = isStamped ? [time, entries, true] : [time, entries];
     if (date !== time) batch[3] = date;
     this.tell(name, head, batch);

@@ -28,6 +28,7 @@ import { RunReader } from './handles/run-reader.ts';
 import { states } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 import { dependentField } from './journal/retention.ts';
+import { journalRules } from './journal/rules.ts';
 import { standInWorkflow } from './journal/stand-in-commands.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import type { Child } from './run/children.ts';
@@ -154,8 +155,8 @@ export class MeshWorkflows implements Omit<Workflows, 'select' | 'progress' | ke
     const dependent = isKeyed ? currentDependent() : undefined;
     const hasChain =
       chain !== undefined &&
-      (client.isKnownToSupport('chains') ||
-        (await client.retry((attempt) => client.supports('chains', attempt), waiting)));
+      (client.isKnownToSupport(journalRules.chains) ||
+        (await client.retry((attempt) => client.supports(journalRules.chains, attempt), waiting)));
     // The run must get the version that this process has just defined.
     const { announcing } = this.worker;
     if (announcing !== undefined)

@@ -1,6 +1,8 @@
 /** A partner's error stays with that partner and the asker. `test/client/rounds.test.ts` has the people in a round. */
+
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { verifyRound } from '../../../src/certificates.ts';
+import { roundRules } from '../../../src/features/rounds/validator/rules.ts';
 import { defineAgent, plurality } from '../../../src/index.ts';
 import { CommandClient } from '../../../src/protocols/store/client/client.ts';
 import { simulateMesh } from '../../../src/testing.ts';
@@ -96,7 +98,7 @@ it('keeps a rival waiting until all validators can leave it out', async () => {
     this: CommandClient,
     ...given
   ) {
-    return given[0] !== 'withheldErrors' && supports.apply(this, given);
+    return given[0] !== roundRules.withheldErrors && supports.apply(this, given);
   });
   await expect(bolt.rounds.export(id)).rejects.toMatchObject({ code: 'WRONG_VERSION' });
   expect(verify(await hub.rounds.export(id)).answers[0]).toMatchObject({ cause: 'floor price of acme' });

@@ -13,6 +13,7 @@ import { rejected, unknownOutcome } from '../../../protocols/messaging/outcome.t
 import { type Answer, maxValueBytes } from '../../../protocols/store/declare.ts';
 import { encodeInput, parseReply, type Sent } from '../../../protocols/store/store.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
+import { workRules } from '../../../work/rules.ts';
 import { callOfSender } from '../../../work/schedules/ringing.ts';
 import { notOwner, type RunEnd } from '../../../work/workflows/failures.ts';
 import type { Entry, Written } from '../../../work/workflows/journal/commands.ts';
@@ -202,7 +203,7 @@ export class AgentRunner {
     const { config, homes, handler, memory, record } = this.#parts;
     const { method, trace, beganAt } = call;
     return invitationFor(findMethod(handler, method), call, homes, record.store)?.then(async (run) => {
-      const evenIfDeleted = !config.staysDeleted && (await record.store.client.supports('earlierDeletions'));
+      const evenIfDeleted = !config.staysDeleted && (await record.store.client.supports(workRules.earlierDeletions));
       await this.committing;
       const input = encodeInput('An invitation', { ...run.input, state: memory.stored } satisfies InvitedInput);
       const invitation = { method, trace, beganAt, isKeyless: true };

@@ -15,6 +15,7 @@ import { parseReply, type Sent } from '../../../protocols/store/store.ts';
 import { notOwner } from '../../../work/workflows/failures.ts';
 import { type BriefEnd, type Entry, maxRecorded } from '../../../work/workflows/journal/commands.ts';
 import { callersSchema } from '../../../work/workflows/journal/replies.ts';
+import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import { needsCount } from '../../../work/workflows/run/chain-limits.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import { releaseField } from '../../../work/workflows/run/own-journal.ts';
@@ -158,7 +159,8 @@ export class BriefCalls {
    */
   #startingTogether(calls: readonly Arrival[]): readonly Arrival[] {
     const { firstRun, store } = this.#parts.record;
-    const mayShare = calls.length > 1 && firstRun === undefined && store.client.isKnownToSupport('sharedCommits');
+    const mayShare =
+      calls.length > 1 && firstRun === undefined && store.client.isKnownToSupport(journalRules.sharedCommits);
     if (!mayShare) return calls.slice(0, 1);
     const first = calls.slice(0, maxRecorded);
     let bytes = 0;

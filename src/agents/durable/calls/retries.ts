@@ -5,6 +5,7 @@ import { isNonRetryable, reviveThrown } from '../../../base/thrown.ts';
 import { decoded, failureIn } from '../../../work/workflows/failures.ts';
 import { RerunPlan } from '../../../work/workflows/handles/rerun.ts';
 import type { Retry } from '../../../work/workflows/journal/commands.ts';
+import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import type { WaitKind } from '../../../work/workflows/wait-kind.ts';
 
@@ -17,7 +18,7 @@ export async function retryOf(
 ): Promise<Retry | undefined> {
   const { id, state, run } = execution;
   if (state.crashes?.isPoison || isNonRetryable(reviveThrown(failureIn(error)))) return undefined;
-  if (!run.store.client.isKnownToSupport('messageRetries')) {
+  if (!run.store.client.isKnownToSupport(journalRules.messageRetries)) {
     const text = `Message '${id}' is not tried again, because retryMessages needs the newest format. Finish the upgrade, and rerun it.`;
     execution.warn(new QuorateError('NOT_PERMITTED', text, { id }));
     return undefined;

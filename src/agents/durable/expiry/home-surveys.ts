@@ -4,6 +4,7 @@
  *
  * So only homes with such waits talk to each other, and an absent home holds up only the agents that it has named.
  */
+
 import { isLongId } from '../../../base/access/owned-ids.ts';
 import { ignoring, reportUnless } from '../../../base/catching.ts';
 import { every } from '../../../base/runtime/clock.ts';
@@ -12,6 +13,7 @@ import { isExpected } from '../../../protocols/store/store.ts';
 import { tickMsOf } from '../../../work/expiring-kinds.ts';
 import type { Home, Homes } from '../../../work/homes/homes.ts';
 import { namedIn } from '../../../work/named-queries.ts';
+import { workRules } from '../../../work/rules.ts';
 import { isKindKey, kindOfKey } from '../../shared/hosts/entries.ts';
 import type { KindHosts } from '../../shared/hosts/kind-hosts.ts';
 import { keep, keepsIn, release } from './survey.ts';
@@ -77,7 +79,8 @@ export class HomeSurveys {
   async #keepElsewhere(of: string): Promise<void> {
     const { homes, queries } = this.#parts;
     const { name: home, store } = this.#own;
-    if (homes.all(of).every(({ name }) => name === home) || !(await store.client.supports('awaitedAgents'))) return;
+    if (homes.all(of).every(({ name }) => name === home) || !(await store.client.supports(workRules.awaitedAgents)))
+      return;
     const places: (readonly [Home, string])[] = [];
     for (const id of await namedIn(store, queries, of)) {
       // A shortened id may not tell its home.
@@ -87,7 +90,7 @@ export class HomeSurveys {
     }
     for (const [other, own] of Map.groupBy(places, ([one]) => one)) {
       this.#start(['keep', of, other.name], async () => {
-        if (await other.store.client.supports('awaitedAgents'))
+        if (await other.store.client.supports(workRules.awaitedAgents))
           await keep(other.store, { of, home, ids: own.map(([, id]) => id) });
       });
     }
@@ -96,7 +99,7 @@ export class HomeSurveys {
   async #releaseOwn(of: string): Promise<void> {
     const { name, store } = this.#own;
     if (!this.#parts.homes.all(of).some((one) => one.name === name)) return;
-    if (!(await store.client.supports('awaitedAgents'))) return;
+    if (!(await store.client.supports(workRules.awaitedAgents))) return;
     for (const [home, keeps] of Map.groupBy(await keepsIn(store, of), ([, by]) => by)) {
       if (home === name) continue;
       this.#start(['release', of, home], async () => {

@@ -10,6 +10,7 @@
  * - An expired agent leaves nothing by which a call or a wait could tell it from one that was never created.
  * - Each agent of a kind with a period has a stamp, or lies beyond `unstampedAfter`. No other id has a stamp.
  */
+
 import { isLongId } from '../../../base/access/owned-ids.ts';
 import {
   type Answer,
@@ -27,6 +28,7 @@ import {
 import { type ExpiryRule, expiryRules, maxCreditOf } from '../../../work/expiring-kinds.ts';
 import { descriptions } from '../../../work/gone.ts';
 import { kindAbove } from '../../../work/host-lists.ts';
+import { workRules } from '../../../work/rules.ts';
 import type { AgentRows } from '../../shared/states/agent-rows.ts';
 import { staleTopic } from '../../shared/states/commands.ts';
 import { countOf, pageOfSaves, savesOf } from '../../shared/states/saves.ts';
@@ -98,7 +100,7 @@ export class ExpiryReducer implements RowReducer<ExpiryCommand, ExpiryQuery> {
     const rule = advanced(rows, kind, afterMs, Math.floor(context.time));
     if (afterMs === undefined) return retire(rows, kind, rule);
     const hasWorked =
-      (hasSurveyed || !context.features.awaitedAgents) &&
+      (hasSurveyed || !context.follows(workRules.awaitedAgents)) &&
       !isKindPaused(rows, kind) &&
       timeLeft(rule, afterMs, 0) <= 0 &&
       (this.#judgeDue(kind, rule, afterMs, context) || stampOlderAgents(rows, kind, rule));
@@ -112,7 +114,7 @@ export class ExpiryReducer implements RowReducer<ExpiryCommand, ExpiryQuery> {
     const { rows } = context;
     const oldest = longestIdle(rows, kind).take(judgedPerTick).toArray();
     const due = oldest.filter(({ uptime }) => timeLeft(rule, afterMs, uptime) <= 0);
-    const keepers = { agentRows: this.#agentRows, awaitedKeys: context.features.awaitedAgents };
+    const keepers = { agentRows: this.#agentRows, awaitedKeys: context.follows(workRules.awaitedAgents) };
     let runsLeft = maxCheckedRuns;
     for (const { id, uptime } of due) {
       const [, wasKept = false, checkedBefore] = rows.get(stamps, [id]) ?? [];

@@ -2,9 +2,11 @@
  * Deletes an expired agent by the commands that `agents.delete` would send. If its streams or documents need several
  * pages, deadlines delete the rest, and the record is reserved until then. So the next agent with its id finds none.
  */
+
 import { type Answer, never, type RowContext } from '../../../protocols/store/declare.ts';
 import { reservations } from '../../../work/holds.ts';
 import { kindAbove } from '../../../work/host-lists.ts';
+import { workRules } from '../../../work/rules.ts';
 import type { AgentRows, PagedDeletion } from '../../shared/states/agent-rows.ts';
 import { payerOfKind } from './stamps.ts';
 
@@ -13,7 +15,11 @@ type Rest = readonly [id: string, commands: readonly PagedDeletion[]];
 
 export function removeAgent(id: string, agentRows: readonly AgentRows[], context: RowContext): void {
   const paged = agentRows.flatMap(({ exist, deletion }) => (deletion && exist(context.rows, id) ? [deletion(id)] : []));
-  const command = { kind: 'states.delete', id, ...(context.features.freshAfterExpiry && { hasExpired: true }) };
+  const command = {
+    kind: 'states.delete',
+    id,
+    ...(context.follows(workRules.freshAfterExpiry) && { hasExpired: true }),
+  };
   forward(id, command, context);
   deletePages([id, paged], context);
 }

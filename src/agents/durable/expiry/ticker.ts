@@ -1,8 +1,10 @@
 /** Sends the ticks by which the idle agents of one kind expire in one home (`reducer.ts`). The kind's indexer does that. */
+
 import { reportUnless } from '../../../base/catching.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { isExpected, parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
 import { shortestExpiryMs, tickMsOf } from '../../../work/expiring-kinds.ts';
+import { workRules } from '../../../work/rules.ts';
 import { indexerAmong, type KindHost } from '../../shared/hosts/kind-hosts.ts';
 import { type NextTick, nextTickSchema } from './commands.ts';
 import { surveyOwn } from './survey.ts';
@@ -71,7 +73,7 @@ export class ExpiryTicker {
 
   async #send(): Promise<NextTick> {
     const { store, kind, hosts, isServing } = this.#parts;
-    if (!(await store.client.supports('idleExpiry'))) {
+    if (!(await store.client.supports(workRules.idleExpiry))) {
       store.warn?.(
         `Agents of the kind '${kind}' do not expire yet, because deleteAfterIdleMs needs the newest format. Finish the upgrade: 'quorate doctor' says what is left.`,
       );
@@ -94,7 +96,7 @@ export class ExpiryTicker {
   async #survey(): Promise<boolean> {
     const { store, kind, hosts, queries } = this.#parts;
     const afterMs = periodAmong(hosts());
-    if (afterMs === undefined || !(await store.client.supports('awaitedAgents'))) return false;
+    if (afterMs === undefined || !(await store.client.supports(workRules.awaitedAgents))) return false;
     if (store.clock.now() - this.#surveyedAt < Math.min(tickMsOf(afterMs), longestShareMs)) return true;
     await surveyOwn(store, queries, kind);
     this.#surveyedAt = store.clock.now();

@@ -9,6 +9,7 @@ import { isExpected, type Store, unwrap } from '../../../protocols/store/store.t
 import type { Home, Homes } from '../../../work/homes/homes.ts';
 import { pausesIn } from '../../../work/workflows/handles/pauses.ts';
 import { pausesTopic, type StoredPause } from '../../../work/workflows/journal/pause-commands.ts';
+import { journalRules } from '../../../work/workflows/journal/rules.ts';
 
 /** Makes up for a lost event, and for the upgrade of a group, which has none. Milliseconds. */
 const compareMs = 60_000;
@@ -16,7 +17,7 @@ const compareMs = 60_000;
 /** Resolves with false if the group is in a format without pauses. */
 export async function copyPause({ client }: Store, pause: StoredPause, options: OrderingOptions): Promise<boolean> {
   const { isPaused, ...fields } = pause;
-  if (!(await client.supports('pauses', options))) return false;
+  if (!(await client.supports(journalRules.pauses, options))) return false;
   unwrap(await client.repeat({ kind: isPaused ? 'journal.pause' : 'journal.unpause', ...fields }, options));
   return true;
 }

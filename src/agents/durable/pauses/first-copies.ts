@@ -10,6 +10,7 @@ import { hasQuorum } from '../../../protocols/store/status.ts';
 import { isExpected } from '../../../protocols/store/store.ts';
 import type { Home, Homes } from '../../../work/homes/homes.ts';
 import { pausesIn } from '../../../work/workflows/handles/pauses.ts';
+import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import { patienceMs } from '../../shared/policy/policies.ts';
 import { copyPause } from './copies.ts';
 
@@ -44,7 +45,7 @@ export class FirstCopies {
 
   /** The root is read second, so that a pause during the founding of the home is not missed. */
   async #copyOnceFounded(kind: string, { store }: Home): Promise<void> {
-    if (!(await store.client.supports('pauses'))) return;
+    if (!(await store.client.supports(journalRules.pauses))) return;
     const copy = async (): Promise<void> => {
       for await (const pause of pausesIn(this.#homes.root.store, { of: 'kind', prefix: kind }))
         if (pause.target === kind && pause.isPaused) await copyPause(store, pause, {});

@@ -19,6 +19,7 @@ import { readTicket } from '../../../protocols/messaging/receipts.ts';
 import { hasQuorum } from '../../../protocols/store/status.ts';
 import { parseReply } from '../../../protocols/store/store.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
+import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import { isUnsent, type SendTake } from '../../shared/states/agent-records.ts';
 import { takenSchema } from '../../shared/states/commands.ts';
@@ -105,7 +106,7 @@ export class FirstCall {
     return (
       this.#phase === 'kept' &&
       firstCalls.includes(this.#copy.method) &&
-      (this.#copy.chain === undefined || store.client.isKnownToSupport('chains')) &&
+      (this.#copy.chain === undefined || store.client.isKnownToSupport(journalRules.chains)) &&
       hasQuorum(this.#parts.homes.at(store.home).coordination.status()) &&
       // This admits the call too, which is not refused once its copy is stored.
       store.load?.retryAfterMs(0) === undefined &&

@@ -2,9 +2,11 @@
  * What lets a holder follow many documents without asking about each: a numbered notice of every change, sums of the
  * last positions in a range of names, and a list of the latest deletions.
  */
+
 import { type Item, type Summary, summarize, tagOf } from '../../../crdt/documents/comparison.ts';
 import { covers } from '../../../crdt/documents/names.ts';
 import { type RowContext, type RowReader, table, uncharged } from '../../../protocols/store/declare.ts';
+import { agentRules } from '../states/rules.ts';
 import { changesTopic, type Deletions, type Notice, type QueryOf } from './commands.ts';
 import { heads, nextNumber, tombstoneOf } from './store.ts';
 
@@ -26,8 +28,8 @@ export const lastNoticeOf = (rows: RowReader): number => tallyOf(rows)[0];
 
 /** `last` is the document's new position, or 0 if it was deleted. */
 export function noteChange(name: string, last: number, context: RowContext): void {
-  const { rows, features } = context;
-  if (!features.documentChanges) return;
+  const { rows, follows } = context;
+  if (!follows(agentRules.documentChanges)) return;
   let [previous, listed, floor] = tallyOf(rows);
   const number = nextNumber(previous, context);
   if (last === 0) {

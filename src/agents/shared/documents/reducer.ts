@@ -25,6 +25,7 @@ import {
 } from '../../../protocols/store/declare.ts';
 import { mayExpire, resetIdleTime } from '../../../work/expiring-kinds.ts';
 import { payerOf } from '../../../work/streams/store.ts';
+import { agentRules } from '../states/rules.ts';
 import { deletionMs, exists, pageOfSaves, type StoredSave, savesOf } from '../states/saves.ts';
 import { compareHeads, deletionsAfter, lastNoticeOf, noteChange } from './changes.ts';
 import {
@@ -150,7 +151,7 @@ function append({ name, generation, after, update, subject }: CommandOf<'append'
     last: 0,
     total: 0,
     bytes: 0,
-    ...(context.features.realOwners && { mayBeExempt: true as const }),
+    ...(context.follows(agentRules.realOwners) && { mayBeExempt: true as const }),
   };
   const more = rowBytes + valueBytes(update);
   const position = nextNumber(head.last, context);
@@ -215,8 +216,8 @@ function erase(name: string, context: RowContext): boolean {
 
 /** Deletes some documents of one agent, or of all whose ids have a prefix. */
 function disown({ name, scope, after }: CommandOf<'disown'>, context: RowContext): Answer {
-  const { rows, features } = context;
-  const takesAll = scope === 'prefix' && !features.realOwners;
+  const { rows, follows } = context;
+  const takesAll = scope === 'prefix' && !follows(agentRules.realOwners);
   const isDeleted = (id: string): boolean =>
     scope === 'agent' ? id === name : id.startsWith(name) && isOfKind(savesOf(rows, id), name);
   const found = [...namesIn(rows, scope === 'agent' ? `${name}/` : name, after).take(maxDisowned)];
@@ -237,7 +238,7 @@ function markAgent(id: string, context: RowContext): void {
 function markAgents({ name, after }: CommandOf<'mark'>, context: RowContext): Answer {
   const page = pageOfSaves(context.rows, name, after, maxMarked);
   for (const [id, saves] of page.found) {
-    if (context.features.realOwners ? isOfKind(saves, name) : saves.some(exists)) markAgent(id, context);
+    if (context.follows(agentRules.realOwners) ? isOfKind(saves, name) : saves.some(exists)) markAgent(id, context);
   }
   return done({ deleted: 0, next: page.next });
 }

@@ -29,6 +29,7 @@ import {
 import { rootName } from '../../../work/homes/names.ts';
 import type { Keeper } from '../../../work/homes/proof.ts';
 import { hostsOfKind, kindAbove } from '../../../work/host-lists.ts';
+import { workRules } from '../../../work/rules.ts';
 import {
   type CommandOf,
   changedTopic,
@@ -46,6 +47,7 @@ import {
   refused,
   tooMany,
 } from '../policy/home-commands.ts';
+import { agentRules } from '../states/rules.ts';
 import {
   dissolved,
   hasUnit,
@@ -243,7 +245,7 @@ function declare(command: CommandOf<'declare'>, context: RowContext): Answer {
   rows.put(homeSchemes, [of], scheme, ofMesh);
   for (const home of homesStranding(rows, of)) rows.delete(stranded, [home, of]);
   const move = { kind: 'streams.move', prefix: `${of}/` };
-  if (context.features.messages) context.forward(move, ofMesh.node);
+  if (context.follows(workRules.messages)) context.forward(move, ofMesh.node);
   return changed(context, { rules: 1 }) ?? done();
 }
 
@@ -294,7 +296,7 @@ function enrol(command: CommandOf<'enrol'>, context: RowContext): Answer {
   if (term !== termOf(rows)) return refused('STALE_TOKEN', { reason: 'behind' });
   const row = rows.get(listings, [home]);
   if (wasForgotten(command, context)) return refused('CONFLICT', { reason: 'forgotten' });
-  if (row?.isForgotten && row.origin !== undefined && context.features.dissolvedHomes)
+  if (row?.isForgotten && row.origin !== undefined && context.follows(agentRules.dissolvedHomes))
     rows.put(replaced, [row.origin], true, ofMesh);
   const before = row?.isForgotten ? undefined : row;
   if ((before?.origin ?? origin) !== origin) return refused('CONFLICT', { reason: 'other-group' });
@@ -328,9 +330,9 @@ function enrol(command: CommandOf<'enrol'>, context: RowContext): Answer {
 }
 
 /** The keys of a forgotten shard may have new homes by now, and the locks of a site other holders. */
-function wasForgotten({ home, origin, units }: CommandOf<'enrol'>, { rows, features }: RowContext): boolean {
+function wasForgotten({ home, origin, units }: CommandOf<'enrol'>, { rows, follows }: RowContext): boolean {
   const row = rows.get(listings, [home]);
-  if (!features.dissolvedHomes) return row?.isForgotten === true && row.isShard && row.origin === origin;
+  if (!follows(agentRules.dissolvedHomes)) return row?.isForgotten === true && row.isShard && row.origin === origin;
   // A restored root may have known only the name. A new group has no units.
   return rows.has(replaced, [origin]) || (row?.isForgotten === true && (row.origin === origin || units.length > 0));
 }

@@ -14,6 +14,8 @@ import type { AgentId, Value } from '../../../base/value.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { decodeStored, isReleased, parseReply, type Sent, type Store, unwrap } from '../../../protocols/store/store.ts';
+import { workRules } from '../../../work/rules.ts';
+import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import type { AgentDetails, SavedAgent } from '../../api/agents.ts';
 import {
   type CommandOf,
@@ -33,6 +35,7 @@ import {
 import { expiryOf } from './expiry-reading.ts';
 import { FencedStore, listingOf, type Made, RecordHolder } from './fenced-store.ts';
 import { type LoadedState, loadState, querySaves } from './reading.ts';
+import { agentRules } from './rules.ts';
 import { readVersioned } from './stored-form.ts';
 import { inRank, isFenced, versionOf } from './version-vector.ts';
 
@@ -164,7 +167,8 @@ export class AgentRecords {
 
   async #startsCleanups(kind: string, wait: OrderingOptions): Promise<boolean> {
     const { client, warn } = this.#store;
-    if (client.isKnownToSupport('cleanups') || (await client.supports('cleanups', wait))) return true;
+    if (client.isKnownToSupport(journalRules.cleanups) || (await client.supports(journalRules.cleanups, wait)))
+      return true;
     warn?.(
       `onDelete of the kind '${kind}' does not run yet, because it needs the newest format. Finish the upgrade: 'quorate doctor' says what is left.`,
     );
@@ -251,7 +255,7 @@ export class AgentRecords {
 
   async #delayedOf(agent: AgentId, options?: OrderingOptions): Promise<Pick<AgentDetails, 'delayed'>> {
     const { client } = this.#store;
-    if (!(await client.supports('delayIndex', options))) return {};
+    if (!(await client.supports(agentRules.delayIndex, options))) return {};
     const delayed = parseReply(
       delayedOfAgent,
       unwrap(await client.query({ kind: 'channels.delayedOf', agent }, options)),
@@ -261,7 +265,7 @@ export class AgentRecords {
 
   async #importOf(name: AgentId, options?: OrderingOptions): Promise<Pick<AgentDetails, 'importedAt'>> {
     const { client } = this.#store;
-    if (!(await client.supports('imports', options))) return {};
+    if (!(await client.supports(workRules.imports, options))) return {};
     const answer = await client.query({ kind: 'imports.look', place: { type: 'agent', name } }, options);
     const { imported } = parseReply(v.object({ imported: v.optional(v.tuple([v.number()])) }), unwrap(answer));
     return imported === undefined ? {} : { importedAt: imported[0] };

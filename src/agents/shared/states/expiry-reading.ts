@@ -1,9 +1,11 @@
 /** Asks the validators of a home when an agent will expire, and how many have. */
+
 import * as v from 'valibot';
 import { whole } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
 import { maxCreditOf } from '../../../work/expiring-kinds.ts';
+import { workRules } from '../../../work/rules.ts';
 import type { AgentDetails } from '../../api/agents.ts';
 
 /** The agent expires `leftMs` after the date `tickedOn`, if the ticks go on. */
@@ -16,8 +18,12 @@ export async function expiryOf(
   id: string,
   options?: OrderingOptions,
 ): Promise<Pick<AgentDetails, 'expiresAt' | 'keptBy'>> {
-  if (!(await client.supports('idleExpiry', options))) return {};
-  const query = { kind: 'expiry.agent', id, ...(client.isKnownToSupport('awaitedAgents') && { awaitedKeys: true }) };
+  if (!(await client.supports(workRules.idleExpiry, options))) return {};
+  const query = {
+    kind: 'expiry.agent',
+    id,
+    ...(client.isKnownToSupport(workRules.awaitedAgents) && { awaitedKeys: true }),
+  };
   const prospect = parseReply(prospectSchema, unwrap(await client.query(query, options)));
   if (prospect === undefined || 'keptBy' in prospect) return { ...prospect };
   const { afterMs, tickedOn, leftMs } = prospect;
@@ -26,6 +32,6 @@ export async function expiryOf(
 }
 
 export async function countExpired({ client }: Store, kind: string, options: OrderingOptions): Promise<number> {
-  if (!(await client.supports('idleExpiry', options))) return 0;
+  if (!(await client.supports(workRules.idleExpiry, options))) return 0;
   return parseReply(whole(), unwrap(await client.query({ kind: 'expiry.count', of: kind }, options)));
 }

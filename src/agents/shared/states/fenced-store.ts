@@ -21,10 +21,12 @@ import {
   unwrap,
 } from '../../../protocols/store/store.ts';
 import { holderTopic, type IncarnationId, recordLeaseMs } from '../../../work/holds.ts';
+import { workRules } from '../../../work/rules.ts';
 import type { Claimed } from '../../../work/workflows/worker/owned-runs.ts';
 import { attendedSchema, type ListEdit, type Listing, withdrawnSchema } from './commands.ts';
 import { minPatchedBytes } from './patch-rows.ts';
 import { asPatch, type Encoded, type KnownSave, maxPatchedBytes } from './patching.ts';
+import { agentRules } from './rules.ts';
 import { encodeState, type ReleaseOptions, SaveQueue, type StateStore, snapshotToStore } from './state-store.ts';
 import { defaultZone } from './terms.ts';
 import { fencedAfter, includes, maxStateBytes, type SaveName } from './version-vector.ts';
@@ -292,7 +294,7 @@ export class FencedStore implements StateStore {
     try {
       if (signal.aborted) return;
       const { client } = this.store;
-      const hasNext = next !== undefined && client.isKnownToSupport('nextHolders');
+      const hasNext = next !== undefined && client.isKnownToSupport(workRules.nextHolders);
       const answer = await client.repeat(hasNext ? { ...command, next } : command, resentUntil(signal));
       this.#holder.confirm(parseReply(v.number(), unwrap(answer)));
     } catch (error) {
@@ -347,7 +349,7 @@ export class RecordHolder {
 
   /** The first command that names `turn` opens the incarnation at the validators. It must be sent after this call. */
   constructor(store: Store, turn: IncarnationId, allReadPatches: () => boolean) {
-    this.mayPatch = () => allReadPatches() && store.client.isKnownToSupport('statePatches');
+    this.mayPatch = () => allReadPatches() && store.client.isKnownToSupport(agentRules.statePatches);
     this.#store = store;
     this.turn = turn;
     this.#lease = store.sessions.keep({

@@ -3,8 +3,10 @@
  *
  * Invariant: the segments below a list's length cover it without gaps or overlaps. Those beyond wait to be deleted.
  */
+
 import { type Payer, type RowContext, type RowReader, shareOf, table } from '../../../protocols/store/declare.ts';
 import { type ListEdit, maxLists, type Segment } from './commands.ts';
+import { agentRules } from './rules.ts';
 
 /** The revision changes whenever items are replaced, and stays when some are added. */
 type Length = readonly [length: number, node: Payer['node'], revision?: number];
@@ -50,7 +52,8 @@ export function editLists(id: string, edits: readonly ListEdit[], payer: Payer, 
       rows.delete(segments, covered);
     }
     if (count > 0) rows.put(segments, [id, list, from], [count, items], payer);
-    const revision = context.features.listRevisions && (from === 0 || from < length) ? context.nextToken() : former;
+    const revision =
+      context.follows(agentRules.listRevisions) && (from === 0 || from < length) ? context.nextToken() : former;
     const row = [from + count, payer.node] as const;
     rows.put(lengths, [id, list], revision === undefined ? row : [...row, revision], payer);
   }

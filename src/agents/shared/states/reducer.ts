@@ -90,6 +90,7 @@ import { chains, demandFold, isFoldTimer, onFoldTimer, pageOfChains } from './pa
 import { addPatch, fold, partsOfSave } from './patched-saves.ts';
 import { backlogOf, describeKind, relist } from './relisting.ts';
 import { replace } from './replacing.ts';
+import { agentRules } from './rules.ts';
 import {
   addToFilter,
   countOf,
@@ -267,9 +268,9 @@ function file({ id, save }: CommandOf<'save'>, agentRows: readonly AgentRows[], 
 }
 
 /** An id has one kind at a time. But a fenced save gives way only to a state that knew of it. */
-function replaces(a: OrderedSave, b: OrderedSave, { features }: RowCommandContext): boolean {
+function replaces(a: OrderedSave, b: OrderedSave, { follows }: RowCommandContext): boolean {
   if (a.kind !== b.kind) return a.savedAt > b.savedAt && fencedAt(a) >= fencedAt(b);
-  return features.deletionMarks ? includes(a, b) : hasSeen(a, b);
+  return follows(agentRules.deletionMarks) ? includes(a, b) : hasSeen(a, b);
 }
 
 /** Stores a fenced save. */
@@ -373,7 +374,7 @@ function asIncarnation(
   if (hold?.incarnation === number) moveRun(id, 'left', context);
   if (hold?.incarnation === number && next !== undefined) keepFor(next, id, hold, context);
   const fallsAsleep = hold?.incarnation === number && hold.crashes !== undefined && !isUnfinished;
-  if (fallsAsleep && context.features.dropsBlank) dropIfBlank(id, agentRows, context);
+  if (fallsAsleep && context.follows(agentRules.dropsBlank)) dropIfBlank(id, agentRows, context);
   if (isDoubtful || isKept) rows.put(attempts, [number, id], [attempt, true], asHolder(session.node));
   else rows.delete(attempts, [number, id]);
   return done(number);
@@ -463,7 +464,7 @@ function admit(
   if (existing.some((save) => save.kind === kind)) return undefined;
   if (existing[0] !== undefined) return refused('ALREADY_REGISTERED', { id, kind: existing[0].kind });
   // An agent that only a supervisor has run has no record, and may still have a call that can go on.
-  const isNeeded = mode === 'orphan' && context.features.dueRecords && isDue(context.rows, id);
+  const isNeeded = mode === 'orphan' && context.follows(agentRules.dueRecords) && isDue(context.rows, id);
   if (mode !== 'create' && !isNeeded) return refused('NOT_FOUND', { id });
   // A deletion becomes the empty state of the new agent, so that late saves of the deleted one stay out.
   const [deletion] = inRank(before.filter((save) => save.kind === kind));
@@ -471,7 +472,7 @@ function admit(
   putSave(id, { kind, savedAt: 0, ...deletion, until: undefined }, { before, stay }, context);
   list(kind, id, listing, context);
   if (input !== undefined) context.rows.put(inputs, [id], input, { node: context.client, name: kind });
-  else if (context.features.gone && call === undefined && firstOpenOf(context.rows, id) === undefined)
+  else if (context.follows(agentRules.tombstones) && call === undefined && firstOpenOf(context.rows, id) === undefined)
     context.rows.put(newcomers, [id], isNeeded, { node: context.client, name: kind });
   return undefined;
 }
@@ -518,7 +519,7 @@ function erase(
   const [existing] = inRank(before.filter(exists));
   if (existing !== undefined && needsCleanup(context.rows, id, existing)) startCleanup(id, existing, context);
   if (context.rows.has(newcomers, [id])) context.rows.delete(newcomers, [id]);
-  if (context.features.gone && isOfKnownKind(context.rows, id)) {
+  if (context.follows(agentRules.tombstones) && isOfKnownKind(context.rows, id)) {
     if (!hasExpired) putTombstone(id, context);
     // An agent without a record may have been due.
     forgetOrphan(kindAbove(id), id, context);
@@ -537,7 +538,7 @@ function clear(
   const { found, next } = pageOfSaves(context.rows, prefix, after, pageIds);
   const meant = [...found].filter(([, kept]) => kept.some((save) => exists(save) && save.kind === of));
   for (const [id, kept] of meant) erase(id, kept, agentRows, context);
-  const mayHaveGuests = context.features.gone && prefix.startsWith(`${of}/`);
+  const mayHaveGuests = context.follows(agentRules.tombstones) && prefix.startsWith(`${of}/`);
   const stoppedAt = mayHaveGuests ? eraseGuests(prefix, after, next, agentRows, context) : undefined;
   return done({ deleted: meant.length, next: stoppedAt ?? next });
 }

@@ -24,6 +24,7 @@ import { type OrderedSave, savedTopic, sizeOf } from './commands.ts';
 import { blockBytes, filterBytes, hasBits, positionOf, setBits } from './id-filter.ts';
 import { unlist } from './listing-rows.ts';
 import { chains, dropPatches, minPatchedBytes } from './patch-rows.ts';
+import { agentRules } from './rules.ts';
 import { fencedAfter, fencedBranch, type VersionVector } from './version-vector.ts';
 
 /** How long a deletion is remembered, so that an earlier save that arrives late stays deleted. Milliseconds. */
@@ -211,7 +212,7 @@ export function putSave(
 }
 
 export function announceSave(id: string, kind: string, context: RowContext): void {
-  if (context.features.saveEvents && id.startsWith(`${kind}/`)) context.emit(savedTopic(kind), id);
+  if (context.follows(agentRules.saveEvents) && id.startsWith(`${kind}/`)) context.emit(savedTopic(kind), id);
 }
 
 export function removeOnlySave(id: string, save: StoredSave, context: RowCommandContext): void {

@@ -7,6 +7,7 @@ import { planStep, sizedPlanStep } from '../../../base/forwarding.ts';
 import { seededRng } from '../../../base/runtime/clock.ts';
 import { wire } from '../../../base/served-calls.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { workRules } from '../../../work/rules.ts';
 import { waitBehind } from '../../../work/workflows/flow/flow.ts';
 import type { FlowRun } from '../../../work/workflows/flow/flow-run.ts';
 import { defineVerb, servedCall } from '../../../work/workflows/flow/verb.ts';
@@ -65,7 +66,7 @@ async function allocate<Lot>(run: FlowRun, tender: Tender<Lot>): Promise<Allocat
   const asked = flow.ask(name, { participants: bidders, question: lots, schema, deadlineMs, sealed });
   const round = await asked;
   // Any bidder may still get a unit that another declines, so none must expire before the decision.
-  if (run.store.client.isKnownToSupport('awaitedAgents'))
+  if (run.store.client.isKnownToSupport(workRules.awaitedAgents))
     run.piggyback(asWritten({ kind: 'round', act: 'holds', id: round.id }));
   const bids = round.answers.map((answer) => ({
     agent: answer.agent as AgentId,

@@ -8,6 +8,7 @@
 
 import type { FlowRun } from '../../../work/workflows/flow/flow-run.ts';
 import type { OpenCall } from '../../../work/workflows/flow/open-call.ts';
+import { messageRules } from '../../messages/channels/rules.ts';
 import { batchSize, type Ledger, type Reply, type Win } from '../planning/ledger.ts';
 import type { Plan } from '../planning/plan.ts';
 
@@ -56,7 +57,7 @@ export class Awarding {
     if (!this.#needsPlan) {
       if (isIdle) this.#end.resolve(this.#unproven);
     } else if (isIdle) this.#start(this.#plan());
-    else if (this.#ledger.isRolling || this.#run.mayInsert(this.#calls.gathering, 'recalls'))
+    else if (this.#ledger.isRolling || this.#run.mayInsert(this.#calls.gathering, messageRules.recalls))
       this.#start(this.#gather());
   }
 

@@ -15,6 +15,7 @@ import {
   refused,
   since,
 } from '../../../protocols/store/declare.ts';
+import { messageRules } from '../../messages/channels/rules.ts';
 import { dated } from '../wire/condition.ts';
 import { refusalOf, stateOfInvitation } from './admission.ts';
 import {
@@ -47,6 +48,7 @@ import {
   sites,
   uplinkRow,
 } from './rows.ts';
+import { linkRules } from './rules.ts';
 import { dropApplicant, saveInvited, saveSite, saveSummary, withCrew, withGrant, withoutDevice } from './saving.ts';
 
 const maxCopies = 8;
@@ -100,7 +102,7 @@ export class LinksReducer implements RowReducer<Command, Query> {
       case 'links.reject':
         return enrolment.onReject(command, context);
       case 'links.confirmRestore':
-        if (context.features.crews) context.rows.put(crews.leastRevision, [], context.nextToken(), payer);
+        if (context.follows(messageRules.crews)) context.rows.put(crews.leastRevision, [], context.nextToken(), payer);
         return saveSummary({ isRestored: false }, context);
       case 'links.defineCrew':
         return onDefineCrew(command, context);
@@ -133,7 +135,7 @@ export class LinksReducer implements RowReducer<Command, Query> {
     const hub = context.rows.get(hubRow, []);
     if (hub === undefined) return;
     saveHub({ ...hub, restores: hub.restores + 1 }, context);
-    if (context.features.enrolment) saveSummary({ isRestored: true, restoredKey: keyOf(hub) }, context);
+    if (context.follows(linkRules.enrolment)) saveSummary({ isRestored: true, restoredKey: keyOf(hub) }, context);
   }
 
   /** The lost devices may have connected since this disk last heard of them. */
@@ -177,7 +179,10 @@ function onRotate({ generation, seed, succession }: CommandOf<'rotate'>, context
   crews.keepSeed(hub, context);
   context.rows.put(seedRow, [], seed, payer);
   const rotatedAt = [...(hub.rotatedAt ?? []), context.date].slice(-maxSuccessions);
-  return saveHub({ ...hub, generation, successions, ...(context.features.rotationDates && { rotatedAt }) }, context);
+  return saveHub(
+    { ...hub, generation, successions, ...(context.follows(linkRules.rotationDates) && { rotatedAt }) },
+    context,
+  );
 }
 
 function onInvite(command: CommandOf<'invite'>, context: RowContext): Answer {

@@ -1,4 +1,5 @@
 /** Writes the rows of a hub, with the indexes, counts and events that go with them. */
+
 import { type Answer, done, type RowContext, type RowReader } from '../../../protocols/store/declare.ts';
 import { linksTopic } from './commands.ts';
 import { enlist } from './crews.ts';
@@ -14,6 +15,7 @@ import {
   summaryRow,
 } from './enrolment/rows.ts';
 import { bannedPeers, changes, payer, type Site, sites } from './rows.ts';
+import { linkRules } from './rules.ts';
 
 export function saveSite(name: string, site: Partial<Site>, context: RowContext): Answer {
   const { rows } = context;
@@ -40,7 +42,7 @@ export const withoutDevice = (site: Partial<Site>, context: RowContext): Partial
   ...site,
   device: undefined,
   formerKey: site.device?.key ?? site.formerKey,
-  ...(context.features.enrolment && { serial: site.invitation?.serial ?? context.nextToken() }),
+  ...(context.follows(linkRules.enrolment) && { serial: site.invitation?.serial ?? context.nextToken() }),
 });
 
 export function withGrant(

@@ -1,13 +1,16 @@
 /** The checks of a batch from a link that need this group's state. `links/mail/border.ts` has made all others. */
+
 import { valueBytes } from '../../../base/encoding/value-reference.ts';
 import { hubName, subjectOfLink } from '../../../base/links/links.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import { type Answer, type RowCommandContext, type RowReader, refused } from '../../../protocols/store/declare.ts';
 import { bans } from '../../../work/ended-work.ts';
 import { backlogOf, ofLink, runOverheadBytes } from '../../../work/workflows/journal/rows/backlogs.ts';
+import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import { accepted, type CommandOf, type Envelope, type FromLink, type Lane, tooMany } from './commands.ts';
 import { beforeUploads, beyondRoom, roomOfLink, storedBy } from './room.ts';
 import { awaited, cursorCharges, cursors, ofGroup, parcels } from './rows.ts';
+import { messageRules } from './rules.ts';
 
 /**
  * New channels at once from one site to one home of its hub. Each newly founded group of validators at the site needs
@@ -27,9 +30,9 @@ export const regainChannelMs = 3_600_000;
  * Charges a peer for a new channel, or returns a refusal. The limit is a rate, because homes come and go while their
  * cursors must stay: without its cursor, a late batch would be taken twice.
  */
-function chargeChannel({ rows, features, time }: RowCommandContext, { peer, device }: FromLink): Answer | undefined {
+function chargeChannel({ rows, follows, time }: RowCommandContext, { peer, device }: FromLink): Answer | undefined {
   const limit = peer === hubName ? maxChannelsOfHub : maxChannelsOfSite;
-  const [now, cost] = features.channelRates ? [time, regainChannelMs] : [0, 1];
+  const [now, cost] = follows(messageRules.channelRates) ? [time, regainChannelMs] : [0, 1];
   const paidAt = Math.max(now, rows.get(cursorCharges, [peer, device]) ?? 0) + cost;
   if (paidAt > now + limit * cost) return tooMany('channels-per-link', limit);
   rows.put(cursorCharges, [peer, device], paidAt, ofGroup);
@@ -44,10 +47,10 @@ export const sizeOf = (input: Uint8Array): number => runOverheadBytes + valueByt
 
 /** Returns a refusal if the calls of a batch must wait at the peer. */
 function beyondShare(context: RowCommandContext, envelopes: readonly Envelope[], link: FromLink): Answer | undefined {
-  const { rows, fill, features } = context;
+  const { rows, fill, follows } = context;
   const { peer, main, roomAhead = Number.POSITIVE_INFINITY } = link;
   const inputs = inputsIn(envelopes);
-  if (!features.fairBacklogs || inputs.length === 0) return undefined;
+  if (!follows(journalRules.fairBacklogs) || inputs.length === 0) return undefined;
   const room = roomOfLink(rows, beforeUploads(fill, inputs), peer, main);
   // What waits here may be on its way to the further home.
   const [waiting] = backlogOf(rows, ofLink(peer));
@@ -55,8 +58,8 @@ function beyondShare(context: RowCommandContext, envelopes: readonly Envelope[],
 }
 
 /** Returns true for the copy of a cancellation, which has passed the backlog of calls in which its original waits. */
-export const isEarlyCancel = ({ features }: RowCommandContext, lane: Lane, { message }: Envelope): boolean =>
-  features.fairBacklogs && lane === 'results' && fieldOf(message, 'kind') === 'cancel';
+export const isEarlyCancel = ({ follows }: RowCommandContext, lane: Lane, { message }: Envelope): boolean =>
+  follows(journalRules.fairBacklogs) && lane === 'results' && fieldOf(message, 'kind') === 'cancel';
 
 /** Such a copy is dropped if it must be passed on and has no room, because a refusal would hold up results. */
 export function hasRoomForCopy({ rows, fill }: RowCommandContext, link: FromLink | undefined): boolean {

@@ -41,6 +41,7 @@ import {
   sent,
   stopCounting,
 } from './rows.ts';
+import { messageRules } from './rules.ts';
 import { digestWith, stampOf, ticketIn } from './stamps.ts';
 
 /** About this much may be numbered at once and be unacknowledged. It takes half a second at 128 kbit/s. */
@@ -59,7 +60,7 @@ export function append(context: RowContext, to: string, id: number, parcel: Parc
   }
   const { lane, message } = parcel;
   const channel: ChannelKey = [to, lane];
-  if (context.features.turns && mustQueue(context, channel, parcel)) {
+  if (context.follows(messageRules.turns) && mustQueue(context, channel, parcel)) {
     const entry = { parcel: id, sender: senderOf(rows, message), ...sizeOf(message) };
     const { stamp, date } = joinQueue(context, channel, message, entry);
     listAwaited(rows, id, parcel, [to, 'queued', ticketIn(stamp)], date);

@@ -1,5 +1,6 @@
 /** A message on its way into a channel. It may first wait for its date, and then for the home of its receiver. */
 
+import { agentRules } from '../../../agents/shared/states/rules.ts';
 import {
   type Answer,
   done,
@@ -36,12 +37,13 @@ import {
   unlistToSelf,
   writeParcel,
 } from './rows.ts';
+import { messageRules } from './rules.ts';
 
 /** `origin` is that of the former group which has left the message, if one has. */
 export function post(context: RowCommandContext, command: Omit<CommandOf<'post'>, 'kind'>, origin?: string): void {
   const { rows, date, client } = context;
   const { lane, receiver, subject, message, to, delayMs = 0, awaited: key, sender } = command;
-  const reading = context.features.readings ? readingIn(message) : undefined;
+  const reading = context.follows(messageRules.readings) ? readingIn(message) : undefined;
   const parcel: Parcel = {
     lane,
     receiver,
@@ -56,7 +58,7 @@ export function post(context: RowCommandContext, command: Omit<CommandOf<'post'>
   };
   const id = putParcel(context, parcel);
   if (delayMs === 0) countWaiting(context, id, parcel);
-  if (context.features.delayIndex) listByAgent(rows, id, parcel);
+  if (context.follows(agentRules.delayIndex)) listByAgent(rows, id, parcel);
   if (key !== undefined) {
     stopAwaiting(rows, key);
     rows.put(awaited, [key], [id], payerOf(parcel));
@@ -97,7 +99,7 @@ function hold(context: RowContext, id: number, parcel: Parcel): void {
   const turn = nextToken();
   rows.put(held, [unit, turn], id, payerOf(parcel));
   rows.put(heldByAge, [turn], [unit, Math.floor(date)], payerOf(parcel));
-  if (parcel.delay !== undefined && context.features.dueTurns) writeParcel(rows, id, { ...parcel, turn });
+  if (parcel.delay !== undefined && context.follows(messageRules.dueTurns)) writeParcel(rows, id, { ...parcel, turn });
   noteOnReading(rows, id, { heldAs: turn });
   countHeld(rows, 1);
 }

@@ -1,4 +1,5 @@
 /** The rows of readings: which replace each other, when they expire, and how many were dropped. */
+
 import { hash } from 'node:crypto';
 import type { DroppedMessages } from '../../../base/reporting/channel-status.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
@@ -15,6 +16,7 @@ import {
 import type { MessageOf } from '../../../work/workflows/journal/rows/message.ts';
 import { expiryOf, type Reading } from '../../../work/workflows/journal/rows/reading.ts';
 import { ofGroup } from './payers.ts';
+import { messageRules } from './rules.ts';
 
 export type DropReason = keyof DroppedMessages;
 
@@ -86,7 +88,7 @@ export function unwatchExpiry(context: RowContext, id: number, message: Value): 
 }
 
 export function listReading(context: RowContext, id: number, message: Value, payer: Payer, firstId = id): void {
-  if (!context.features.readings || readingIn(message) === undefined) return;
+  if (!context.follows(messageRules.readings) || readingIn(message) === undefined) return;
   const slot = slotOf(message);
   const key: Listed['key'] = slot === undefined ? undefined : [slot, firstId];
   context.rows.put(readings, [id], { key }, payer);

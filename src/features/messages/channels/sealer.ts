@@ -1,4 +1,5 @@
 /** Hands the rows of one channel to couriers, and follows the receipts. It only carries out what `sealing.ts` decides. */
+
 import * as v from 'valibot';
 import { QuorateError } from '../../../base/errors.ts';
 import { parseReply } from '../../../protocols/store/store.ts';
@@ -13,6 +14,7 @@ import {
 } from './commands.ts';
 import { loader } from './loading.ts';
 import type { PreloaderParts } from './preloader.ts';
+import { messageRules } from './rules.ts';
 
 const optionalStep = v.optional(sealingStep);
 const optionalState = v.optional(channelState);
@@ -26,7 +28,7 @@ const maxSeries = 4;
 export async function seal(parts: Parts, channel: ChannelKey, courier: Courier, isConnected: boolean): Promise<void> {
   const { store, signal } = parts;
   const { client } = store;
-  if (!(await client.supports('crews', { signal }))) return;
+  if (!(await client.supports(messageRules.crews, { signal }))) return;
   for (let series = 0; series <= maxSeries; ) {
     const known = await courier.read(signal);
     const query = { kind: 'channels.sealing', channel, maxBytes: courier.batchBytes, isConnected, ...known };

@@ -22,6 +22,7 @@ import {
   sent,
   stopCounting,
 } from './rows.ts';
+import { messageRules } from './rules.ts';
 
 /** Ends the epoch of each channel, because the numbers that follow may have been used before the restore. */
 export function beginEpochs(context: RowContext): void {
@@ -85,7 +86,7 @@ function follow(
   const epochs = isForked ? withEpoch(head.epochs, place, Math.max(context.date, cursor.epoch + 1)) : head.epochs;
   const seenRefusals = countRefusals(head, cursor);
   const moved = { ...head, cursor, acknowledged: place.number, seenRefusals, epochs, ...(left && { left }) };
-  const isSetBack = context.features.crews && !head.isInMesh && place.number < head.acknowledged;
+  const isSetBack = context.follows(messageRules.crews) && !head.isInMesh && place.number < head.acknowledged;
   const saved = save(context, channel, isSetBack ? { ...moved, setBackAt: context.nextToken() } : moved);
   noteTaken(context, channel, head, place.number - head.acknowledged);
   // Refused messages stay in their rows if those will be sent again, which keeps their order.

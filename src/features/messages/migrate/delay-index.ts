@@ -1,6 +1,7 @@
 /** Format 9 has no list of the delayed parcels of an agent. The move to a later format builds it, in portions. */
+import { agentRules } from '../../../agents/shared/states/rules.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
-import { endOfDelay, type Features, type RowContext, type RowDeadline } from '../../../protocols/store/declare.ts';
+import { endOfDelay, type Follows, type RowContext, type RowDeadline } from '../../../protocols/store/declare.ts';
 import { listByAgent } from '../channels/by-agent.ts';
 import { batchSize } from '../channels/commands.ts';
 import { ChannelsReducer } from '../channels/reducer.ts';
@@ -10,8 +11,8 @@ import { ofGroup, parcels, writeParcel } from '../channels/rows.ts';
 const listPrefix = 'list after ';
 
 export class ConvertingChannelsReducer extends ChannelsReducer {
-  upgraded(before: Features, context: RowContext): void {
-    if (context.features.delayIndex && !before.delayIndex) listSome(context, 0);
+  upgraded(before: Follows, context: RowContext): void {
+    if (context.follows(agentRules.delayIndex) && !before(agentRules.delayIndex)) listSome(context, 0);
   }
 
   override expire(deadline: RowDeadline, context: RowContext): void {

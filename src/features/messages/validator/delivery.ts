@@ -1,5 +1,6 @@
 /** Delivers the letters of a change: to a run of this group at once, or else to a channel. */
 
+import { agentRules } from '../../../agents/shared/states/rules.ts';
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import { isSameStored } from '../../../base/encoding/same-value.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
@@ -10,6 +11,7 @@ import type { Change } from '../../../work/workflows/journal/rows/change.ts';
 import { add, entryAt, watchTimeouts } from '../../../work/workflows/journal/rows/entries.ts';
 import type { Message, MessageOf } from '../../../work/workflows/journal/rows/message.ts';
 import { calls, type Letter, part } from '../../../work/workflows/journal/rows/tables.ts';
+import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import { accepted } from '../channels/commands.ts';
 import { stateOf } from '../channels/queries.ts';
 import { parcelsInSlot } from '../channels/reading-rows.ts';
@@ -53,10 +55,11 @@ function deliver(change: Change, { message, route, node, name }: Letter): void {
     to: to === home ? undefined : to,
     delayMs,
     message,
-    ...(message.kind === 'call' && change.context.features.fairBacklogs && { action: name }),
+    ...(message.kind === 'call' && change.context.follows(journalRules.fairBacklogs) && { action: name }),
     ...('subject' in message && { subject: message.subject }),
     ...(message.kind === 'call' && { awaited: message.sender.call && message.id }),
-    ...(message.kind === 'call' && change.context.features.delayIndex && { sender: senderOf(change, message) }),
+    ...(message.kind === 'call' &&
+      change.context.follows(agentRules.delayIndex) && { sender: senderOf(change, message) }),
   };
   if (!change.context.forward(command, node).ok) throw new Error('The channels have refused a message.');
   // The receiver may hold back the lane of calls until this very call has ended, so a copy takes the other lane. The
@@ -68,7 +71,7 @@ function deliver(change: Change, { message, route, node, name }: Letter): void {
 }
 
 const isBehindOthers = ({ rows, context }: Change, to: string | undefined): boolean =>
-  context.features.fairBacklogs && to !== undefined && (stateOf(rows, [to, 'calls'])?.backlog ?? 0) > 1;
+  context.follows(journalRules.fairBacklogs) && to !== undefined && (stateOf(rows, [to, 'calls'])?.backlog ?? 0) > 1;
 
 /** A workflow that an agent has started sends for that agent. */
 const senderOf = ({ runs }: Change, { sender }: MessageOf<'call'>): string | undefined =>

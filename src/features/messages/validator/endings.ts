@@ -2,6 +2,7 @@
  * Lets bans, exports and erasures reach the messages of a subject that the channels hold: those that are delayed, on
  * their way, or kept in case of a restore.
  */
+
 import * as v from 'valibot';
 import {
   type Answer,
@@ -19,6 +20,7 @@ import { isOfEndedWork, isOfErasedWork } from '../../../work/ended-work.ts';
 import { commands, queries } from '../../../work/endings/commands.ts';
 import type { EndingsReducer, Pass } from '../../../work/endings/reducer.ts';
 import { hostsOfKind, kindAbove } from '../../../work/host-lists.ts';
+import { workRules } from '../../../work/rules.ts';
 import type { Message } from '../../../work/workflows/journal/rows/message.ts';
 import { findRun } from '../../../work/workflows/journal/rows/run.ts';
 import { eraseMessage, parcels, stopAwaiting } from '../channels/rows.ts';
@@ -69,7 +71,7 @@ export const endingMessages: Pass = {
     const message = messageOf(context.rows, subject, id);
     if (message?.kind !== 'call' || message.sender.call !== undefined) return [];
     if (!isOfEndedWork(context, subject, message.sender.since)) return [];
-    const staysOwed = context.features.debts && !isOfErasedWork(context, subject, message.sender.since);
+    const staysOwed = context.follows(workRules.debts) && !isOfErasedWork(context, subject, message.sender.since);
     return [{ kind: staysOwed ? 'endings.cancel' : 'endings.erase', of: subject, id }];
   },
 };

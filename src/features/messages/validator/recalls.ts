@@ -12,6 +12,7 @@ import type { Change } from '../../../work/workflows/journal/rows/change.ts';
 import { type MessageOf, maxReleased } from '../../../work/workflows/journal/rows/message.ts';
 import type { Run } from '../../../work/workflows/journal/rows/run.ts';
 import { type Callee, callees } from '../../../work/workflows/journal/rows/tables.ts';
+import { messageRules } from '../channels/rules.ts';
 
 export const recallPrefix = 'recall ';
 
@@ -29,7 +30,11 @@ export const recallTimer = ({ number }: Run, call: number, at: number): RowDeadl
 
 /** A host sees a final call only as its owner, and never in a preview. */
 export const hasEndedUnbegun = ({ context }: Change, { sender, ended, token, continued }: Run): boolean =>
-  context.features.recalls && sender?.isFinal === true && ended === 'cancelled' && token === 0 && continued === 0;
+  context.follows(messageRules.recalls) &&
+  sender?.isFinal === true &&
+  ended === 'cancelled' &&
+  token === 0 &&
+  continued === 0;
 
 export const saysUnbegun = ({ value }: MessageOf<'result'>): boolean =>
   value !== undefined && isSameStored(value, unbegun);

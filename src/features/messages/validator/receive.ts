@@ -7,6 +7,7 @@ import type { RowReader } from '../../../protocols/store/declare.ts';
 import { isOfEndedWork, isOfErasedWork } from '../../../work/ended-work.ts';
 import { isDeleted } from '../../../work/gone.ts';
 import { hostsOfKind, kindAbove } from '../../../work/host-lists.ts';
+import { workRules } from '../../../work/rules.ts';
 import { cancel } from '../../../work/workflows/journal/deferred-work.ts';
 import { end, enqueue, enqueueQuestion } from '../../../work/workflows/journal/owners.ts';
 import { forget } from '../../../work/workflows/journal/retention.ts';
@@ -76,7 +77,7 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
 function cancelOnArrival(change: Change, run: Run, { subject, sender, ended }: MessageOf<'call'>): void {
   const { rows, context, date } = change;
   // Nothing of an erased subject must stay.
-  const isKept = context.features.debts && isOneWay(run) && !isOfErasedWork(context, subject, sender.since);
+  const isKept = context.follows(workRules.debts) && isOneWay(run) && !isOfErasedWork(context, subject, sender.since);
   run.isEndedWithSubject = isKept;
   if (ended !== undefined && ended.delayMs > 0) run.dueDate = date + ended.delayMs;
   add(rows, run, { kind: 'ended', at: date, node: run.starter, name: 'cancelled' });

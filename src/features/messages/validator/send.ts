@@ -5,6 +5,7 @@
  * end then only names their number, and deadlines *release* them in portions.
  */
 
+import { agentRules } from '../../../agents/shared/states/rules.ts';
 import { stampOf } from '../../../base/access/owned-ids.ts';
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import { chainOfMessage } from '../../../work/workflows/journal/chains.ts';
@@ -25,6 +26,7 @@ import {
 import { dated } from '../../../work/workflows/journal/rows/reading.ts';
 import { isPacked, payerOf, payerWith, type Run } from '../../../work/workflows/journal/rows/run.ts';
 import { callees, type Letter, spent } from '../../../work/workflows/journal/rows/tables.ts';
+import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import type { Staging } from './commands.ts';
 import { post, releasePrefix, releaseStaged, releases, staged } from './post.ts';
 import { recallTimer } from './recalls.ts';
@@ -70,7 +72,7 @@ export function callOf(change: Change, run: Run, outgoing: Outgoing, place: stri
     sender,
     ...(unlessGone && { unlessGone }),
     ...(outgoing.reading && call === undefined && { reading: dated(outgoing.reading, change.context) }),
-    ...(change.context.features.chains && { chain: chainOfMessage(run, route.delayMs) }),
+    ...(change.context.follows(journalRules.chains) && { chain: chainOfMessage(run, route.delayMs) }),
   };
 }
 
@@ -147,7 +149,8 @@ export function releaseSome(change: Change, agent: string): void {
 
 /** Returns whether an agent has sent this letter to itself, and was deleted since. */
 function isToDeletedSelf({ rows, runs, context }: Change, { message }: Letter): boolean {
-  if (!context.features.delayIndex || message.kind !== 'call' || message.agent !== message.sender.agent) return false;
+  if (!context.follows(agentRules.delayIndex) || message.kind !== 'call' || message.agent !== message.sender.agent)
+    return false;
   const run = runs.find(message.sender.run);
   return run === undefined ? rows.has(spent, [message.sender.run]) : isDropped(rows, run);
 }

@@ -1,4 +1,5 @@
 /** Writes an ended round to a file, with the certificates that prove it. */
+
 import { referenceIn, valueBytes } from '../../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
@@ -7,6 +8,7 @@ import type { Homes } from '../../../work/homes/homes.ts';
 import { proofOf } from '../../../work/homes/proving.ts';
 import { decoded } from '../../../work/workflows/failures.ts';
 import type { ParticipantView, RoundView } from '../validator/replies.ts';
+import { roundRules } from '../validator/rules.ts';
 import { chainOf, roundStatementSchema, withoutErrors } from '../validator/statement.ts';
 import { type FileValue, fileFormat, fileValueOf } from './file-format.ts';
 import { readDecisions, readParticipants } from './reading.ts';
@@ -80,7 +82,7 @@ async function canWithhold(
   reader: Reader,
   within: OrderingOptions,
 ): Promise<boolean> {
-  if (await client.supports('withheldErrors', within)) return true;
+  if (await client.supports(roundRules.withheldErrors, within)) return true;
   if (!reader.isGuest) return false;
   const text = `Another participant of the round '${id}' has failed, and some validators run a release that cannot leave its error out of the file. Export it again when they are upgraded.`;
   throw new QuorateError('WRONG_VERSION', text, { id });

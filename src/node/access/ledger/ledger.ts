@@ -1,4 +1,5 @@
 /** The public signing keys and the revocations of one home, as its validators store them in an ordered map. */
+
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
 import { sharedRun } from '../../../base/runtime/shared-run.ts';
@@ -13,6 +14,7 @@ import { integer } from '../../../protocols/store/declare.ts';
 import type { ReadOptions } from '../../../protocols/store/options.ts';
 import { type CommandClient, parseReply, type Sent, unwrap } from '../../../protocols/store/store.ts';
 import type { Home } from '../../../work/homes/homes.ts';
+import { workRules } from '../../../work/rules.ts';
 import type { Reading } from './cache.ts';
 import { type Entry, entryIn, isSameEntry, keyPrefix, retires } from './entries.ts';
 
@@ -47,7 +49,8 @@ export class Ledger {
     const stored = keys.map((key) => this.prefix + key);
     const read = async (query: Sent, asked: string[]): Promise<Reading[]> =>
       this.#readingsIn(await this.ask(query, pageSchema, options), asked);
-    if (this.client.isKnownToSupport('ledgerQueries')) return read({ kind: 'ledger.get', keys: stored }, stored);
+    if (this.client.isKnownToSupport(workRules.ledgerQueries))
+      return read({ kind: 'ledger.get', keys: stored }, stored);
     const singly = stored.map((key) => read({ kind: 'map.page', name: accessMap, prefix: key, limit: 1 }, [key]));
     return (await Promise.all(singly)).flat();
   }
@@ -68,7 +71,7 @@ export class Ledger {
 
   /** Returns a position for `changedAfter`, or undefined while the group's format has none. It costs a command. */
   async position(): Promise<Position | undefined> {
-    if (!(await this.client.supports('ledgerQueries'))) return undefined;
+    if (!(await this.client.supports(workRules.ledgerQueries))) return undefined;
     return parseReply(positionSchema, unwrap(await this.client.repeat({ kind: 'ledger.index' })));
   }
 

@@ -19,7 +19,7 @@ import type { Value } from '../../../base/value.ts';
 import { type Certificate, requireComplete } from '../certificates/certificate.ts';
 import type { GroupTrust, LocalTrust } from '../certificates/verify.ts';
 import type { Answer } from '../machine/context.ts';
-import { clientFormat, type Feature, featureFormats, newestFormat } from '../machine/formats.ts';
+import { clientFormat, newestFormat, type Rule } from '../machine/formats.ts';
 import { maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
 import type { OrderingOptions, ReadOptions } from '../options.ts';
 import { answerIn, decodeStored, parseReply, unwrap } from './answers.ts';
@@ -255,19 +255,19 @@ export class CommandClient {
     return true;
   }
 
-  /** Returns true if all validators have the feature. Until they do, each call costs a read. Rejects like `query`. */
-  async supports(feature: Feature, options?: ReadOptions): Promise<boolean> {
+  /** Returns true if all validators have the rule. Until they do, each call costs a read. Rejects like `query`. */
+  async supports(rule: Rule, options?: ReadOptions): Promise<boolean> {
     const within = this.#mustWait({ kind: 'storage.ready' }) ? await this.#waitForFormat('query', options) : options;
-    return this.hasFormat(featureFormats[feature], within);
+    return this.hasFormat(rule, within);
   }
 
   /** Like `supports`, from memory. It is false before this client's first request, and for a moment after an upgrade. */
-  isKnownToSupport(feature: Feature): boolean {
-    if (this.#parts.group === undefined || this.#knownFormat >= featureFormats[feature]) return true;
+  isKnownToSupport(rule: Rule): boolean {
+    if (this.#parts.group === undefined || this.#knownFormat >= rule) return true;
     const now = this.#parts.clock.now();
     if (now - this.#askedAt >= longestFormatPauseMs) {
       this.#askedAt = now;
-      ignorePromise(this.supports(feature, { consistency: 'local' }));
+      ignorePromise(this.supports(rule, { consistency: 'local' }));
     }
     return false;
   }

@@ -8,7 +8,7 @@ import { OwnContext } from '../../../base/runtime/own-context.ts';
 import type { Runtime } from '../../../base/runtime/runtime.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { Answer } from '../machine/context.ts';
-import { type Feature, featureFormats } from '../machine/formats.ts';
+import type { Rule } from '../machine/formats.ts';
 import type { OrderingOptions } from '../options.ts';
 import { isReleased } from './answers.ts';
 import { CommandClient } from './client.ts';
@@ -54,8 +54,8 @@ export class ReadingClient extends CommandClient {
     return this.#read(() => this.#reader.query(query), options);
   }
 
-  override async supports(feature: Feature, options?: OrderingOptions): Promise<boolean> {
-    return (await this.query({ kind: 'storage.ready', format: featureFormats[feature] }, options)).ok;
+  override async supports(rule: Rule, options?: OrderingOptions): Promise<boolean> {
+    return (await this.query({ kind: 'storage.ready', format: rule }, options)).ok;
   }
 
   override load(stored: Uint8Array, options?: OrderingOptions): Promise<Uint8Array> {

@@ -9,7 +9,7 @@ import { type RowReader, table } from './rows.ts';
 export type SetBack = readonly [from: number, to: number];
 
 export interface Dates {
-  /** The agreed date, in milliseconds since 1970. Without the feature `dates` it is the agreed time. */
+  /** The agreed date, in milliseconds since 1970. Without the rule `dates` it is the agreed time. */
   readonly date: number;
   /** The latest correction that moved the date backward. */
   readonly setBack: SetBack | undefined;

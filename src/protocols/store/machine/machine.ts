@@ -18,7 +18,7 @@ import { RowTree } from '../../../storage/tree/row-tree.ts';
 import type { Application, CommandContext } from '../../pbft/application.ts';
 import { type Answer, type Claimant, done, refused } from './context.ts';
 import type { SetBack } from './dates.ts';
-import { featuresOf, formatOf, needsRows, newestFormat } from './formats.ts';
+import { formatOf, needsRows, newestFormat, rulesOf } from './formats.ts';
 import { maxAnswerBytes, maxCommandBytes } from './limits.ts';
 import { MemoryMachine } from './memory-machine.ts';
 import { firstQuotaBytes } from './quota.ts';
@@ -27,6 +27,7 @@ import { parseForwarded, parseRequest } from './requests.ts';
 import { RowMachine } from './row-machine.ts';
 import type { AnyRowReducer, Converter } from './row-reducer.ts';
 import { type MachineValues, noTotals, type ProofRows } from './row-store.ts';
+import { storeRules } from './rules.ts';
 import { type MachineEvent, Sequencer } from './sequencer.ts';
 import { type RenewSession, renewSession } from './sessions.ts';
 import { name, node, whole } from './shapes.ts';
@@ -86,7 +87,7 @@ export class CoordinationMachine implements Application {
 
   /** Moves to a later format. Its fresh reducers take over the state of those in memory that have their names. */
   protected convert(format: number, reducers: Reducers, converters: Record<string, Converter>): void {
-    const before = featuresOf(this.format);
+    const before = rulesOf(this.format);
     this.#rows.format = format;
     this.#rows.use(reducers.filter(isOnRows));
     for (const { name } of reducers.filter(isOnRows)) {
@@ -99,7 +100,7 @@ export class CoordinationMachine implements Application {
     const rest = this.#memory.snapshot();
     this.#use(reducers);
     this.#memory.restore(rest);
-    if (!featuresOf(format).upgradeHooks) return;
+    if (!rulesOf(format)(storeRules.upgradeHooks)) return;
     for (const reducer of this.#rows.reducers.filter(({ upgraded }) => upgraded))
       this.#rows.write(reducer.name, (context) => reducer.upgraded?.(before, context));
   }
@@ -113,19 +114,19 @@ export class CoordinationMachine implements Application {
   }
 
   get expiresSessions(): boolean {
-    return featuresOf(this.format).expiresSessions;
+    return rulesOf(this.format)(storeRules.expiresSessions);
   }
 
   get expiresReplies(): boolean {
-    return featuresOf(this.format).expiresReplies;
+    return rulesOf(this.format)(storeRules.expiresReplies);
   }
 
   get proofs(): ProofRows | undefined {
-    return featuresOf(this.format).recordedProofs ? this.#rows.store.proofs : undefined;
+    return rulesOf(this.format)(storeRules.recordedProofs) ? this.#rows.store.proofs : undefined;
   }
 
   get dateOffset(): number | undefined {
-    return featuresOf(this.format).dates ? this.#sequencer.dateOffset : undefined;
+    return rulesOf(this.format)(storeRules.dates) ? this.#sequencer.dateOffset : undefined;
   }
 
   /** The revision of the last event. */
@@ -287,10 +288,10 @@ export class CoordinationMachine implements Application {
     const parsed = parse(command);
     if (parsed === undefined) return refused('INVALID_ARGUMENT', { reason: 'not-a-command' });
     if (parsed.kind === 'tick') return done();
-    if (parsed.kind === 'date' && featuresOf(this.format).dates) return done(this.#sequencer.date);
+    if (parsed.kind === 'date' && rulesOf(this.format)(storeRules.dates)) return done(this.#sequencer.date);
     if (parsed.kind === 'read') return this.#orderedRead(parsed.value);
     if (parsed.kind === 'lost') return this.#lose(parsed.value, client);
-    if (parsed.kind === 'restored' && featuresOf(this.format).reclaims) return this.#onRestored(client);
+    if (parsed.kind === 'restored' && rulesOf(this.format)(storeRules.reclaims)) return this.#onRestored(client);
     return this.#apply(parsed, client, command.length);
   }
 
@@ -341,7 +342,7 @@ export class CoordinationMachine implements Application {
   #answer(query: Uint8Array): Answer {
     const parsed = parse(query);
     if (parsed === undefined) return refused('INVALID_ARGUMENT', { reason: 'not-a-query' });
-    if (featuresOf(this.format).voices && v.is(voiceSchema, parsed.value)) {
+    if (rulesOf(this.format)(storeRules.voices) && v.is(voiceSchema, parsed.value)) {
       const voice = this.#rows.voiceOf(parsed.value.agent);
       return done(voice && { ...voice });
     }

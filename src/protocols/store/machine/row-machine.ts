@@ -6,11 +6,12 @@ import { FatalApplicationError } from '../../pbft/application.ts';
 import { type Answer, type Claimant, done, personPrefix, refused, type Voice } from './context.ts';
 import { DatesReducer } from './dates-reducer.ts';
 import { Deadlines, type Due, deadlineQueues } from './deadlines.ts';
-import { featuresOf } from './formats.ts';
+import { rulesOf } from './formats.ts';
 import { limitFor, warningShare, withUsage } from './quota.ts';
 import { parseForwarded } from './requests.ts';
 import type { AnyRowReducer, BoundReducer, RowContext } from './row-reducer.ts';
 import { bytesOfNode, RowStore } from './row-store.ts';
+import { storeRules } from './rules.ts';
 import type { Sequencer } from './sequencer.ts';
 import { SessionsReducer } from './sessions.ts';
 import { beyondLimits, limitedUseOf, type Use } from './shares.ts';
@@ -61,7 +62,7 @@ export class RowMachine {
   ) {
     this.#toMemory = toMemory;
     this.format = format;
-    this.store = new RowStore(tree, quotaBytes, () => featuresOf(this.format));
+    this.store = new RowStore(tree, quotaBytes, () => rulesOf(this.format));
     this.#deadlines = new Deadlines(this.store);
     this.#sequencer = sequencer;
     this.#values = new ValuesReducer(this.store.values);
@@ -124,9 +125,9 @@ export class RowMachine {
   }
 
   #expire({ deadline, isKeyed }: Due, reducer: AnyRowReducer, context: RowContext): void {
-    const { rows, time, date, features } = context;
+    const { rows, time, date, follows } = context;
     if (deadline.at > time) {
-      const payer = features.keysLast && !isKeyed ? reducer.payerOfKey?.(deadline, context) : undefined;
+      const payer = follows(storeRules.keysLast) && !isKeyed ? reducer.payerOfKey?.(deadline, context) : undefined;
       if (payer !== undefined) {
         this.#deadlines.add(rows, reducer.name, deadline, payer, 'keyed');
         return;
@@ -155,7 +156,7 @@ export class RowMachine {
       const beyond = this.#beyondLimits();
       if (beyond !== undefined) return beyond;
       if (store.totals.bytes <= used || this.#isQuotaWaived) return answer;
-      const limit = limitFor(reducer.quotaClassOf(command, featuresOf(this.format)), store.totals, () =>
+      const limit = limitFor(reducer.quotaClassOf(command, rulesOf(this.format)), store.totals, () =>
         bytesOfNode(store.reader, store.totals, client),
       );
       isRefused = store.totals.bytes > limit;
@@ -189,7 +190,7 @@ export class RowMachine {
   }
 
   readonly voiceOf = (agent: string): Voice | undefined => {
-    if (!featuresOf(this.format).voices) return undefined;
+    if (!rulesOf(this.format)(storeRules.voices)) return undefined;
     if (agent.startsWith(personPrefix)) return { holder: undefined, hosts: undefined };
     return this.reducers.find((reducer) => reducer.voiceOf)?.voiceOf?.(agent, this.store.reader);
   };
@@ -249,7 +250,7 @@ export class RowMachine {
   /** Adds to the history what was in use until this transaction. */
   #noteUsage(used: number): void {
     const { totals } = this.store;
-    if (totals.bytes === used || !featuresOf(this.format).usageHistory) return;
+    if (totals.bytes === used || !rulesOf(this.format)(storeRules.usageHistory)) return;
     totals.history = withUsage(totals.history, this.#sequencer.date, used, totals.quota);
   }
 
@@ -318,7 +319,7 @@ export class RowMachine {
       date,
       setBack,
       validators,
-      features: featuresOf(this.format),
+      follows: rulesOf(this.format),
       worked,
       nextToken,
       emit,
@@ -345,7 +346,7 @@ export class RowMachine {
       ...this.#sequencer.context(),
       rows,
       fill: this.store.totals,
-      features: featuresOf(this.format),
+      follows: rulesOf(this.format),
       forward: this.#forward,
       isElsewhere: this.#isElsewhere,
       schedule: (deadline, payer) => this.#deadlines.add(rows, name, deadline, payer),

@@ -4,7 +4,7 @@ import type * as v from 'valibot';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Answer, Claimant, CommandContext, Context, RunCall, Voice } from './context.ts';
-import type { Features } from './formats.ts';
+import type { Follows } from './formats.ts';
 import type { ChargedRows, Payer, RowReader, Rows } from './rows.ts';
 
 /**
@@ -39,8 +39,8 @@ export interface RowContext
   readonly rows: Rows;
   /** As it was before this transaction. */
   readonly fill: Fill;
-  /** A rule that changes the results of released commands must be one of these. */
-  readonly features: Features;
+  /** Returns whether the group has a rule. Whatever changes the results of released commands needs one. */
+  readonly follows: Follows;
   /** Returns true if this group knows that a name lives in another, and so must create nothing under it. */
   isElsewhere(name: string): boolean;
   /** Calls `expire` once, at or after that time. To cancel it, the reducer must remember it. */
@@ -90,7 +90,7 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   readonly renewal?: Command['kind'];
   /** Lets sessions attach the holdings, where a process may have many. */
   readonly leases?: Leases<Command>;
-  quotaClassOf(command: Command, features: Features): QuotaClass;
+  quotaClassOf(command: Command, follows: Follows): QuotaClass;
   apply(command: Command, context: RowCommandContext): Answer;
   query(query: Query, rows: ChargedRows, fill: Fill): Answer;
   /** Returns a final result for a certificate, or undefined while it may change. Without it, nothing is certified. */
@@ -112,8 +112,8 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   recovered?(context: RowContext): void;
   /** Called after `recovered`, if this state is from a disk that has outlived the other validators. No log replays it. */
   survived?(context: RowContext): void;
-  /** Called when the group has moved to a later format, from one with these features. */
-  upgraded?(before: Features, context: RowContext): void;
+  /** Called when the group has moved to a later format, from one with these rules. */
+  upgraded?(before: Follows, context: RowContext): void;
   /** The reducer that has the runs receives each `answer` of the others, in a transaction of its own. */
   onAnswer?(call: RunCall, value: Value, context: RowContext): void;
   /** The same reducer lists the runs in a subject's common share. */

@@ -5,7 +5,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowValue } from '../../../storage/tree/page.ts';
 import type { RowTree } from '../../../storage/tree/row-tree.ts';
 import type { ProofStore } from '../../pbft/application.ts';
-import { type Features, featuresOf, newestFormat } from './formats.ts';
+import { type Follows, newestFormat, rulesOf } from './formats.ts';
 import { type Key, type Payer, type RowReader, type Rows, type Table, table, uncharged } from './rows.ts';
 import { chargedShare, Shares } from './shares.ts';
 import { encodedRow, heldRow, markIn, Tables, valueIn } from './tables.ts';
@@ -40,12 +40,12 @@ export class RowStore {
   readonly #tables: Tables;
   readonly #accounts: Accounts;
   readonly #shares: Shares;
-  readonly #features: () => Features;
+  readonly #follows: () => Follows;
   #committed: Totals;
 
   /** `features` returns those of the present format. */
-  constructor(tree: RowTree, quota: number, features: () => Features = () => featuresOf(newestFormat)) {
-    this.#features = features;
+  constructor(tree: RowTree, quota: number, follows: () => Follows = () => rulesOf(newestFormat)) {
+    this.#follows = follows;
     this.totals = noTotals(quota);
     this.#committed = { ...this.totals };
     this.#tables = new Tables(tree);
@@ -135,7 +135,7 @@ export class RowStore {
   #put(reducer: string, table: Table<Key, unknown>, key: Key, value: unknown, payer: Payer): void {
     const text = this.#tables.textOf(table, key);
     const whole = payer === uncharged ? noAccount : this.#accounts.of(reducer, payer);
-    const share = payer.share && chargedShare(payer.share, this.#features());
+    const share = payer.share && chargedShare(payer.share, this.#follows());
     const account = share === undefined ? whole : this.#shares.of(whole, share);
     this.#replace(text, heldRow(2 * account, value) ?? this.#encode(reducer, account, value), account);
   }

@@ -31,7 +31,7 @@ export const sorts = [
   ...['agent', 'stream', 'document', 'entry', 'counter'],
 ] as const;
 /**
- * - `message`: it is on its way to an agent, or kept after its delivery. It needs the feature `messages`.
+ * - `message`: it is on its way to an agent, or kept after its delivery. It needs the rule `messages`.
  * - `seat`: a person's place in a round.
  */
 export type Sort = (typeof sorts)[number] | 'message' | 'seat';

@@ -12,8 +12,9 @@
 import { subjectOfLink } from '../../../base/links/links.ts';
 import { peerIn, subjectFrom } from '../../../base/links/users.ts';
 import { type Answer, refused } from './context.ts';
-import type { Features } from './formats.ts';
+import type { Follows } from './formats.ts';
 import { type RowReader, type Share, type Sort, table } from './rows.ts';
+import { storeRules } from './rules.ts';
 import type { Tables } from './tables.ts';
 
 /** `answerBytes` are part of `bytes`. */
@@ -30,7 +31,9 @@ export const shareOf = (subject: string | undefined, sort: Sort, name: string, k
   subject === undefined ? undefined : [subject, sort, name, key];
 
 /** Returns the share that is charged for the rows of a thing, if any. */
-export function chargedShare(share: Share, { subjects, packedIndex }: Features): Share | undefined {
+export function chargedShare(share: Share, follows: Follows): Share | undefined {
+  const subjects = follows(storeRules.subjects);
+  const packedIndex = follows(storeRules.packedIndex);
   if (!subjects) return undefined;
   return packedIndex && share[1] === 'run' ? [share[0], 'run', '', ''] : share;
 }

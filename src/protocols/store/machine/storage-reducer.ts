@@ -6,11 +6,12 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done, refused } from './context.ts';
 import { dateAt } from './dates.ts';
 import { deadlineQueues } from './deadlines.ts';
-import { featuresOf, hasReached } from './formats.ts';
+import { hasReached, rulesOf } from './formats.ts';
 import { historySchema, quotaAmong } from './quota.ts';
 import type { QuotaClass, RowCommandContext, RowReducer } from './row-reducer.ts';
 import { bytesOfNode, largestAccounts, type Totals } from './row-store.ts';
 import { type RowReader, table } from './rows.ts';
+import { storeRules } from './rules.ts';
 import { knownNode, whole } from './shapes.ts';
 import { since } from './since.ts';
 
@@ -99,7 +100,7 @@ export class StorageReducer implements RowReducer<Command, Query> {
       const format = this.#format();
       if (!hasReached(format, query.format))
         return refused('INVALID_ARGUMENT', { reason: 'malformed', kind: query.kind });
-      return done(featuresOf(format).statedFormat ? format : undefined);
+      return done(rulesOf(format)(storeRules.statedFormat) ? format : undefined);
     }
     const accounts = largestAccounts(rows, this.#totals, maxAccountsRead);
     const byName = [...Map.groupBy(accounts, ([, reducer, name]) => `${reducer} ${name}`).values()].flatMap((same) =>

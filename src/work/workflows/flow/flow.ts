@@ -7,7 +7,7 @@ import { forwarded } from '../../../base/forwarding.ts';
 import { sharedGetter } from '../../../base/runtime/shared-getter.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
-import type { Feature } from '../../../protocols/store/declare.ts';
+import type { Rule } from '../../../protocols/store/declare.ts';
 import { kindAbove } from '../../host-lists.ts';
 import type { ChildOptions, Flow } from '../calls.ts';
 import { calledInStep, replaysForever } from '../failures.ts';
@@ -161,9 +161,9 @@ class ExecutedRun implements CoreRun, Caller {
     return promise;
   }
 
-  mayInsert(name: string, feature: Feature): boolean {
+  mayInsert(name: string, rule: Rule): boolean {
     const { ahead, made } = this.execution.state.calls;
-    return ahead.size > 0 ? ahead.get(made)?.name === name : this.store.client.isKnownToSupport(feature);
+    return ahead.size > 0 ? ahead.get(made)?.name === name : this.store.client.isKnownToSupport(rule);
   }
 
   piggyback(entry: Written): void {

@@ -1,5 +1,7 @@
 /** Deletes the ended runs of one home, and reports what that means for messages and idempotency keys. */
+
 import type { CleanupOptions, CleanupReport, RunTally } from '../../../base/cleanup.ts';
+import { workRules } from '../../rules.ts';
 import { accepted } from '../journal/refusals.ts';
 import type { Head } from '../journal/replies.ts';
 import type { HandleParts } from './run-handle.ts';
@@ -21,7 +23,7 @@ export async function cleanUp(
 ): Promise<void> {
   const { workflow, keepKeys, includeOwed, ...waiting } = options;
   const { client } = store;
-  const knowsUses = await client.supports('debts', waiting);
+  const knowsUses = await client.supports(workRules.debts, waiting);
   const cleanOne = async (head: Head): Promise<void> => {
     const use = knowsUses ? head.keptFor : possibleUseOf(head);
     const stays = isProtected(use, { keepKeys, includeOwed });

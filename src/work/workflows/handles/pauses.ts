@@ -4,6 +4,7 @@ import type * as v from 'valibot';
 import type { ReadOptions } from '../../../protocols/store/options.ts';
 import { parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
 import { pauseOfSchema, pausesSchema, type StoredPause, sortOf } from '../journal/pause-commands.ts';
+import { journalRules } from '../journal/rules.ts';
 
 /** Yields by target. The kinds include those whose pause has ended. */
 export async function* pausesIn(
@@ -11,7 +12,7 @@ export async function* pausesIn(
   wanted: { readonly of: 'kind' | 'agent'; readonly prefix?: string },
   options?: ReadOptions,
 ): AsyncGenerator<StoredPause, void> {
-  if (!(await client.supports('pauses', options))) return;
+  if (!(await client.supports(journalRules.pauses, options))) return;
   const query = { kind: 'journal.pauses', ...wanted };
   for await (const { pauses } of client.pages(query, pausesSchema, ({ next }) => next, options)) yield* pauses;
 }
@@ -22,7 +23,7 @@ export async function readPause(
   wanted: { readonly of: 'agent' | 'run'; readonly id: string },
   options?: ReadOptions,
 ): Promise<v.InferOutput<typeof pauseOfSchema>> {
-  if (!(await client.supports('pauses', options))) return { isAlone: true };
+  if (!(await client.supports(journalRules.pauses, options))) return { isAlone: true };
   return parseReply(pauseOfSchema, unwrap(await client.query({ kind: 'journal.pauseOf', ...wanted }, options)));
 }
 

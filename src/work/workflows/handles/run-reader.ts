@@ -6,6 +6,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Thrown } from '../../../base/thrown.ts';
 import type { OrderingOptions, ReadOptions } from '../../../protocols/store/options.ts';
 import { type ErrorMessages, parseReply } from '../../../protocols/store/store.ts';
+import { workRules } from '../../rules.ts';
 import { decoded, failureIn } from '../failures.ts';
 import { accepted } from '../journal/refusals.ts';
 import {
@@ -18,6 +19,7 @@ import {
   questionSchema,
 } from '../journal/replies.ts';
 import { parseLabel } from '../journal/rows/waits.ts';
+import { journalRules } from '../journal/rules.ts';
 import type { Delay, WaitKind } from '../wait-kind.ts';
 import type { ListRunsOptions, WorkflowStatus, WorkflowWait } from '../workflows.ts';
 import { DelayReader, type ReaderStore } from './delay-reader.ts';
@@ -59,7 +61,7 @@ export class RunReader {
 
   async #details(options: ReadOptions | undefined): Promise<Partial<Record<'details' | 'links' | 'uses', true>>> {
     const { client } = this.#store;
-    const hasUses = client.isKnownToSupport('debts') || (await client.supports('debts', options));
+    const hasUses = client.isKnownToSupport(workRules.debts) || (await client.supports(workRules.debts, options));
     return { details: true, links: true, ...(hasUses && { uses: true }) };
   }
 
@@ -72,7 +74,7 @@ export class RunReader {
   /** Yields the heads of the matching runs, newest first. */
   async *pages(wanted: ListRunsOptions, options: ReadOptions): AsyncGenerator<readonly Head[], void> {
     const { workflow, agent, subject, seenBy, skipsAnswers, open, owed, state } = wanted;
-    const hasErrors = wanted.withFailures && (await this.#store.client.supports('failureIndex', options));
+    const hasErrors = wanted.withFailures && (await this.#store.client.supports(journalRules.failureIndex, options));
     const query = {
       kind: 'journal.list',
       ...(hasErrors && { errors: true }),
@@ -117,14 +119,14 @@ export class RunReader {
 
   async owedMessages(state: 'failed' | 'cancelled', options: ReadOptions): Promise<FailedMessages> {
     const { client } = this.#store;
-    if (state === 'cancelled' && !(await client.supports('debts', options))) return undefined;
+    if (state === 'cancelled' && !(await client.supports(workRules.debts, options))) return undefined;
     const query = { kind: 'journal.failedMessages', ...(state === 'cancelled' && { cancelled: true }) };
     return parseReply(failedMessagesSchema, accepted(await client.query(query, options)));
   }
 
   async *defined(options: OrderingOptions): AsyncGenerator<string, void> {
     const { client } = this.#store;
-    const hasPages = await client.supports('catalogs', options);
+    const hasPages = await client.supports(journalRules.catalogs, options);
     let after: string | undefined;
     do {
       const query = { kind: 'journal.defined', ...(after !== undefined && { after }) };

@@ -1,7 +1,7 @@
 /** What becomes of the runs of an agent when its record changes hands, or is deleted. */
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { corrected, type Payer, timeOfDate } from '../../../protocols/store/declare.ts';
+import { corrected, type Payer, storeRules, timeOfDate } from '../../../protocols/store/declare.ts';
 import { runTopic } from './commands.ts';
 import { end, hasLostRecord, type Loss, lose, tellOwner, turnsOf } from './owners.ts';
 import { forget } from './retention.ts';
@@ -52,7 +52,7 @@ export function dropSomeRuns(change: Change, agent: string): void {
   if (last === undefined) rows.delete(dropped, [agent]);
   else context.schedule({ at: time, key: droppedPrefix + agent, kind: 'timer' }, payer);
   if (last === undefined && rows.has(droppedAsIdle, [agent])) rows.delete(droppedAsIdle, [agent]);
-  if (!context.features.packedIndex) return;
+  if (!context.follows(storeRules.packedIndex)) return;
   if (last === undefined) rows.delete(dropping, [agent]);
   else rows.put(dropping, [agent], last, payer);
 }

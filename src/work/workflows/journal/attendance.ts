@@ -16,6 +16,7 @@ import { type First, firstsOf, hasLine, linePrefix } from './rows/lines.ts';
 import { payerWith, type Run } from './rows/run.ts';
 import { free, owned, type Served } from './rows/tables.ts';
 import { asWorker, type Worker } from './rows/workers.ts';
+import { journalRules } from './rules.ts';
 import { noteSpareSlots } from './sharing.ts';
 import type { Attend } from './worker-commands.ts';
 import { endLease, lease } from './worker-leases.ts';
@@ -137,7 +138,9 @@ function takeFree(change: Change, node: NodeId, serves: readonly Served[]): bool
   const found = new Set<number>();
   const numbersOf = (served: Served): Generator<number, void> => freeFor(rows, served, levelOfWorker(worker));
   // A long backlog of one workflow must not hold up the others.
-  const numbers = context.features.backlogs ? inTurns(serves.map(numbersOf)) : serves.values().flatMap(numbersOf);
+  const numbers = context.follows(journalRules.backlogs)
+    ? inTurns(serves.map(numbersOf))
+    : serves.values().flatMap(numbersOf);
   for (const number of numbers) {
     if (found.add(number).size === maxRunsAtOnce) break;
   }

@@ -2,6 +2,7 @@
  * What the validators do for bulk changes. Such a run acts with the rights of a node, so no client may start, rerun or
  * serve one. The validators see to that, because a client's request may come through a node that does not check it.
  */
+
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Answer, RowReader } from '../../../protocols/store/declare.ts';
 import { bulkId, bulkWorkflow } from './commands.ts';
@@ -9,9 +10,10 @@ import { refused } from './refusals.ts';
 import type { Change } from './rows/change.ts';
 import { findRun } from './rows/run.ts';
 import { free, type Served } from './rows/tables.ts';
+import { journalRules } from './rules.ts';
 
 export const isBulk = ({ context }: Change, workflow: string): boolean =>
-  workflow === bulkWorkflow && context.features.bulkChanges;
+  workflow === bulkWorkflow && context.follows(journalRules.bulkChanges);
 
 export const reserved = (id: string): Answer => refused('INVALID_ARGUMENT', { id, reason: 'bulk' });
 

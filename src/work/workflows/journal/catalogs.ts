@@ -12,6 +12,7 @@ import { isBulk } from './bulk.ts';
 import type { Change } from './rows/change.ts';
 import { type Catalog, catalogs, free, type Served, spare, versionRanges } from './rows/tables.ts';
 import { asWorker, isCurrent } from './rows/workers.ts';
+import { journalRules } from './rules.ts';
 import { type Attend, maxServed } from './worker-commands.ts';
 
 /** The workflows in a node's catalog, after those of its earlier ones that are not swept yet. */
@@ -20,7 +21,7 @@ const contents = table<[node: NodeId, stamp: number, workflow: string]>('journal
 const maxRevisited = 16;
 
 export const catalogOf = ({ rows, context }: Change, node: NodeId): Catalog | undefined =>
-  context.features.catalogs ? rows.get(catalogs, [node]) : undefined;
+  context.follows(journalRules.catalogs) ? rows.get(catalogs, [node]) : undefined;
 
 export interface CatalogNews {
   /** The workflows whose waiting runs may now find a worker. */

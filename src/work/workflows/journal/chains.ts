@@ -14,6 +14,7 @@ import type { Entry } from './commands.ts';
 import type { Standing } from './replies.ts';
 import type { Change } from './rows/change.ts';
 import { findRun, type Run } from './rows/run.ts';
+import { journalRules } from './rules.ts';
 
 /** The value is a count of runs, or the date of a stop. */
 const chainRows = table<[digest: string], readonly [value: number, expiresAt: number]>('journal.chain');
@@ -99,7 +100,7 @@ export function countInChain(change: Change, run: Run): number {
 
 /** Notes the end of a long sleep. A sleep whose host does not state its length counts as long. */
 export function noteRest({ rows, context, date }: Change, run: Run, entry: Entry): void {
-  const isRest = context.features.chains && endsSleep(entry) && (entry.tookMs ?? restMs) >= restMs;
+  const isRest = context.follows(journalRules.chains) && endsSleep(entry) && (entry.tookMs ?? restMs) >= restMs;
   if (!isRest || isStopped(rows, presentChainOf(run))) return;
   run.restedAt = date;
   run.maxDepth = undefined;
@@ -108,14 +109,14 @@ export function noteRest({ rows, context, date }: Change, run: Run, entry: Entry
 
 /** A run that continues as new is still the same run, so it gets no deeper and is not counted again. */
 export function continueChain({ context }: Change, former: Run, run: Run): void {
-  if (!context.features.chains) return;
+  if (!context.follows(journalRules.chains)) return;
   place(run, { ...presentChainOf(former), askedBy: former.restedAt === undefined ? former.askedBy : undefined });
 }
 
 /** Gives a rerun the place of its original. If that chain was stopped, the rerun begins a new one. */
 export function repeatInChain({ rows, context, date }: Change, source: Run, run: Run): void {
   const chain = chainOf(source);
-  if (!context.features.chains || isStopped(rows, chain)) return;
+  if (!context.follows(journalRules.chains) || isStopped(rows, chain)) return;
   // A rerun of the origin repeats the whole chain, so it needs a count of its own.
   place(run, chain.depth === 0 ? newChain(chain.origin, date) : { ...chain, askedBy: source.askedBy });
 }

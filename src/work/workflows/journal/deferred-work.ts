@@ -18,6 +18,7 @@ import type { Budget } from './rows/part.ts';
 import { hasPartRows, hasStopped, mayReopen, payerOf, type Run } from './rows/run.ts';
 import { callees, children, holdings, mailRows, part, runRows } from './rows/tables.ts';
 import { approvals, isOfKind } from './rows/waits.ts';
+import { journalRules } from './rules.ts';
 
 /** What visiting a child costs, if deleting a row costs 1. */
 const childCost = 4;
@@ -82,9 +83,10 @@ function copySome(change: Change, run: Run, budget: Budget): boolean {
     // A replay needs the patches to reach the outcomes, and the questions and marks to know what each was for.
     const isQuestion = kind === 'waits' && call < run.reused && isOfKind(approvals, entry.name ?? '');
     const isNeeded = isQuestion || isPatchNote(entry) || (call < run.reused && hasMarks(entry));
-    if (change.context.features.patches && isNeeded) add(rows, run, { ...entry, at: date });
+    if (change.context.follows(journalRules.patches) && isNeeded) add(rows, run, { ...entry, at: date });
     // Code that saw another date might not reach the outcomes that follow.
-    if (change.context.features.beginnings && isBeginningNote(entry)) add(rows, run, { ...entry, at: date });
+    if (change.context.follows(journalRules.beginnings) && isBeginningNote(entry))
+      add(rows, run, { ...entry, at: date });
     // A later call may have caused a failure: a wait has lost a race, or the undoing has cancelled a child.
     if (!isOutcome || call >= run.reused || (kind === 'failed' && run.hasDiverged)) continue;
     // If the entry kept its former time, the sleeps and timeouts that follow would be over at once.

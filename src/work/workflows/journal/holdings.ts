@@ -8,6 +8,7 @@
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import { type NodeId, noNode } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
+import { primitiveRules } from '../../../protocols/coordination/primitives/rules.ts';
 import { type Answer, done } from '../../../protocols/store/declare.ts';
 import { type JournalCommand, runTopic } from './commands.ts';
 import type { Change } from './rows/change.ts';
@@ -61,7 +62,7 @@ export function free(change: Change, run: Run, call: number): void {
 /** Frees a holding in its own reducer. For a lock, the answer is the command that takes it again. */
 export function giveUp(change: Change, run: Run, call: number, [take, id]: readonly [string, string]): Answer {
   const holding = holdingOf(change, take);
-  const isLost = holding.reportsLoss && run.undoing === 'cancelled' && change.context.features.gone;
+  const isLost = holding.reportsLoss && run.undoing === 'cancelled' && change.context.follows(primitiveRules.gone);
   const command = { kind: holding.free, id, ...(isLost && { isLost }) };
   return change.context.forward(command, noNode, { call: [run.number, call], run: run.id });
 }

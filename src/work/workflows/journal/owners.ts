@@ -16,6 +16,7 @@ import type { Value } from '../../../base/value.ts';
 import { type RowDeadline, type RowReader, timeOfDate } from '../../../protocols/store/declare.ts';
 import { holderToken, setDue, validHoldOf } from '../../holds.ts';
 import { kindAbove } from '../../host-lists.ts';
+import { workRules } from '../../rules.ts';
 import { isBulk } from './bulk.ts';
 import { standingOf } from './chains.ts';
 import {
@@ -270,7 +271,7 @@ export function advance(change: Change, agent: string, claimed?: Run): void {
 /** Queues a new call. That of a free agent gets its owner before its head is saved, so that the head is written once. */
 export function enqueue(change: Change, run: Run, agent: string, isClaimed = true): void {
   const { rows, context } = change;
-  if (context.features.leanCalls && !run.isBeside && firstOpenOf(rows, agent) === undefined) {
+  if (context.follows(workRules.leanCalls) && !run.isBeside && firstOpenOf(rows, agent) === undefined) {
     if (followPause(change, run)) return;
     setDue(agent, payerWith(run), context);
     giveToHolder(change, run, agent, isClaimed);

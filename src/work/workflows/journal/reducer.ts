@@ -29,7 +29,9 @@ import {
   type RowReader,
   type RowReducer,
   type RunCall,
+  storeRules,
 } from '../../../protocols/store/declare.ts';
+import { workRules } from '../../rules.ts';
 import { droppedPrefix, dropRuns, dropSomeRuns, followRecord, spentPrefix } from './agent-changes.ts';
 import { approve } from './approvals.ts';
 import { advanceLines, attend, dismiss, onTimer } from './attendance.ts';
@@ -106,6 +108,7 @@ import {
 import { callees, calls, part, spent } from './rows/tables.ts';
 import { firstOpenOf } from './rows/turns.ts';
 import { events, labelOf } from './rows/waits.ts';
+import { journalRules } from './rules.ts';
 import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
 import { continueAsNew, invalidateSources, queueCalls, recordCalls, rerun, start, startCall } from './starts.ts';
@@ -204,7 +207,7 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
   }
 
   recovered(context: RowContext): void {
-    if (context.features.reclaims) changing(this.#declared, context, doubtAllLocks);
+    if (context.follows(storeRules.reclaims)) changing(this.#declared, context, doubtAllLocks);
     for (const one of this.#declared.parts) one.onRestored?.(context);
   }
 
@@ -332,7 +335,7 @@ function performOnRun(
   command: Command<'append' | 'hold' | 'countInChain' | 'cut' | 'delete' | 'rerun' | 'tell' | 'withdraw'>,
 ): Answer {
   const { id } = command;
-  const endsCall = command.kind === 'journal.append' && command.claim && change.context.features.packedIndex;
+  const endsCall = command.kind === 'journal.append' && command.claim && change.context.follows(storeRules.packedIndex);
   const run = change.runs.find(id, endsCall ? hostedUnder(change.rows, node, command.token) : undefined);
   if (run === undefined || isDropped(change.rows, run)) return refused('NOT_FOUND', { id });
   if (command.kind === 'journal.append') return append(change, node, run, command);
@@ -428,7 +431,7 @@ function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void
   else if (entry.kind === 'continued') continueAsNew(change, run, entry);
   else add(change.rows, run, entryOf(entry, change.date, node));
   if (entry.kind === 'done' && entry.tries === undefined) noteRest(change, run, entryOf(entry, change.date, node));
-  if (change.context.features.awaitedAgents && entry.kind !== 'ofPart')
+  if (change.context.follows(workRules.awaitedAgents) && entry.kind !== 'ofPart')
     followNotes(change.rows, change.declared.waits, run, entry);
   // An owner's own time must not keep others from moving a silent run.
   if ('at' in entry) run.lastAt = change.date;
@@ -448,7 +451,8 @@ function waitFieldIn(parts: readonly JournalPart[], wait: Readonly<Record<string
 }
 
 function leave(change: Change, run: Run, { to, parks }: Written & { kind: 'left' }): void {
-  const mayPark = run.agent !== undefined || (change.context.features.backlogs && run.undoing === undefined);
+  const mayPark =
+    run.agent !== undefined || (change.context.follows(journalRules.backlogs) && run.undoing === undefined);
   if (parks !== undefined && mayPark) park(change, run, parks);
   if (run.parkedUntil === undefined) handOver(change, run, 'left', to);
   else lose(change, run, 'left');
@@ -457,12 +461,12 @@ function leave(change: Change, run: Run, { to, parks }: Written & { kind: 'left'
 function refuse(change: Change, node: NodeId, run: Run, entry: Written & { kind: 'refused' }): void {
   const holds = entry.holds === true;
   // The owner had not heard of the cancellation yet. Undoing needs neither room nor code that fits, so it goes on.
-  const goesOn = (holds || change.context.features.undoingGoesOn) && run.undoing !== undefined;
+  const goesOn = (holds || change.context.follows(journalRules.undoingGoesOn)) && run.undoing !== undefined;
   if (!goesOn) add(change.rows, run, { kind: 'refused', at: change.date, node, value: entry.value });
   release(change, run);
   if (holds) run.holder = node;
   if (goesOn) assign(change, run);
-  else if (change.context.features.patches) change.context.emit(stuckTopic, true);
+  else if (change.context.follows(journalRules.patches)) change.context.emit(stuckTopic, true);
 }
 
 function signal(change: Change, node: NodeId, run: Run, { id, what, name, value, subject }: Command<'tell'>): Answer {

@@ -10,6 +10,7 @@ import { bitsOf } from './rows/bloom.ts';
 import { type Change, letterOf } from './rows/change.ts';
 import { isOwed, mayReopen, payerOf, type Run } from './rows/run.ts';
 import { children, part, usedIds } from './rows/tables.ts';
+import { journalRules } from './rules.ts';
 
 /** The default retention, in milliseconds of agreed time. It ends earlier if the space is needed. */
 export const keptMs = 7 * 24 * 3_600_000;
@@ -54,7 +55,7 @@ export function keep(change: Change, run: Run): void {
   if (isOwed(run)) return;
   if (run.keepMs === forEver && !mayGoEarly(run)) return;
   // A cleanup holds the state of a deleted agent, which only a rerun may still need.
-  const isSpent = run.ended === 'done' && isCleanup(run.workflow) && change.context.features.cleanups;
+  const isSpent = run.ended === 'done' && isCleanup(run.workflow) && change.context.follows(journalRules.cleanups);
   const { keepMs = isSpent ? readMs : keptMs } = run;
   if (run.dependent !== undefined) keepUntil(change, run, change.time + Math.min(keepMs, inquiryMs));
   else keepUntil(change, run, Math.min(forEver, timeOf(change, run.lastAt) + keepMs));

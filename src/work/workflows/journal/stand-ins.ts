@@ -5,6 +5,7 @@
  * - A holding has one row in `held`, unless its run has given it up for a while (`doubts.ts`).
  * - No run gets a lock from a root whose term is before the fence.
  */
+
 import { noNode } from '../../../base/identity/node-id.ts';
 import { displaced, grace } from '../../../protocols/coordination/primitives/locks/grace.ts';
 import {
@@ -18,6 +19,7 @@ import {
   type RowReducer,
   type RunCall,
   since,
+  storeRules,
   table,
 } from '../../../protocols/store/declare.ts';
 import {
@@ -115,7 +117,7 @@ export class StandInsReducer implements RowReducer<StandInCommand, StandInQuery>
   }
 
   recovered(context: RowContext): void {
-    if (context.features.reclaims) beginGrace(context);
+    if (context.follows(storeRules.reclaims)) beginGrace(context);
   }
 
   expire({ key }: RowDeadline, context: RowContext): void {

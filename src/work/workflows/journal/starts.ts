@@ -4,9 +4,11 @@ import { digestOfStored, isSameStored } from '../../../base/encoding/same-value.
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { peerIn } from '../../../base/links/users.ts';
 import type { Value } from '../../../base/value.ts';
-import { type Answer, done, mayOpenWork } from '../../../protocols/store/declare.ts';
+import { primitiveRules } from '../../../protocols/coordination/primitives/rules.ts';
+import { type Answer, done, mayOpenWork, storeRules } from '../../../protocols/store/declare.ts';
 import { isDeleted, newcomers, noteUse, tombstones } from '../../gone.ts';
 import { holderToken, recordLeaseMs } from '../../holds.ts';
+import { workRules } from '../../rules.ts';
 import { dropRun } from './agent-changes.ts';
 import { isBulk, reserved } from './bulk.ts';
 import { continueChain, isStopped, joinChain, limitChain, repeatInChain, standingOf } from './chains.ts';
@@ -22,6 +24,7 @@ import { add, entryAt, watchTimeouts } from './rows/entries.ts';
 import { agentOf, isOneWay, isOwed, newRun, payerOf, type Run } from './rows/run.ts';
 import { children, part, spent } from './rows/tables.ts';
 import { firstOpenOf, takeTurn } from './rows/turns.ts';
+import { journalRules } from './rules.ts';
 import { passMail, putBack } from './signals.ts';
 
 type Start = JournalCommand & { kind: 'journal.start' };
@@ -53,13 +56,13 @@ function findKept(change: Change, id: string): Run | undefined {
 }
 
 const isFollowUp = ({ context }: Change, { subject, hasBegun }: Pick<Start, 'subject' | 'hasBegun'>): boolean =>
-  hasBegun === true && context.features.debts && peerIn(subject) !== undefined;
+  hasBegun === true && context.follows(workRules.debts) && peerIn(subject) !== undefined;
 
 export function start(change: Change, node: NodeId, command: Start): Answer {
   const { rows, date } = change;
   const { id, workflow, input, trace, generated, undoable } = command;
   if (isBulk(change, workflow) && !command.bulk) return reserved(id);
-  if (isCleanup(workflow) && change.context.features.cleanups)
+  if (isCleanup(workflow) && change.context.follows(journalRules.cleanups))
     return refused('INVALID_ARGUMENT', { id, reason: 'cleanup' });
   const claimant = command.claim && node;
   const [parentId, token] = command.parent ?? [];
@@ -160,7 +163,7 @@ export function startCall(
   const attended =
     attends && change.context.forward(Object.assign({}, attends, { agent }), node, { call: [run.number, -1], run: id });
   if (attended?.ok === false) return attended;
-  if (attends && change.context.features.gone) {
+  if (attends && change.context.follows(primitiveRules.gone)) {
     noteInvitation(change, run, attends as Attends);
     if (!command.evenIfDeleted && isDeleted(rows, agent)) dropRun(change, run);
   }
@@ -208,7 +211,7 @@ export function createCall(change: Change, node: NodeId, command: Omit<Start, 'k
     hasNamedKeys: command.namedKeys === true,
     isBeside: command.attends !== undefined,
     keepMs,
-    isKeyless: change.context.features.keysLast && command.generated === true,
+    isKeyless: change.context.follows(storeRules.keysLast) && command.generated === true,
   });
   run.isFollowUp = isFollowUp(change, command);
   noteChain(change, run, command);
@@ -370,7 +373,8 @@ export function rerun(
   const known = resumes ? undefined : findKept(change, as);
   if (known?.rerunOf === id && (known.continued > 0 || known.source === source.number)) return done();
   const hasPassedOnItsDebt = isOneWay(source) && source.ended !== 'done' && source.rerunAs !== undefined;
-  if (hasPassedOnItsDebt && change.context.features.debts) return refused('NOT_PERMITTED', { id, reason: 'was-rerun' });
+  if (hasPassedOnItsDebt && change.context.follows(workRules.debts))
+    return refused('NOT_PERMITTED', { id, reason: 'was-rerun' });
   if (known !== undefined) return refused('ALREADY_EXISTS', { id: as, workflow: known.workflow });
   const isOpen = source.ended === undefined;
   if (isOpen && (source.refusal === undefined || source.undoing !== undefined)) {

@@ -10,6 +10,7 @@ import { type Answer, done, type RowDeadline, type RowReader, table } from '../.
 import { restTopic, workerLeaseMs } from './commands.ts';
 import type { Change } from './rows/change.ts';
 import { asWorker, type Worker } from './rows/workers.ts';
+import { journalRules } from './rules.ts';
 
 /** When each rest began. By that time, a worker can tell its rest from an earlier one in a restored group. */
 const resting = table<[node: NodeId], number>('journal.resting');
@@ -26,7 +27,7 @@ export const restingWorkers = (rows: RowReader): NodeId[] =>
 /** Ends the worker's lease or rest. */
 export function endLease({ rows, context }: Change, worker: Worker): void {
   if (worker.until > 0) context.unschedule(deadlineOf(worker));
-  else if (context.features.restingWorkers && rows.delete(resting, [worker.node]))
+  else if (context.follows(journalRules.restingWorkers) && rows.delete(resting, [worker.node]))
     context.emit(restTopic(worker.node), true);
   worker.until = 0;
 }

@@ -2,9 +2,11 @@ import { expect, test } from 'vitest';
 import { decodePayload, encodePayload } from '../../../../src/base/encoding/codec.ts';
 import { QuorateError } from '../../../../src/base/errors.ts';
 import { seededRng } from '../../../../src/base/runtime/clock.ts';
+import { roundRules } from '../../../../src/features/rounds/validator/rules.ts';
 import { CommandClient } from '../../../../src/protocols/store/client/client.ts';
 import type { Ordering } from '../../../../src/protocols/store/client/ordering.ts';
 import type { ReadOptions } from '../../../../src/protocols/store/options.ts';
+import { workRules } from '../../../../src/work/rules.ts';
 import { ManualClock, settle } from '../local-store.ts';
 
 /** A client of a group that knows a request from the format that the request names. */
@@ -108,23 +110,23 @@ test('a command that needs the newest format fails with advice in format 10', as
 
 test('the question for a feature waits until a new group has its format, which one answer tells', async () => {
   const { client, world, pass } = setUp(5);
-  const asked = client.supports('debts');
+  const asked = client.supports(workRules.debts);
   await pass(200);
   world.group.format = 10;
   world.sent = [];
   await pass(600);
-  expect([await asked, client.isKnownToSupport('debts'), world.sent]).toEqual([true, true, ['storage.ready']]);
+  expect([await asked, client.isKnownToSupport(workRules.debts), world.sent]).toEqual([true, true, ['storage.ready']]);
 });
 
 test('a client that only asks its memory learns of an upgrade, with few reads', async () => {
   const { client, world, pass } = setUp(10);
-  expect(await client.supports('withheldErrors')).toBe(false);
+  expect(await client.supports(roundRules.withheldErrors)).toBe(false);
   world.sent = [];
-  for (let n = 0; n < 100; n++) expect(client.isKnownToSupport('withheldErrors')).toBe(false);
+  for (let n = 0; n < 100; n++) expect(client.isKnownToSupport(roundRules.withheldErrors)).toBe(false);
   await pass(600);
   expect(world.sent).toHaveLength(1);
   world.group.format = 11;
-  client.isKnownToSupport('withheldErrors');
+  client.isKnownToSupport(roundRules.withheldErrors);
   await settle();
-  expect(client.isKnownToSupport('withheldErrors')).toBe(true);
+  expect(client.isKnownToSupport(roundRules.withheldErrors)).toBe(true);
 });

@@ -1,4 +1,5 @@
 /** Adds to the reducer of maps what mirrors need: logs at the hub, and writes of many entries at a site. */
+
 import * as v from 'valibot';
 import { valueBytes } from '../../../../base/encoding/value-reference.ts';
 import {
@@ -11,7 +12,7 @@ import {
 import {
   type Answer,
   done,
-  type Features,
+  type Follows,
   type QuotaClass,
   type RowCommandContext,
   type RowContext,
@@ -22,6 +23,7 @@ import {
   since,
   table,
 } from '../../../../protocols/store/declare.ts';
+import { linkRules } from '../../validator/rules.ts';
 import { differenceOf, fingerprintsOf } from './comparison.ts';
 import {
   append,
@@ -60,9 +62,9 @@ export class MirroredMaps implements RowReducer<Command, Query> {
     this.queries = v.variant('kind', [...maps.queries.options, ...mirrorQuery.options.map((one) => since(9, one))]);
   }
 
-  quotaClassOf(command: Command, features: Features): QuotaClass {
+  quotaClassOf(command: Command, follows: Follows): QuotaClass {
     if (command.kind === 'map.track') return 'open';
-    return command.kind === 'map.write' ? 'new' : this.#maps.quotaClassOf(command, features);
+    return command.kind === 'map.write' ? 'new' : this.#maps.quotaClassOf(command, follows);
   }
 
   apply(command: Command, context: RowCommandContext): Answer {
@@ -144,7 +146,7 @@ export class MirroredMaps implements RowReducer<Command, Query> {
       // Each change takes one token, as the entry's version.
       if (answer.value !== false) tokens += 1;
     }
-    if (context.features.formerGroups)
+    if (context.follows(linkRules.formerGroups))
       rows.put(mirrored, ['tokens'], this.tokensOfCopies(rows) + tokens, { node: client, name: command.name });
     if (maxMirrored === undefined) return answer;
     const total = (rows.get(mirrored, ['bytes']) ?? 0) + added;

@@ -2,6 +2,7 @@
  * Brings the link and the unsent messages of each group that this device has left into the group that it follows now.
  * Both steps can be repeated, so it goes on after a crash, and every device of a former group does it for itself.
  */
+
 import { originOf } from '../../../../agents/shared/homes/enrolment.ts';
 import { reportUnless } from '../../../../base/catching.ts';
 import { encodeValue } from '../../../../base/encoding/codec.ts';
@@ -16,6 +17,7 @@ import { accepted, batchBytes, batchSize, type Leftover } from '../../../message
 import { leftoversIn } from '../../../messages/channels/leftovers.ts';
 import { loader } from '../../../messages/channels/loading.ts';
 import { type Uplink, uplinkRow } from '../../validator/rows.ts';
+import { linkRules } from '../../validator/rules.ts';
 import { withFormer } from './identities.ts';
 import { StoredUplink } from './stored-uplink.ts';
 
@@ -84,7 +86,7 @@ export class Inheritance {
     const { home, takesMessages, logger } = this.#parts;
     const { client } = home.store;
     const { signal } = this.#stopping;
-    if (!(await client.supports('formerGroups', { signal })))
+    if (!(await client.supports(linkRules.formerGroups, { signal })))
       throw new QuorateError('WRONG_VERSION', 'First upgrade all devices of this site.');
     const origin = originOf(home);
     const uplink = state.rows.get(uplinkRow, []);

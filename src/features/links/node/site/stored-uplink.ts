@@ -1,4 +1,5 @@
 /** The rows in which a site keeps its link and its roster, and this node's copy of them. All its devices share them. */
+
 import type * as v from 'valibot';
 import { reportUnless } from '../../../../base/catching.ts';
 import { encodeValue } from '../../../../base/encoding/codec.ts';
@@ -12,6 +13,7 @@ import {
   type Store,
   unwrap,
 } from '../../../../protocols/store/store.ts';
+import { messageRules } from '../../../messages/channels/rules.ts';
 import { linksTopic, rememberedAnswer, rosterAnswer, uplinkAnswer } from '../../validator/commands.ts';
 import type { Enrolment, Uplink } from '../../validator/rows.ts';
 import { digestOfRoster, type Roster, readRoster } from '../../wire/roster.ts';
@@ -117,7 +119,8 @@ export class StoredUplink {
   /** Like `update`, for the roster. */
   async updateRoster(revise: (held: Roster | undefined) => Roster | undefined): Promise<void> {
     const { client } = this.#store;
-    if (!(await client.supports('crews'))) throw new QuorateError('WRONG_VERSION', 'Upgrade all devices of this site.');
+    if (!(await client.supports(messageRules.crews)))
+      throw new QuorateError('WRONG_VERSION', 'Upgrade all devices of this site.');
     for (;;) {
       await this.read();
       const roster = revise(this.roster)?.signed;

@@ -11,7 +11,7 @@ import {
   type Answer,
   bytes,
   done,
-  type Features,
+  type Follows,
   integer,
   isStoredValue,
   maxNameLength,
@@ -29,6 +29,7 @@ import {
   table,
   whole,
 } from '../../../store/declare.ts';
+import { primitiveRules } from '../rules.ts';
 import { refused } from './refusals.ts';
 
 /** The most entries in one page. */
@@ -84,7 +85,8 @@ export class MapReducer implements RowReducer<MapCommand, MapQuery> {
   readonly commands = mapCommand;
   readonly queries = mapQuery;
 
-  quotaClassOf({ kind, name }: MapCommand, { accessReserve }: Features): QuotaClass {
+  quotaClassOf({ kind, name }: MapCommand, follows: Follows): QuotaClass {
+    const accessReserve = follows(primitiveRules.accessReserve);
     if (kind !== 'map.set') return 'end';
     return accessReserve && name === accessMap ? 'open' : 'new';
   }
@@ -106,7 +108,8 @@ export class MapReducer implements RowReducer<MapCommand, MapQuery> {
     else
       rows.put(entries, [name, key], [value, version], { node: payer.node, name, share: shareIn(name, key, subject) });
     context.emit(topicOf(name), { key, version, previous, ...(value !== undefined && { value }) });
-    if (value === undefined && context.features.dropsEmptyMaps) watchIfEmpty(name, version, payer.node, context);
+    if (value === undefined && context.follows(primitiveRules.dropsEmptyMaps))
+      watchIfEmpty(name, version, payer.node, context);
     return done(value === undefined || version);
   }
 

@@ -14,6 +14,7 @@ import type {
 } from '../../../store/declare.ts';
 import { dateAt, done, since, table } from '../../../store/declare.ts';
 import { type NamedQuery, type Naming, namedQuery, pageOfNamed } from '../named.ts';
+import { primitiveRules } from '../rules.ts';
 import { speaksFor } from '../voices.ts';
 import {
   type AnyCommand,
@@ -185,11 +186,11 @@ class CoreOnRows extends BarrierCore<RowBarrier> {
   }
 
   #admitAndWatch(barrier: RowBarrier, arrival: Omit<Arrival, 'until'>): Answer | undefined {
-    const { rows, features, emit } = this.context;
+    const { rows, follows, emit } = this.context;
     const { id, onLost } = barrier.header;
     const isFirst = barrier.arrivals.size === 0;
     const refusal = super.admit(barrier, arrival);
-    const isWatchable = onLost === 'wait' ? features.patientBarriers : features.gone;
+    const isWatchable = onLost === 'wait' ? follows(primitiveRules.patientBarriers) : follows(primitiveRules.gone);
     if (refusal !== undefined || !isFirst || !isWatchable) return refusal;
     const { who } = barrier.config();
     if (who.kind === 'list' && who.agents.some((agent) => agent.includes('/'))) {

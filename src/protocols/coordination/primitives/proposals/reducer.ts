@@ -15,6 +15,7 @@ import {
   table,
 } from '../../../store/declare.ts';
 import { type NamedQuery, namedQuery, pageOfNamedIn } from '../named.ts';
+import { primitiveRules } from '../rules.ts';
 import {
   type AnyCommand,
   commands,
@@ -81,7 +82,7 @@ const choices = table<[number: number, key: string], Amounts>('proposals.choice'
 /** The participants that are gone. They stay missing in the record, and a vote that is cast by hand still counts. */
 const gone = table<[number: number, agent: string], Amounts>('proposals.gone');
 const listings = table<Listing, string>('proposals.open');
-/** The ids of the proposals that were decided with the feature `latestDecisions`. */
+/** The ids of the proposals that were decided with the rule `latestDecisions`. */
 const decided = table<[at: number, number: number], string>('proposals.decided');
 /** The runs that answer invitations. */
 const attendees = table<[number: number, agent: string], RunCall>('proposals.attendee');
@@ -278,11 +279,12 @@ export class ProposalRows implements ProposalStore<Stored> {
   }
 
   close(proposal: Stored): ProposalRecord {
-    const { rows, schedule, unschedule, answer, features } = this.#context;
+    const { rows, schedule, unschedule, answer, follows } = this.#context;
     const { number, header } = proposal;
     const record = this.record(proposal);
     rows.put(proposals, [header.id], proposal, payerOf(proposal));
-    if (features.latestDecisions) rows.put(decided, [header.decidedAt ?? 0, number], header.id, payerOf(proposal));
+    if (follows(primitiveRules.latestDecisions))
+      rows.put(decided, [header.decidedAt ?? 0, number], header.id, payerOf(proposal));
     rows.delete(tallies, [number]);
     for (const [key] of rows.range(choices, [number])) rows.delete(choices, key);
     for (const [key] of rows.range(gone, [number])) rows.delete(gone, key);

@@ -13,6 +13,7 @@ import type { Answer } from '../../../store/declare.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import type { Store } from '../../../store/store.ts';
 import { parseReply } from '../../../store/store.ts';
+import { primitiveRules } from '../rules.ts';
 import type { DrawCommand } from './draws.ts';
 import { accepted } from './refusals.ts';
 import type { Calendar, Span, TotalsCommand } from './totals.ts';
@@ -133,8 +134,10 @@ export class OrderedQuotas implements Quotas {
   /** Only the first calls wait for a read, so that a rolling upgrade does not slow every request. */
   async #isExact(options?: OrderingOptions): Promise<boolean> {
     const { client } = this.#store;
-    if (this.#wasInexact) return client.isKnownToSupport('exactLimits');
-    const isExact = client.isKnownToSupport('exactLimits') || (await client.supports('exactLimits', options));
+    if (this.#wasInexact) return client.isKnownToSupport(primitiveRules.exactLimits);
+    const isExact =
+      client.isKnownToSupport(primitiveRules.exactLimits) ||
+      (await client.supports(primitiveRules.exactLimits, options));
     this.#wasInexact = !isExact;
     return isExact;
   }

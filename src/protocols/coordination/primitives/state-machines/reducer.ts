@@ -31,7 +31,7 @@ import { declarationCap, machineBytesCap, machinesShare, maxDeclarationBytes, ma
 import { refused } from './refusals.ts';
 import type { AnyStateMachine, RunningMachine } from './state-machines.ts';
 
-/** The most machines and definitions without the feature `manyMachines`. */
+/** The most machines and definitions without the rule `manyMachines`. */
 export const maxMachines = 64;
 /** An upper bound of an entry in that list, apart from its name. */
 const declaredEntryBytes = 12;

@@ -1,9 +1,11 @@
 /** Reads and writes tasks during one call of the reducer, and keeps their indexes in step. It decides nothing. */
+
 import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Payer, type RowContext, type Rows, shareOf } from '../../../store/declare.ts';
+import { primitiveRules } from '../rules.ts';
 import { changesOf, type Holder, maxEventValueBytes, readyOf } from './commands.ts';
 import { Group, type Nominee } from './group.ts';
 import { Holdings } from './holdings.ts';
@@ -143,7 +145,7 @@ export class TaskStore {
 
   #eventOf(task: Task): Value {
     const { key } = task;
-    if (!this.context.features.taskOutcomes) return { key };
+    if (!this.context.follows(primitiveRules.taskOutcomes)) return { key };
     if (isOpen(task)) return { key, open: true };
     const result = task.state === 'done' ? (task.result ?? this.rows.get(results, [task.number])) : undefined;
     // A large value may be released before it is fetched, which only a read can tell.

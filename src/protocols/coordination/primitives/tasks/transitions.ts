@@ -1,6 +1,6 @@
 /** How one task moves between its states. `dependencies.ts` passes its end on to other tasks. */
 
-import { dateAt, endOfDelay, type RowContext, timeOfDate } from '../../../store/declare.ts';
+import { dateAt, endOfDelay, type RowContext, storeRules, timeOfDate } from '../../../store/declare.ts';
 import { type Cause, type Holder, keepOpenMs, maxDelayMs, maxEventValueBytes, readyOf } from './commands.ts';
 import { noteAdded } from './deduplication.ts';
 import type { Queue } from './queue.ts';
@@ -12,16 +12,16 @@ import { nextWaiter, removeWaiter, type Waiter } from './workers.ts';
 export const confirmMs = 2_000;
 
 /** Returns the fields of a task that waits for `ms`. */
-export const delayed = ({ date, features }: RowContext, ms: number) => ({
+export const delayed = ({ date, follows }: RowContext, ms: number) => ({
   notBefore: date + ms,
-  ...(features.dates && { delayedAt: date }),
+  ...(follows(storeRules.dates) && { delayedAt: date }),
 });
 
 /** Returns the agreed time from which a task may start. */
 export function startOf(context: RowContext, task: Task, changes: Changes = {}): number {
   const { notBefore = task.notBefore, delayedAt = task.delayedAt } = changes;
   if (context.setBack === undefined) return timeOfDate(notBefore, context);
-  // A task from before the feature `dates` has no `delayedAt`. But a pause after a failure is a delay,
+  // A task from before the rule `dates` has no `delayedAt`. But a pause after a failure is a delay,
   // and no date may lie that far ahead.
   const isDelay = task.failures > 0 || notBefore > context.date + maxDelayMs;
   const since = delayedAt ?? (isDelay ? dateAt(context.rows, task.addedAt) : 0);

@@ -14,6 +14,7 @@ import { type PauseCommand, pauseCommands, pausesTopic, sortOf } from '../pause-
 import { type Change, type JournalPart, maxRunsAtOnce } from '../rows/change.ts';
 import { payerWith, type Run } from '../rows/run.ts';
 import { held, owned, pauseSweep, pauses } from '../rows/tables.ts';
+import { journalRules } from '../rules.ts';
 
 const sweepPrefix = 'pausing ';
 const releasePrefix = 'unpausing ';
@@ -34,7 +35,8 @@ export const pausesPart: JournalPart<PauseCommand> = {
   },
   timers: { [sweepPrefix]: sweepSome, [releasePrefix]: releaseSome },
   onAgentDeleted({ rows, context }, agent) {
-    if (context.features.pauses && rows.delete(pauses, ['agent', agent])) context.emit(pausesTopic('agent'), true);
+    if (context.follows(journalRules.pauses) && rows.delete(pauses, ['agent', agent]))
+      context.emit(pausesTopic('agent'), true);
   },
 };
 

@@ -4,10 +4,12 @@
  *
  * Invariant: a backlog is the sum of its items, with each large value counted once. An empty one has no row.
  */
+
 import { hash } from 'node:crypto';
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { peerIn } from '../../../../base/links/users.ts';
 import { type RowContext, type RowReader, type Rows, table, uncharged } from '../../../../protocols/store/declare.ts';
+import { journalRules } from '../rules.ts';
 import type { Run } from './run.ts';
 import { entries, part } from './tables.ts';
 
@@ -48,8 +50,8 @@ export function itemOf(overheadBytes: number, value: unknown): Item {
 }
 
 export function addItem(context: RowContext, token: number, keys: readonly BacklogKey[], item: Item, run = ''): void {
-  const { rows, time, features } = context;
-  if (!features.fairBacklogs || keys.length === 0 || rows.has(backlogItems, [token])) return;
+  const { rows, time, follows } = context;
+  if (!follows(journalRules.fairBacklogs) || keys.length === 0 || rows.has(backlogItems, [token])) return;
   rows.put(backlogItems, [token], item, uncharged);
   // The id of a run may name a user, and the sum outlasts her erasure.
   const occasion = hash('sha256', `${time} ${run}`, 'base64url').slice(0, 11);

@@ -1,9 +1,10 @@
 /** One command or deadline of the journal, and what it has touched. Nothing here outlives it. */
 
 import type { Value } from '../../../../base/value.ts';
-import { isCrowded, type RowContext, type Rows, shareOf } from '../../../../protocols/store/declare.ts';
+import { isCrowded, type RowContext, type Rows, shareOf, storeRules } from '../../../../protocols/store/declare.ts';
 import { countRun, runsOfAgent } from '../../../holds.ts';
 import type { Kinded } from '../commands.ts';
+import { journalRules } from '../rules.ts';
 import { countRunOfLink } from './backlogs.ts';
 import { failures, indexFailure } from './failures.ts';
 import { levelOfRun } from './large-runs.ts';
@@ -318,7 +319,9 @@ class Runs {
     const rows = this.#rows;
     const { number, id, workflow } = run;
     const payer = payerOf(run);
-    const packs = before.isKnown ? !now.isKnown && isPacked(this.#context, run) : this.#context.features.packedIndex;
+    const packs = before.isKnown
+      ? !now.isKnown && isPacked(this.#context, run)
+      : this.#context.follows(storeRules.packedIndex);
     if (now.isKnown && !before.isKnown) {
       if (packs) this.#indexPacked(run, 1);
       else rows.put(numbers, [id], number, payer);
@@ -334,8 +337,8 @@ class Runs {
     if (now.isPending !== before.isPending) countRunOfLink(this.#context, run, now.isPending);
     if ((agentOf(run) ?? run.subject) !== undefined) this.#indexByOwner(run, before, now, packs);
     if (run.agent !== undefined) this.#indexQueue(run, run.agent, before, now);
-    if (now.isFailure && this.#context.features.failureIndex) indexFailure(rows, run);
-    else if (before.isFailure && this.#context.features.failureIndex) rows.delete(failures, [number]);
+    if (now.isFailure && this.#context.follows(journalRules.failureIndex)) indexFailure(rows, run);
+    else if (before.isFailure && this.#context.follows(journalRules.failureIndex)) rows.delete(failures, [number]);
     if (!isSame(before.halted, now.halted)) {
       if (before.halted !== undefined) rows.delete(halted, before.halted);
       if (now.halted !== undefined) rows.put(halted, now.halted, workflow, payer);

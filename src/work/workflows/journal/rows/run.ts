@@ -4,7 +4,13 @@ import { agentInIds } from '../../../../base/access/owned-ids.ts';
 import type { Dependent } from '../../../../base/dependent.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type Payer, type RowContext, type RowReader, shareOf } from '../../../../protocols/store/declare.ts';
+import {
+  type Payer,
+  type RowContext,
+  type RowReader,
+  shareOf,
+  storeRules,
+} from '../../../../protocols/store/declare.ts';
 import { asHost } from '../commands.ts';
 import type { Head } from '../replies.ts';
 import type { Sender } from './message.ts';
@@ -468,9 +474,9 @@ export function hashesInIndex(run: Run): number[] {
   return hashes;
 }
 
-/** Returns whether a run began with the feature `packedIndex`. Other runs stay in the plain indexes until they expire. */
-export const isPacked = ({ rows, features }: RowContext, { id, number }: Run): boolean =>
-  features.packedIndex && rows.get(numbers, [id]) !== number;
+/** Returns whether a run began with the rule `packedIndex`. Other runs stay in the plain indexes until they expire. */
+export const isPacked = ({ rows, follows }: RowContext, { id, number }: Run): boolean =>
+  follows(storeRules.packedIndex) && rows.get(numbers, [id]) !== number;
 
 /** Returns whether a run has ended or is being undone. */
 export const hasStopped = ({ ended, undoing }: Run): boolean => (ended ?? undoing) !== undefined;

@@ -4,6 +4,7 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Payer, RowContext, RowReader, Rows } from '../../../../protocols/store/declare.ts';
 import { hostsOf, kindAbove } from '../../../host-lists.ts';
 import { newestOf } from '../../../newest-hosts.ts';
+import { journalRules } from '../rules.ts';
 import { levelOfRun, levelOfWorker } from './large-runs.ts';
 import { isSame, type Run } from './run.ts';
 import { catalogs, loads, type Served, served, spare, type VersionRange, versionRanges, workers } from './tables.ts';
@@ -156,8 +157,8 @@ export class Workers {
 
   /** Adds to an offer the time of the one that it replaces, or else the present time. */
   #dated(node: NodeId, workflow: string, supported: readonly VersionRange[]): readonly VersionRange[] {
-    const { features, time } = this.#context;
-    if (!features.datedOffers) return supported;
+    const { follows, time } = this.#context;
+    if (!follows(journalRules.datedOffers)) return supported;
     const former = this.#rows.get(versionRanges, [workflow, node])?.find((range) => isCurrent(this.#rows, node, range));
     const offeredAt = former === undefined ? time : former[6];
     return supported.map(([since, latest, keepMs, named, limit, stamp]) => [

@@ -1,0 +1,19 @@
+/** What each format has changed for locks, tasks, maps and the other primitives. */
+import { defineRules } from '../../store/declare.ts';
+
+export const primitiveRules = defineRules({
+  /** The events of tasks say whether a task is still open, and carry small results. */
+  taskOutcomes: 7,
+  /** Keys and revocations are stored beyond the quota, so that a client which has filled it can be revoked. */
+  accessReserve: 7,
+  /** Decided proposals are listed by the time of their decision. */
+  latestDecisions: 8,
+  /** A map that stays empty leaves no row. */
+  dropsEmptyMaps: 9,
+  /** Nothing waits for a participant that is gone. */
+  gone: 9,
+  /** The validators also look for the deleted participants of a barrier with `onLost: 'wait'`, to tell health. */
+  patientBarriers: 10,
+  /** A strict rate grants requests whole and takes tokens back, and a strict total counts lapsed reservations. */
+  exactLimits: 11,
+});

@@ -1,0 +1,39 @@
+/** What each format has changed for streams, schedules, endings and the holders of agents. */
+import { defineRules } from '../protocols/store/declare.ts';
+
+export const workRules = defineRules({
+  /** Entries of streams have stamps. */
+  stamps: 7,
+  /** A schedule names the old work that its ticks wait for. */
+  blockers: 7,
+  /** The alarms that have failed for good are listed. */
+  failedAlarms: 7,
+  /** A stream that was opened with a token waits out its grace time after its work has failed. */
+  streamFallbacks: 8,
+  /** A change in the list of failed alarms has an event of its own. */
+  alarmEvents: 8,
+  /** The validators end the work of a subject, enforce bans, and delete the kept answers of a deleted agent. */
+  endings: 9,
+  /** A tick for the queue of a zone has an event. */
+  zoneTicks: 9,
+  /** The call of a free agent never waits in an index, and opens no account beside that of its method. */
+  leanCalls: 9,
+  /** Runs call agents and send them messages through the journal, also between homes. */
+  messages: 9,
+  /** A vote, auction or barrier can disregard a deletion that came before it. */
+  earlierDeletions: 10,
+  /** A ban suspends alarms, and the messages that it ends stay owed. A message is rerun once. */
+  debts: 10,
+  /** A kind can let its idle agents expire. */
+  idleExpiry: 10,
+  /** Revocations can be read by many keys at once, counted, and indexed by their versions. */
+  ledgerQueries: 10,
+  /** Data can be imported, and the date of each erasure is kept for that. */
+  imports: 10,
+  /** An expired agent leaves no tombstone, and frees its idempotency keys. */
+  freshAfterExpiry: 11,
+  /** An agent that an open wait names, in any home, does not expire. */
+  awaitedAgents: 11,
+  /** A release can name the node that takes the record next. */
+  nextHolders: 11,
+});
