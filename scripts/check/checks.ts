@@ -8,6 +8,8 @@ export interface Check {
   readonly needs?: readonly Check[];
   /** The tier whose test files and seeds the check uses. */
   readonly tier?: Tier | 'fast';
+  /** The last line of its output is a figure, which is printed also if the check passes. */
+  readonly hasFigure?: boolean;
 }
 
 const script = (name: string, ...args: string[]) => ['node', `scripts/${name}.ts`, ...args] as const;
@@ -41,7 +43,7 @@ const inSlowAndRelease: readonly Check[] = [
   { name: 'dead-code', command: ['knip'] },
   { name: 'dependencies', command: ['knip', '--production', '--workspace', '.', '--include', 'dependencies'] },
   { name: 'reference', command: script('reference', '--check') },
-  { name: 'call-path', command: script('call-path') },
+  { name: 'call-path', command: script('call-path'), hasFigure: true },
 ];
 
 /** A release runs its tests in shards, so that an interruption loses only one of them. */

@@ -20,7 +20,7 @@ function secondsOfLastChild(): number {
 export const describeOutcome = (name: string, { passed, wall, cpu }: Outcome): string =>
   `${passed ? '✓' : '✗'} ${name.padEnd(12)} ${wall.toFixed(1).padStart(7)} s ${cpu.toFixed(1).padStart(7)} s of processor time`;
 
-async function run({ name, command: [program, ...args], needs, tier }: Check): Promise<Outcome> {
+async function run({ name, command: [program, ...args], needs, tier, hasFigure }: Check): Promise<Outcome> {
   const isVitest = program === 'vitest';
   if (isVitest) writeFiles(name, {});
   if (isVitest && tier !== 'release') args.push('--tagsFilter=!large');
@@ -49,6 +49,7 @@ async function run({ name, command: [program, ...args], needs, tier }: Check): P
   for (const stream of [child.stdout, child.stderr]) stream?.on('data', (chunk: Buffer) => output.push(chunk));
   const [cpu, [code]] = await Promise.all([once(child, 'exit').then(secondsOfLastChild), once(child, 'close')]);
   if (code !== 0) process.stdout.write(Buffer.concat(output));
+  else if (hasFigure) console.log(Buffer.concat(output).toString().trimEnd().split('\n').at(-1));
   const failures = Object.values(readFiles(name)).flatMap((file) => file.failures);
   if (child.killed) failures.push(`It was ended after ${limitMinutes} minutes.`);
   return { passed: code === 0, wall: (performance.now() - started) / 1000, cpu, failures };

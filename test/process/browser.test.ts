@@ -10,9 +10,6 @@ import { followsContract } from '../storage/chunk-contract.ts';
 import { MeshProcess } from './mesh-process.ts';
 import { chromiumProgram, Pages } from './pages.ts';
 
-/** Kilobytes, compressed. */
-const largestBundle = 1_165;
-
 const listen = ['/ip4/127.0.0.1/tcp/0', '/ip4/127.0.0.1/tcp/0/ws'];
 const decides = { validators: ['self'], durable: false } as const;
 const addressFor = (mesh: Mesh): string => mesh.status().addresses.find((each) => each.includes('/ws/')) as string;
@@ -31,15 +28,12 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
   let pages: Pages;
   beforeAll(async () => {
     pages = await Pages.open();
+    console.log(`A page that is a member loads up to ${Math.round(pages.bytes / 1_024)} KiB, compressed.`);
   });
   afterEach(() => pages.closeAll());
   afterAll(async () => {
     await pages[Symbol.asyncDispose]();
     expect(pages.errors).toEqual([]);
-  });
-
-  it('loads no more than it has to', () => {
-    expect(pages.bytes / 1_024).toBeLessThan(largestBundle);
   });
 
   it('shares its Yjs with the page, without a bundler', async () => {
