@@ -27,7 +27,7 @@ for (const file of ['played-log.ts', 'log-recorder.ts']) copyFileSync(join(root,
 appendFileSync(join(cwd, 'test/setup.ts'), `(await import('../${store}/log-recorder.ts')).recordLogs();\n`);
 mkdirSync(join(cwd, 'played'));
 
-const files = simulations.flatMap((names) => globSync(`test/${names}.test.ts`, { cwd }));
+const files = simulations.flatMap((names) => globSync(`test/${names}{,.slow}.test.ts`, { cwd }));
 const vitest = ['node_modules/vitest/vitest.mjs', 'run', '--maxWorkers=1', '--tagsFilter=!large', ...files];
 execFileSync(process.execPath, vitest, { cwd, env: { ...process.env, QUORATE_TIER: 'fast' }, stdio: 'inherit' });
 

@@ -27,13 +27,20 @@ export function fingerprint(cwd: string): string {
   return hash.digest('hex');
 }
 
-/** Returns the changed tests, and the quick tests that import a changed file, directly or not. Types do not count. */
+const sourceOf = (test: string): string => test.replace(/^test(.*?)(\.slow|\.property)?\.test\.ts$/, 'src$1.ts');
+
+/**
+ * Returns the changed tests, those that are named after a changed file, and the quick tests that import one, directly
+ * or not. Imports of types do not count.
+ */
 export async function testsOf(root: string, changed: readonly string[]): Promise<string[]> {
   const quick = testFiles('quick');
   const importers = await importersOf(root, quick);
   const touched = new Set(changed);
   for (const file of touched) for (const importer of importers.get(file) ?? []) touched.add(importer);
-  return testFiles().filter((test) => changed.includes(test) || (touched.has(test) && quick.includes(test)));
+  return testFiles().filter(
+    (test) => changed.includes(test) || changed.includes(sourceOf(test)) || (touched.has(test) && quick.includes(test)),
+  );
 }
 
 /** Returns, for each file that `tests` load, the files that import it. */

@@ -14,8 +14,9 @@ const rules: readonly (readonly [RegExp, Tier])[] = [
   [/\.release\.test\.ts$/, 'release'],
   [/^test\/releases\/older\//, 'release'],
   [/\.(slow|property)\.test\.ts$/, 'slow'],
+  [/^test\/protocols\/store\/stored-/, 'slow'],
   [/^test\/(agents|base|browser|conformance|control|crdt|features|page|protocols|work)\//, 'quick'],
-  [/^test\/docs\/(guarantees|length|links)\./, 'quick'],
+  [/^test\/docs\/(guarantees|length|links|parts)\./, 'quick'],
 ];
 
 /** Returns the first tier that runs a file. */

@@ -25,11 +25,6 @@ const releases: Check = { name: 'releases', command: script('build-releases') };
 const incremental = ['--incremental', '--tsBuildInfoFile', 'node_modules/.cache/types.tsbuildinfo'];
 export const types: Check = { name: 'types', command: ['tsc', '-p', 'tsconfig.source.json', ...incremental] };
 const lint: Check = { name: 'lint', command: ['biome', 'check', '--error-on-warnings', '--skip=plugin', '.'] };
-/** Biome cannot choose among plugins, but only those against bare regular expressions and lost cases apply to tests. */
-const matchers: Check = {
-  name: 'matchers',
-  command: ['biome', 'lint', '--error-on-warnings', '--only=plugin', 'test'],
-};
 
 const importedFolders = ['src', 'test', 'bench', 'examples', 'templates', 'scripts'];
 const inSlowAndRelease: readonly Check[] = [
@@ -38,6 +33,8 @@ const inSlowAndRelease: readonly Check[] = [
   { name: 'page-types', command: ['tsc', '-p', 'tsconfig.browser.json'] },
   // Biome interprets this one plugin, which takes about as long as all of `lint`.
   { name: 'catches', command: ['biome', 'lint', '--error-on-warnings', '--only=plugin', 'src'] },
+  // Biome cannot choose among plugins, but only those against bare regular expressions and lost cases apply to tests.
+  { name: 'matchers', command: ['biome', 'lint', '--error-on-warnings', '--only=plugin', 'test'] },
   { name: 'imports', command: ['depcruise', '--config', '.dependency-cruiser.mjs', ...importedFolders] },
   { name: 'folders', command: ['depcruise', '--config', '.dependency-cruiser-folders.mjs', 'src'] },
   { name: 'dead-code', command: ['knip'] },
@@ -57,7 +54,7 @@ const shard = (n: number): Check => ({
 
 /** `slow` adds to `quick`. `release` stands alone, and has each of their checks or a wider form of it. */
 export const checks: Readonly<Record<Tier, readonly Check[]>> = {
-  quick: [{ name: 'tests', command: ['vitest', 'run'], tier: 'quick' }, types, lint, matchers],
+  quick: [{ name: 'tests', command: ['vitest', 'run'], tier: 'quick' }, types, lint],
   slow: [
     { name: 'slow-tests', command: ['vitest', 'run'], tier: 'slow', needs: [build, lastRelease, bundle] },
     { name: 'package', command: script('check-package', '--brief'), needs: [build] },
@@ -72,7 +69,6 @@ export const checks: Readonly<Record<Tier, readonly Check[]>> = {
     { name: 'examples', command: script('run-examples'), needs: [build] },
     { name: 'docs', command: ['npm', 'run', 'docs'] },
     lint,
-    matchers,
     ...inSlowAndRelease,
     { name: 'mutations', command: script('mutations-pbft'), tier: 'release' },
   ],

@@ -23,7 +23,7 @@ const ofAllNames = [
   'tasks/questions',
   'lock/list',
   'export',
-  // It needs `serve`, which no user has (test/features/transfer/export.test.ts).
+  // It needs `serve`, which no user has (test/features/transfer/export.slow.test.ts).
   'agents/export',
 ];
 

@@ -11,7 +11,7 @@ export const mainTests: Readonly<Record<string, MainTest>> = {
   'Writes happen in one order': ['process/linearizability', 'are linearizable'],
   'never goes back to an older value': ['simulation/links/lone-device', 'no read or watch goes back'],
   'names them in its health until they are sent': ['mesh/stranded-work', 'names the sales that it leaves behind'],
-  'new work is refused': ['work/workflows/no-room', 'a run ends in the reserve'],
+  'new work is refused': ['work/workflows/no-room.slow', 'a run ends in the reserve'],
   'Idempotency keys are dropped last': ['simulation/agents/retention', 'health warns before the first key goes'],
   'before they make its hub refuse other work': ['simulation/links/floods', 'waits at its sites'],
   'is held back before other actions are': ['simulation/links/floods', 'while the till sells'],
@@ -51,7 +51,7 @@ export const mainTests: Readonly<Record<string, MainTest>> = {
   'wait for each other in a cycle': ['simulation/waits/every-wait', 'a cycle is'],
   'takes one answer from each': ['simulation/rounds/endurance', 'its hosts are killed at any point'],
   'shows none before its end': ['simulation/rounds/reading', 'nobody is shown an answer before the end'],
-  'never count a failure as a vote': ['features/rounds/rules', 'count a failure for neither side'],
+  'never count a failure as a vote': ['features/rounds/rules.slow', 'count a failure for neither side'],
   'it awards none twice': ['simulation/operations/allocations', 'no lot is awarded twice'],
 
   'An agent behaves the same': contract,

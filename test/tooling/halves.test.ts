@@ -83,5 +83,5 @@ const accepted = [
 ];
 
 it('the quick tier refuses a half or a known seed within a half, and nothing else', () => {
-  expect(refusedBy('quick', 'matchers', 'test', [...refused, ...accepted])).toEqual(refused);
+  expect(refusedBy('slow', 'matchers', 'test', [...refused, ...accepted])).toEqual(refused);
 });

@@ -13,6 +13,7 @@ describe('the tiers', () => {
     ['test/work/new.test.ts', 'quick'],
     ['test/work/new.slow.test.ts', 'slow'],
     ['test/work/new.property.test.ts', 'slow'],
+    ['test/protocols/store/stored-rows.test.ts', 'slow'],
     ['test/new/new.test.ts', 'slow'],
     ['test/releases/new.test.ts', 'slow'],
     ['test/releases/older/new.slow.test.ts', 'release'],
@@ -66,6 +67,10 @@ describe('the tests of a change', () => {
     expect(tests).toContain('test/work/workflows/takeover.test.ts');
     expect(tests).not.toContain('test/base/runtime/backoff.test.ts');
     expect(tests).not.toContain('test/mesh/hybrid.test.ts');
+  });
+
+  it('include a slow one that is named after it', async () => {
+    expect(await testsOf(root, ['src/base/encoding/patch.ts'])).toContain('test/base/encoding/patch.slow.test.ts');
   });
 
   it('include a changed test of any tier', async () => {
