@@ -6,8 +6,9 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { chooseHalf, describeHalf } from '../test/half.ts';
+import { isPart, parts, testsAt } from '../test/parts.ts';
 import { testFiles } from '../test/tiers.ts';
-import { type Check, checks, partOf, types, withNeeds } from './check/checks.ts';
+import { type Check, checks, partOf, slowTests, types, withNeeds } from './check/checks.ts';
 import { costliestFiles } from './check/records.ts';
 import { describeOutcome, hasPassed, runAll } from './check/run.ts';
 import { changedFiles, fingerprint, testsOf } from './touched.ts';
@@ -25,10 +26,21 @@ function refuse(why: string): never {
   process.exit(2);
 }
 
+/** Returns the check of the unit tests of a part, or with `--slow` of all its tests. */
+function checkOfPart(name: keyof typeof parts): Check {
+  if (tier === 'release') refuse(`The release tier is not divided by parts. Run: npm run test:slow -- ${name}`);
+  const { folders, otherTests } = parts[name];
+  if (tier === 'quick') return { ...testsIn(testsAt(folders)), name };
+  return { ...slowTests, ...testsIn(testsAt([...folders, ...otherTests])), name };
+}
+
 function named(name: string): Check {
+  if (isPart(name)) return checkOfPart(name);
   const all = withNeeds(Object.values(checks).flat());
-  const known = all.map((check) => check.name).join(', ');
-  return all.find((check) => check.name === name) ?? refuse(`There is no check called ${name}. There are: ${known}.`);
+  const known = [...Object.keys(parts), ...all.map((check) => check.name)].join(', ');
+  return (
+    all.find((check) => check.name === name) ?? refuse(`There is no part or check called ${name}. There are: ${known}.`)
+  );
 }
 
 /** Returns the check that runs the tests in these files and folders, of any tier. */
@@ -78,7 +90,7 @@ const { done = [], due = [] } = Object.groupBy(await choose(), (check) =>
 
 if (values.list) {
   for (const { name, command } of withNeeds(due)) console.log(`${name.padEnd(12)} ${command.join(' ')}`);
-  if (tier !== 'release') console.log(testFiles(tier).join('\n'));
+  if (tier !== 'release' && positionals.length === 0) console.log(testFiles(tier).join('\n'));
 } else {
   const half = chooseHalf();
   // A commit during the run must not change the half of the checks that start later.

@@ -26,6 +26,13 @@ const incremental = ['--incremental', '--tsBuildInfoFile', 'node_modules/.cache/
 export const types: Check = { name: 'types', command: ['tsc', '-p', 'tsconfig.source.json', ...incremental] };
 const lint: Check = { name: 'lint', command: ['biome', 'check', '--error-on-warnings', '--skip=plugin', '.'] };
 
+export const slowTests: Check = {
+  name: 'slow-tests',
+  command: ['vitest', 'run'],
+  tier: 'slow',
+  needs: [build, lastRelease, bundle],
+};
+
 const importedFolders = ['src', 'test', 'bench', 'examples', 'templates', 'scripts'];
 const inSlowAndRelease: readonly Check[] = [
   // The wider form of `types`. Vitest only removes types, so without this no assertion of a type could fail.
@@ -56,7 +63,7 @@ const shard = (n: number): Check => ({
 export const checks: Readonly<Record<Tier, readonly Check[]>> = {
   quick: [{ name: 'tests', command: ['vitest', 'run'], tier: 'quick' }, types, lint],
   slow: [
-    { name: 'slow-tests', command: ['vitest', 'run'], tier: 'slow', needs: [build, lastRelease, bundle] },
+    slowTests,
     { name: 'package', command: script('check-package', '--brief'), needs: [build] },
     { name: 'python', command: script('check-python'), needs: [build, bundle] },
     ...inSlowAndRelease,
