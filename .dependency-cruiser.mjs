@@ -76,7 +76,7 @@ const orders = {
     ['agent-definition.ts', 'calls.ts', 'chains.ts', 'step.ts', 'patches.ts', 'hold-ups.ts'],
   ],
   agents: [['teams'], ['durable', 'supervised'], ['shared'], ['api']],
-  'agents/durable': [['definition', 'deploys', 'views'], ['sleep'], ['calls', 'pauses', 'search'], ['expiry']],
+  'agents/durable': [['definition', 'deploys', 'views'], ['sleep'], ['calls', 'pauses', 'search'], ['plugins.ts']],
   'agents/supervised': [['supervisor'], ['runs', 'resumption'], ['placement'], ['specs'], ['saves']],
   'agents/shared': [
     ['instance'],

@@ -1,4 +1,5 @@
 /** The services of the features, by their place among the core's (`node/services.ts`). A new one usually goes `last`. */
+import { expiryService } from './expiry/service.ts';
 import { hubDocumentsService, siteDocumentsService } from './links/documents/service.ts';
 import {
   hubMirrorsService,
@@ -18,6 +19,6 @@ export const featureServices = {
   beforeHomes: [linksService, siteDocumentsService],
   beforeVariables: [linkRoutesService, siteMirrorService, inheritanceService],
   afterVariables: [hubMirrorsService],
-  afterWorkers: [messagesService],
+  afterWorkers: [expiryService, messagesService],
   last: [roundsService, exportsService, importsService, hubDocumentsService, linkTrafficService],
 } as const;

@@ -1,6 +1,7 @@
 /** The parts that services make for the core, in the order of their start. A part that only its maker uses is not here. */
 
 import type { Definitions } from '../agents/durable/definition/callers.ts';
+import type { AgentPlugin } from '../agents/durable/plugins.ts';
 import type { MeshAgents } from '../agents/mesh-agents.ts';
 import type { OrderedDocuments } from '../agents/shared/documents/ordered-documents.ts';
 import type { KnownHomes } from '../agents/shared/homes/known-homes.ts';
@@ -69,6 +70,8 @@ export interface Parts {
   /** A node that holds only its zone refuses all operations on agents, and knows no `hosts`. */
   readonly agents: MeshAgents | ReturnType<typeof noAgents>;
   readonly hosts: KindHosts | undefined;
+  /** Services add theirs when they start. */
+  readonly agentPlugins: AgentPlugin[];
   readonly definitions: Definitions;
   readonly outbox: MeshOutbox;
   readonly channels: { of(home: Home): HomeChannels };

@@ -10,7 +10,6 @@ import { bulkService } from './wiring/bulk.ts';
 import { capsService } from './wiring/caps.ts';
 import { coordinationService } from './wiring/coordination.ts';
 import { documentsService } from './wiring/documents.ts';
-import { expiryService } from './wiring/expiry.ts';
 import { foldingService } from './wiring/folding.ts';
 import { homeDirectoryService, homesService } from './wiring/homes.ts';
 import { announcementsService, infrastructureService } from './wiring/infrastructure.ts';
@@ -61,7 +60,6 @@ const list = [
   workersService,
   betweenHomesService,
   pausesService,
-  expiryService,
   ...featureServices.afterWorkers,
   schedulesService,
   homeDirectoryService,

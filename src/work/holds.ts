@@ -272,7 +272,7 @@ export function setDue(id: string, payer: Payer | undefined, { rows, emit, follo
   rows.put(due, [id], true, follows(workRules.leanCalls) ? payer : { node, name: kind });
   if (isHeldOrOrphan(rows, kind, id)) return;
   rows.put(orphans, [kind, id], 0, { node, name: kind });
-  emit(orphanTopic(kind), follows(workRules.messages) ? id : true);
+  emit(orphanTopic(kind), follows(workRules.namedOrphans) ? id : true);
 }
 
 /** Takes a record away from its holder, and tells it. Returns whether it was held. */

@@ -18,21 +18,21 @@ export const workRules = defineRules({
   zoneTicks: 9,
   /** The call of a free agent never waits in an index, and opens no account beside that of its method. */
   leanCalls: 9,
-  /** Runs call agents and send them messages through the journal, also between homes. */
-  messages: 9,
+  /** The event about a new orphan has its id. */
+  namedOrphans: 9,
   /** A vote, auction or barrier can disregard a deletion that came before it. */
   earlierDeletions: 10,
   /** A ban suspends alarms, and the messages that it ends stay owed. A message is rerun once. */
   debts: 10,
-  /** A kind can let its idle agents expire. */
-  idleExpiry: 10,
+  /** Reducers report each use of an agent whose kind can expire. */
+  reportedUse: 10,
   /** Revocations can be read by many keys at once, counted, and indexed by their versions. */
   ledgerQueries: 10,
-  /** Data can be imported, and the date of each erasure is kept for that. */
-  imports: 10,
-  /** An expired agent leaves no tombstone, and frees its idempotency keys. */
-  freshAfterExpiry: 11,
-  /** An agent that an open wait names, in any home, does not expire. */
+  /** The date of each erasure is kept. */
+  erasureDates: 10,
+  /** The list of an agent's idempotency keys also names the entry that ends each. */
+  answerEnds: 11,
+  /** The journal lists by agent the waits that are only noted so far. */
   awaitedAgents: 11,
   /** A release can name the node that takes the record next. */
   nextHolders: 11,

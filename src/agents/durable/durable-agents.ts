@@ -16,7 +16,6 @@ import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { CommandClient } from '../../protocols/store/store.ts';
 import type { AcrossHomes } from '../../work/homes/listing-options.ts';
 import { rootName } from '../../work/homes/names.ts';
-import { isNamedIn } from '../../work/named-queries.ts';
 import type { Deadlocks } from '../../work/workflows/deadlocks/deadlocks.ts';
 import { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
 import type { AgentDetails, AgentStatus, Agents, KindCount } from '../api/agents.ts';
@@ -38,7 +37,7 @@ import { defaultTimeoutMs } from './sleep/waker.ts';
 import { serveViews } from './views/view-host.ts';
 import { ViewWatches } from './views/view-watches.ts';
 
-export interface DurableAgentsParts extends Omit<SleepParts, 'durable' | 'attachRunner' | 'namingQueries'> {
+export interface DurableAgentsParts extends Omit<SleepParts, 'durable' | 'attachRunner'> {
   readonly client: CommandClient;
   readonly features: AgentFeatures;
   readonly deadlocks: Deadlocks;
@@ -64,7 +63,6 @@ export class DurableAgents {
   readonly deploys: Deploys;
   readonly views: ViewWatches;
   readonly search: AgentSearch;
-  readonly #namingQueries: readonly string[];
   readonly #parts: DurableAgentsParts;
 
   constructor(parts: DurableAgentsParts) {
@@ -75,9 +73,7 @@ export class DurableAgents {
     messaging.dispatcher.durable = durable;
     messaging.watchCall = new CallCycles({ ...parts, workflows: this.runs }).watch;
     this.attachRunner = (...instance) => durable.attach(...instance);
-    const namingQueries = workflows.root.waitKinds.flatMap(({ namedBy }) => namedBy ?? []);
-    this.#namingQueries = namingQueries;
-    this.sleep = new Sleep({ ...parts, durable, namingQueries, attachRunner: this.attachRunner });
+    this.sleep = new Sleep({ ...parts, durable, attachRunner: this.attachRunner });
     const { kinds } = this.sleep;
     this.kinds = kinds;
     messaging.unheard = new StoredKinds({ ...parts, kinds });
@@ -134,12 +130,12 @@ export class DurableAgents {
   }
 
   async countByKind(wanted: OrderingOptions & AcrossHomes): Promise<readonly KindCount[]> {
-    const { records, homes, hosts } = this.#parts;
+    const { records, homes, plugins } = this.#parts;
     // The hosts of a kind with homes may all be cut off.
     const kinds = [...new Set([...this.kinds.names(), ...homes.kinds()])].sort();
     const counting = Promise.all(kinds.map((kind) => this.#countAwake(kind, wanted)));
-    const expires = (kind: string): boolean => hosts.of(kind).some((host) => host.deleteAfterIdleMs !== undefined);
-    const [kept, awakeOf] = await Promise.all([records.counts(kinds, expires, wanted), counting]);
+    const countersOf = (kind: string) => plugins.flatMap((plugin) => plugin.counterOf?.(kind) ?? []);
+    const [kept, awakeOf] = await Promise.all([records.counts(kinds, countersOf, wanted), counting]);
     return kept.map(({ kind, agents, ...more }, at) => {
       const awake = awakeOf[at] as number;
       return { kind, agents: Math.max(agents, awake), awake, ...more };
@@ -246,18 +242,17 @@ export class DurableAgents {
     const { records } = this.#parts;
     const record = await records.get(id, options);
     if (record === undefined) return undefined;
-    const [content, lastError] = await Promise.all([
+    const [content, added, lastError] = await Promise.all([
       records.contentOf(id, largeValues || record.bytes <= maxValueBytes, options),
+      this.#addedDetails(id, options),
       this.sleep.lastErrors.find(record.kind, id),
     ]);
-    const { expiresAt, ...lasting } = content;
-    // A new wait gets its keep only with the next tick, which may be hours away.
-    const isAwaited = expiresAt !== undefined && (await this.#isAwaited(id, options));
-    return { ...record, ...(isAwaited ? { ...lasting, keptBy: 'waits' } : content), lastError };
+    return { ...record, ...content, ...added, lastError };
   }
 
-  async #isAwaited(id: AgentId, options: OrderingOptions): Promise<boolean> {
-    const { store } = await this.#parts.homes.find(id, options);
-    return isNamedIn(store, this.#namingQueries, id, options);
+  async #addedDetails(id: AgentId, options: OrderingOptions): Promise<Partial<AgentDetails>> {
+    const { homes, plugins } = this.#parts;
+    const { store } = homes.known(id) ?? (await homes.find(id, options));
+    return Object.assign({}, ...(await Promise.all(plugins.map((plugin) => plugin.detailsOf?.(store, id, options)))));
   }
 }

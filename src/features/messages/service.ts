@@ -1,4 +1,5 @@
 /** The service of messages: the channels that carry them between homes, and that keep the delayed ones. */
+
 import * as v from 'valibot';
 import { internal, ofName, ofNames, open, unlessValidator } from '../../agents/shared/guard/checks.ts';
 import { guardsOf } from '../../agents/shared/guard/guard.ts';
@@ -16,6 +17,7 @@ import { hasSentToItself, hasWaitingMessages } from './channels/by-agent.ts';
 import type { ChannelCommand, Leftover } from './channels/commands.ts';
 import { survey } from './channels/survey.ts';
 import { ConvertingChannelsReducer } from './migrate/delay-index.ts';
+import { showDelayed } from './node/delayed.ts';
 import { ChannelDrivers } from './node/drivers.ts';
 import type { MessageCommand } from './validator/commands.ts';
 import { endingMessages, withMessages } from './validator/endings.ts';
@@ -97,7 +99,8 @@ export const messagesService = defineService({
     { exist: hasSentToItself, droppedBy: 'channels.dropOwn', keepsAs: 'messages', keep: hasWaitingMessages },
   ],
   endingPass: endingMessages,
-  start({ lifecycle }, { homes, coordination }: Needs<'homes' | 'coordination'>) {
+  start({ lifecycle }, { homes, coordination, agentPlugins }: Needs<'homes' | 'coordination' | 'agentPlugins'>) {
+    agentPlugins.push(showDelayed);
     const channels = new ChannelDrivers(homes);
     const whileValidator = validatorJobs(lifecycle, coordination.groups);
     for (const home of servedBy(homes)) whileValidator(home, () => channels.drive(home));

@@ -2,9 +2,9 @@
 
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { type CommandClient, parseReply, unwrap } from '../../protocols/store/store.ts';
-import { workRules } from '../../work/rules.ts';
 import type { ExportLine, LineOf } from './format/lines.ts';
 import { type Erased, erasedSchema, maxChecked, pathOf } from './validator/import-commands.ts';
+import { transferRules } from './validator/rules.ts';
 
 type OfUser = LineOf<'agent' | 'document' | 'entry' | 'counter'>;
 
@@ -32,7 +32,7 @@ export async function withoutErased<Line extends ExportLine>(
   line: Line,
   options?: OrderingOptions,
 ): Promise<Line | undefined> {
-  if (!mayBeOfUser(line) || !(await client.supports(workRules.imports, options))) return line;
+  if (!mayBeOfUser(line) || !(await client.supports(transferRules.imports, options))) return line;
   const { subject, at } = line;
   const alarms = (line.type === 'agent' && line.alarms) || [];
   const unasked = [{ path: pathIn(line), subject }, ...alarms.map((one) => ({ path: one.name, subject: one.subject }))];

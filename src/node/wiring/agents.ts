@@ -59,17 +59,18 @@ export const agentsService = defineService({
   logsAs: 'agents',
   reducers: ({ agentRows, isOfLink }) => [Object.assign(new StatesReducer(agentRows, isOfLink), { voiceOf })],
   guards,
-  start(assembly, parts: Needed): Pick<Parts, 'agents' | 'hosts' | 'definitions'> {
+  start(assembly, parts: Needed): Pick<Parts, 'agents' | 'hosts' | 'agentPlugins' | 'definitions'> {
     const { options, clock } = assembly;
     const { policies, registry, messaging } = parts;
     const { membership } = parts.platform;
     const warn = warnOnce(options.logger);
-    const agents = options.replicate === 'zone' ? noAgents() : agentsOver(assembly, parts, warn);
+    const agentPlugins: Parts['agentPlugins'] = [];
+    const agents = options.replicate === 'zone' ? noAgents() : agentsOver(assembly, parts, warn, agentPlugins);
     const hosts = 'hosts' in agents ? agents.hosts : undefined;
     const definitions = checkCallers({ hosts, policies, registry, membership, messaging, warn });
     if (options.replicate === 'zone')
       messaging.sendQueues.waker = new RelayedWaker({ clock, membership, registry, messaging, policies });
-    return { agents, hosts, definitions };
+    return { agents, hosts, agentPlugins, definitions };
   },
   stop: ({ agents }) => agents.close(),
   findings: ({ platform, agents }) => agentFindings(platform.resumption?.warning, agents.stuck()),
@@ -87,6 +88,7 @@ function agentsOver(
   { options, clock, rng, events, load, fillNotes, onError }: Assembly<unknown>,
   parts: Needed,
   warn: Parts['warn'],
+  plugins: Parts['agentPlugins'],
 ): MeshAgents {
   const { platform, hlc, policies, homes, messaging, coordination, infrastructure, deadlocks, workflows } = parts;
   const { membership } = platform;
@@ -101,6 +103,7 @@ function agentsOver(
     warn,
     deadlocks,
     workflows,
+    plugins,
     operationsLog: parts.operationsLog,
     entries: parts.entries,
     registry: parts.registry,

@@ -64,8 +64,7 @@ export function followAnswer(
   const link: Link = [record.agent, context.nextToken()];
   const erased = encodeValue({ request: record.request, id: record.id, state: 'begun', isDeleted: true });
   const payer = { node, name: place[0] };
-  const end =
-    context.follows(workRules.freshAfterExpiry) && v.is(name, record.end) ? ([record.end] as const) : ([] as const);
+  const end = context.follows(workRules.answerEnds) && v.is(name, record.end) ? ([record.end] as const) : ([] as const);
   rows.put(byAgent, link, [...place, erased, node, ...end], payer);
   rows.put(links, place, link, payer);
 }

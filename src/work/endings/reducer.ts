@@ -125,7 +125,7 @@ export class EndingsReducer implements RowReducer<Command, Query> {
     }
     const { of: subject, scope } = command;
     // Each erasure begins with this scope, also one that is cut off before its end.
-    if (scope === 'all' && context.follows(workRules.imports)) noteErasure(subject, context);
+    if (scope === 'all' && context.follows(workRules.erasureDates)) noteErasure(subject, context);
     const { rows, time, client: by } = context;
     const former = rows.get(endings, [subject, scope]);
     if (former !== undefined) context.unschedule(deadlineOf(subject, scope, former));

@@ -27,7 +27,7 @@ import { encodeDescription } from '../../shared/kinds/metadata.ts';
 import type { AgentRecords } from '../../shared/states/agent-records.ts';
 import { backlogIds, backlogSchema, maxRelisted, staleTopic } from '../../shared/states/commands.ts';
 import { isNewerState, openState } from '../../shared/states/stored-form.ts';
-import type { ExpiryTicker } from '../expiry/ticker.ts';
+import type { KindJob } from '../plugins.ts';
 
 export interface IndexerParts extends Pick<Runtime, 'clock' | 'onError'> {
   /** The name of the home whose validators `client` asks. */
@@ -36,8 +36,7 @@ export interface IndexerParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly records: Pick<AgentRecords, 'peek'>;
   readonly entries: Pick<SharedEntries, 'self' | 'onKey'>;
   readonly hosts: KindHosts;
-  /** Gets the kind's stored rule of expiry with each read, so a kind without one needs no further query. */
-  readonly ticker: Pick<ExpiryTicker, 'follow'>;
+  readonly jobs: readonly KindJob[];
 }
 
 /** How long changes gather: of the hosts, and of agents that hosts with other code keep saving. Milliseconds. */
@@ -92,7 +91,8 @@ export class Indexer {
     const send = async (command: Sent): Promise<void> =>
       void unwrap(await client.repeat({ ...command, of, edition }, { signal }));
     for (let hasDescribed = false; indexerAmong(hosts.serving(of, home))?.node === entries.self; ) {
-      const stored = parseReply(backlogSchema, unwrap(await client.query({ kind: 'states.backlog', of }, { signal })));
+      const backlog = unwrap(await client.query({ kind: 'states.backlog', of }, { signal }));
+      const stored = parseReply(backlogSchema, backlog);
       const onDelete = hosts.serving(of, home).some((host) => host.onDelete);
       const isNews = onDelete !== stored.onDelete && (await client.supports(journalRules.cleanups, { signal }));
       if (isNews || stored.edition !== edition || !isSameBytes(stored.description, description)) {
@@ -102,7 +102,7 @@ export class Indexer {
         hasDescribed = true;
         continue;
       }
-      this.#parts.ticker.follow(stored.expiry);
+      for (const job of this.#parts.jobs) job.onBacklog(backlog);
       const { ids, step } = stored;
       for (let at = 0; at < ids.length; at += maxRelisted) {
         const agents = await Promise.all(ids.slice(at, at + maxRelisted).map((id) => this.#listingOf(id, signal)));

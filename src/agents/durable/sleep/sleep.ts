@@ -17,8 +17,8 @@ import { rootName } from '../../../work/homes/names.ts';
 import type { PlainContext } from '../../shared/kinds/context.ts';
 import type { HostedKind, KindConfig } from '../../shared/kinds/kind-options.ts';
 import type { HomeRecords } from '../../shared/states/home-records.ts';
-import { ExpiryTicker } from '../expiry/ticker.ts';
 import { FirstCopies } from '../pauses/first-copies.ts';
+import type { AgentPlugin, KindJob } from '../plugins.ts';
 import { Indexer } from '../search/indexer.ts';
 import { FirstCall } from './first-call.ts';
 import { Host, type HostParts, type SleepingKind } from './host.ts';
@@ -50,11 +50,11 @@ export interface SleepParts
     Pick<ReachParts, 'membership'> {
   readonly records: HomeRecords;
   readonly messaging: LocalMessaging;
-  /** The queries that list the agents which open waits name. */
-  readonly namingQueries: readonly string[];
+  /** Later services add to this list, so read it only when it is needed. */
+  readonly plugins: readonly AgentPlugin[];
 }
 
-type Keeper = Orphans | Indexer | ExpiryTicker;
+type Keeper = Orphans | Indexer | KindJob;
 
 /** The interval at which a host looks for awake agents that the supervisor wants to run. Milliseconds. */
 const checkMs = 500;
@@ -75,7 +75,7 @@ export class Sleep {
   readonly #parts: SleepParts;
   readonly #self: NodeId;
   readonly #hosted = new Map<string, SleepingKind>();
-  /** For each hosted kind that is not leaving this node: what looks after its orphans, index and expiry, in each home. */
+  /** For each hosted kind that is not leaving this node: what looks after its orphans and index, and the jobs of plugins, in each home. */
   readonly #keepers = new Map<string, Map<Home, readonly Keeper[]>>();
   readonly #spreading: Spreading;
   readonly #failures: WakeFailures;
@@ -262,7 +262,7 @@ export class Sleep {
 
   /** Looks after a kind in those of this node's homes that may have its agents. */
   #keep(kind: string): void {
-    const { homes, hosts, records } = this.#parts;
+    const { homes, plugins, records } = this.#parts;
     const keepers = this.#keepers.get(kind) as Map<Home, readonly Keeper[]>;
     const wanted = homes.all(kind);
     for (const home of servedBy(homes)) {
@@ -273,15 +273,10 @@ export class Sleep {
         this.#firstCopies.begin(kind, home);
         const parts = { ...this.#parts, home: home.name, client: home.store.client, records: records.at(home) };
         const orphans = new Orphans({ ...parts, self: this.#self, kinds: this.kinds, waker: this.waker }, kind);
-        const ticker = new ExpiryTicker({
-          store: home.store,
-          kind,
-          queries: this.#parts.namingQueries,
-          hosts: () => hosts.serving(kind, home.name),
-          isServing: () => this.#isServing(kind, home),
-        });
+        const isServing = (): boolean => this.#isServing(kind, home);
+        const jobs = plugins.flatMap((plugin) => plugin.startJob?.(kind, home, isServing) ?? []);
         const { config } = this.#hosted.get(kind) as SleepingKind;
-        keepers.set(home, [orphans, ticker, new Indexer({ ...parts, ticker }, config)]);
+        keepers.set(home, [orphans, ...jobs, new Indexer({ ...parts, jobs }, config)]);
       }
     }
   }

@@ -29,7 +29,6 @@ import {
 import { rootName } from '../../../work/homes/names.ts';
 import type { Keeper } from '../../../work/homes/proof.ts';
 import { hostsOfKind, kindAbove } from '../../../work/host-lists.ts';
-import { workRules } from '../../../work/rules.ts';
 import {
   type CommandOf,
   changedTopic,
@@ -245,7 +244,7 @@ function declare(command: CommandOf<'declare'>, context: RowContext): Answer {
   rows.put(homeSchemes, [of], scheme, ofMesh);
   for (const home of homesStranding(rows, of)) rows.delete(stranded, [home, of]);
   const move = { kind: 'streams.move', prefix: `${of}/` };
-  if (context.follows(workRules.messages)) context.forward(move, ofMesh.node);
+  if (context.follows(agentRules.movedStreams)) context.forward(move, ofMesh.node);
   return changed(context, { rules: 1 }) ?? done();
 }
 

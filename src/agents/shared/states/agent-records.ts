@@ -14,7 +14,6 @@ import type { AgentId, Value } from '../../../base/value.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { decodeStored, isReleased, parseReply, type Sent, type Store, unwrap } from '../../../protocols/store/store.ts';
-import { workRules } from '../../../work/rules.ts';
 import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import type { AgentDetails, SavedAgent } from '../../api/agents.ts';
 import {
@@ -32,20 +31,10 @@ import {
   sizeOf,
   takenSchema,
 } from './commands.ts';
-import { expiryOf } from './expiry-reading.ts';
 import { FencedStore, listingOf, type Made, RecordHolder } from './fenced-store.ts';
 import { type LoadedState, loadState, querySaves } from './reading.ts';
-import { agentRules } from './rules.ts';
 import { readVersioned } from './stored-form.ts';
 import { inRank, isFenced, versionOf } from './version-vector.ts';
-
-/** The answer to `channels.delayedOf`. */
-const delayedOfAgent = v.object({
-  messages: v.array(
-    v.object({ id: v.string(), from: v.optional(v.string()), to: v.string(), action: v.string(), at: v.number() }),
-  ),
-  hasMore: v.boolean(),
-});
 
 export interface TakeOptions extends OrderingOptions {
   /** The agent's input, which is kept if the take creates the record. Default: none. */
@@ -86,10 +75,7 @@ export interface RecordInfo {
   readonly savedAt: number | undefined;
 }
 
-export type RecordContent = Pick<
-  AgentDetails,
-  'lists' | 'state' | 'stateVersion' | 'delayed' | 'importedAt' | 'expiresAt' | 'keptBy'
->;
+export type RecordContent = Pick<AgentDetails, 'lists' | 'state' | 'stateVersion'>;
 
 /** An agent whose holder was lost. It stays one until it is taken or deleted. */
 interface Orphan {
@@ -236,39 +222,15 @@ export class AgentRecords {
     const { client } = this.#store;
     const answer = await client.query({ kind: 'states.lists', id }, options);
     const lists = Object.fromEntries(parseReply(listsSchema, unwrap(answer)));
-    const kept = {
-      lists,
-      ...(await this.#delayedOf(id, options)),
-      ...(await this.#importOf(id, options)),
-      ...(await expiryOf(this.#store, id, options)),
-    };
     while (withState) {
       const saves = parseReply(savesSchema, await querySaves(client, { kind: 'states.get', id }, options));
       const found = await this.#load(id, saves, { ...options }).then(
         ({ state }) => readVersioned(state),
         ignoring(isReleased),
       );
-      if (found !== undefined) return { ...kept, state: found.state, stateVersion: found.version };
+      if (found !== undefined) return { lists, state: found.state, stateVersion: found.version };
     }
-    return { ...kept, state: undefined, stateVersion: undefined };
-  }
-
-  async #delayedOf(agent: AgentId, options?: OrderingOptions): Promise<Pick<AgentDetails, 'delayed'>> {
-    const { client } = this.#store;
-    if (!(await client.supports(agentRules.delayIndex, options))) return {};
-    const delayed = parseReply(
-      delayedOfAgent,
-      unwrap(await client.query({ kind: 'channels.delayedOf', agent }, options)),
-    );
-    return delayed.messages.length === 0 ? {} : { delayed };
-  }
-
-  async #importOf(name: AgentId, options?: OrderingOptions): Promise<Pick<AgentDetails, 'importedAt'>> {
-    const { client } = this.#store;
-    if (!(await client.supports(workRules.imports, options))) return {};
-    const answer = await client.query({ kind: 'imports.look', place: { type: 'agent', name } }, options);
-    const { imported } = parseReply(v.object({ imported: v.optional(v.tuple([v.number()])) }), unwrap(answer));
-    return imported === undefined ? {} : { importedAt: imported[0] };
+    return { lists, state: undefined, stateVersion: undefined };
   }
 
   /** Reads a stored state without taking it. `version` changes with each save. `load` may find the state released. */

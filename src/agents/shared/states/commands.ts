@@ -320,7 +320,6 @@ export const backlogSchema = v.object({
   description: v.optional(bytes()),
   edition: whole(),
   onDelete: v.optional(v.boolean(), false),
-  expiry: v.optional(v.object({ afterMs: v.optional(whole()), needsTicks: v.boolean() })),
   ids: v.array(v.string()),
   step: v.optional(step),
 });

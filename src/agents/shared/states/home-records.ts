@@ -1,6 +1,7 @@
 /** The records of agents in all homes. */
 import type { AgentId } from '../../../base/value.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
+import type { Store } from '../../../protocols/store/store.ts';
 import { type Home, type Homes, PerHome } from '../../../work/homes/homes.ts';
 import { askEach, distinct, homesUnder, merged, sumOf } from '../../../work/homes/listing.ts';
 import type { AcrossHomes } from '../../../work/homes/listing-options.ts';
@@ -13,9 +14,14 @@ import {
   type TakeOptions,
   type TakeResult,
 } from './agent-records.ts';
-import { countExpired } from './expiry-reading.ts';
 
 const idOf = ({ id }: { readonly id: AgentId }): AgentId => id;
+
+/** A further number of a kind, which is summed over its homes. */
+export interface KindCounter {
+  readonly field: Exclude<keyof KindCount, 'kind' | 'agents' | 'awake'>;
+  count(store: Store, kind: string, options: OrderingOptions): Promise<number>;
+}
 
 export class HomeRecords {
   /** Only agents that sleep have a home, so the supervisor takes its records here. */
@@ -76,26 +82,27 @@ export class HomeRecords {
     yield* merged(homes, (home) => this.at(home).saved(prefix, options), idOf, onAbsent);
   }
 
-  /** Counts the agents of each kind, and the expired ones if it `expires`. A home that is absent for one counts for none. */
+  /** Counts the agents of each kind, and what its counters count. A home that is absent for one counts for none. */
   async counts(
     kinds: readonly string[],
-    expires: (kind: string) => boolean,
+    countersOf: (kind: string) => readonly KindCounter[],
     { onAbsent, ...options }: OrderingOptions & AcrossHomes,
   ): Promise<Omit<KindCount, 'awake'>[]> {
     const homesOf = kinds.map((kind) => this.#homes.all(kind));
+    const counters = kinds.map(countersOf);
     const countIn = (home: Home) =>
       Promise.all(
         kinds.map(async (kind, at) => {
           if (!homesOf[at]?.some(({ name }) => name === home.name)) return undefined;
-          const agents = await this.at(home).count(kind, options);
-          return { agents, expired: expires(kind) ? await countExpired(home.store, kind, options) : 0 };
+          const further = (counters[at] ?? []).map((counter) => counter.count(home.store, kind, options));
+          return Promise.all([this.at(home).count(kind, options), ...further]);
         }),
       );
     const counts = await askEach(distinct(homesOf.flat()), countIn, onAbsent);
     return kinds.map((kind, at) => {
-      const total = (of: 'agents' | 'expired'): number =>
-        counts.reduce((sum, ofHome) => sum + (ofHome[at]?.[of] ?? 0), 0);
-      return { kind, agents: total('agents'), ...(expires(kind) && { expired: total('expired') }) };
+      const total = (column: number): number => counts.reduce((sum, ofHome) => sum + (ofHome[at]?.[column] ?? 0), 0);
+      const further = (counters[at] ?? []).map(({ field }, column) => [field, total(column + 1)] as const);
+      return { kind, agents: total(0), ...Object.fromEntries(further) };
     });
   }
 

@@ -88,7 +88,7 @@ import { deleteLists, editLists, listsOf, pageOfItems, sweepLists } from './list
 import { list } from './listing-rows.ts';
 import { chains, demandFold, isFoldTimer, onFoldTimer, pageOfChains } from './patch-rows.ts';
 import { addPatch, fold, partsOfSave } from './patched-saves.ts';
-import { backlogOf, describeKind, relist } from './relisting.ts';
+import { type BacklogFields, backlogOf, describeKind, relist } from './relisting.ts';
 import { replace } from './replacing.ts';
 import { agentRules } from './rules.ts';
 import {
@@ -126,10 +126,17 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
   readonly renewal = 'states.attend';
   readonly #agentRows: readonly AgentRows[];
   readonly #isOfLink: IsOfLink;
+  readonly #backlogFields: BacklogFields[] = [];
 
   constructor(agentRows: readonly AgentRows[] = [], isOfLink: IsOfLink = () => false) {
     this.#agentRows = agentRows;
     this.#isOfLink = isOfLink;
+  }
+
+  /** For the `extend` of a service. */
+  addToBacklog(fields: BacklogFields): this {
+    this.#backlogFields.push(fields);
+    return this;
   }
 
   quotaClassOf(command: Command | IndexCommand): QuotaClass {
@@ -213,7 +220,7 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
       case 'states.find':
         return done(pageOfCandidates(rows, query));
       case 'states.backlog':
-        return done(backlogOf(rows, query.of));
+        return done(backlogOf(rows, query.of, this.#backlogFields));
       default:
         return page(query, rows);
     }

@@ -1,7 +1,6 @@
 /** The commands by which a host describes its kind, and brings the listings of its agents up to date (`listing-rows.ts`). */
 
 import { type Answer, done, type RowCommandContext, type RowReader } from '../../../protocols/store/declare.ts';
-import { expiryRules } from '../../../work/expiring-kinds.ts';
 import { descriptions } from '../../../work/gone.ts';
 import { cleaningKinds, setOnDelete } from './cleanup-rows.ts';
 import { backlogIds, type CommandOf } from './commands.ts';
@@ -31,11 +30,15 @@ function putEdition(kind: string, edition: number, cursor: string | undefined, c
   else rows.put(editions, [kind], cursor === undefined ? [edition] : [edition, cursor], { node, name: kind });
 }
 
+/** Reads the fields that a feature adds to the answer of `states.backlog`. */
+export type BacklogFields = (rows: RowReader, kind: string) => object | undefined;
+
 /** Returns what is stored of a kind, and the next agents to be listed anew: those of the sweep, and then stale ones. */
-export function backlogOf(rows: RowReader, kind: string) {
+export function backlogOf(rows: RowReader, kind: string, added: readonly BacklogFields[]) {
   const [edition, cursor] = rows.get(editions, [kind]) ?? [0];
   const onDelete = rows.has(cleaningKinds, [kind]) && { onDelete: true };
-  const stored = { description: rows.get(descriptions, [kind]), edition, ...onDelete, ...expiryOfKind(rows, kind) };
+  const stored = { description: rows.get(descriptions, [kind]), edition, ...onDelete };
+  for (const fieldsOf of added) Object.assign(stored, fieldsOf(rows, kind));
   if (cursor === undefined) {
     const ids = rows.range(stale, [kind]).map(([[, id]]) => id);
     return { ...stored, ids: [...ids.take(backlogIds)] };
@@ -43,13 +46,6 @@ export function backlogOf(rows: RowReader, kind: string) {
   const { found, next } = pageOfSaves(rows, `${kind}/`, cursor === '' ? undefined : cursor, backlogIds);
   const ids = [...found].flatMap(([id, saves]) => (saves.some(isOf(kind)) ? [id] : []));
   return { ...stored, ids, step: { from: cursor, to: next } };
-}
-
-/** Returns what a host must know of the expiry of its kind, if that has a rule. */
-function expiryOfKind(rows: RowReader, kind: string) {
-  const rule = rows.get(expiryRules, [kind]);
-  if (rule === undefined) return undefined;
-  return { expiry: { afterMs: rule.afterMs, needsTicks: rule.afterMs === undefined || countOf(rows, kind) > 0 } };
 }
 
 /** Changes nothing that has moved on since the host has read it: the edition, an agent's state, or the cursor. */

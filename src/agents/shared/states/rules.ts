@@ -14,14 +14,14 @@ export const agentRules = defineRules({
   dueRecords: 8,
   /** A forgotten home is dissolved, and never listed again. */
   dissolvedHomes: 9,
+  /** When a kind gets homes, the subscriptions to the streams of its agents are passed on to them. */
+  movedStreams: 9,
   /** A deleted agent leaves a tombstone. */
   tombstones: 9,
   /** The state of an agent can be stored as a base with patches. */
   statePatches: 10,
   /** A list has a revision, by which a long read notices that items were replaced. */
   listRevisions: 10,
-  /** Delayed messages are listed by agent, and a deleted agent's messages to itself are dropped. */
-  delayIndex: 10,
   /** Each change of a durable document has a numbered notice, and the latest deletions are listed. */
   documentChanges: 11,
 });

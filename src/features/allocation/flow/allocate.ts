@@ -7,13 +7,13 @@ import { planStep, sizedPlanStep } from '../../../base/forwarding.ts';
 import { seededRng } from '../../../base/runtime/clock.ts';
 import { wire } from '../../../base/served-calls.ts';
 import type { AgentId } from '../../../base/value.ts';
-import { workRules } from '../../../work/rules.ts';
 import { waitBehind } from '../../../work/workflows/flow/flow.ts';
 import type { FlowRun } from '../../../work/workflows/flow/flow-run.ts';
 import { defineVerb, servedCall } from '../../../work/workflows/flow/verb.ts';
 import { needsOfMessage } from '../../messages/flow/grants.ts';
 import { keepForClient } from '../../rounds/flow/served.ts';
 import { asWritten } from '../../rounds/validator/opening.ts';
+import { roundRules } from '../../rounds/validator/rules.ts';
 import type { Allocation } from '../api/allocation.ts';
 import { bidSchema } from '../planning/bids.ts';
 import { Ledger, type Reply, type Win } from '../planning/ledger.ts';
@@ -66,7 +66,7 @@ async function allocate<Lot>(run: FlowRun, tender: Tender<Lot>): Promise<Allocat
   const asked = flow.ask(name, { participants: bidders, question: lots, schema, deadlineMs, sealed });
   const round = await asked;
   // Any bidder may still get a unit that another declines, so none must expire before the decision.
-  if (run.store.client.isKnownToSupport(workRules.awaitedAgents))
+  if (run.store.client.isKnownToSupport(roundRules.heldRounds))
     run.piggyback(asWritten({ kind: 'round', act: 'holds', id: round.id }));
   const bids = round.answers.map((answer) => ({
     agent: answer.agent as AgentId,

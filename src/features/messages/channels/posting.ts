@@ -1,6 +1,5 @@
 /** A message on its way into a channel. It may first wait for its date, and then for the home of its receiver. */
 
-import { agentRules } from '../../../agents/shared/states/rules.ts';
 import {
   type Answer,
   done,
@@ -58,7 +57,7 @@ export function post(context: RowCommandContext, command: Omit<CommandOf<'post'>
   };
   const id = putParcel(context, parcel);
   if (delayMs === 0) countWaiting(context, id, parcel);
-  if (context.follows(agentRules.delayIndex)) listByAgent(rows, id, parcel);
+  if (context.follows(messageRules.delayIndex)) listByAgent(rows, id, parcel);
   if (key !== undefined) {
     stopAwaiting(rows, key);
     rows.put(awaited, [key], [id], payerOf(parcel));

@@ -2,6 +2,8 @@
 import { defineRules } from '../../../protocols/store/declare.ts';
 
 export const messageRules = defineRules({
+  /** Delayed messages are listed by agent, and a deleted agent's messages to itself are dropped. */
+  delayIndex: 10,
   /** The limit on the channels of a link is a rate. */
   channelRates: 10,
   /** A message may wait for its number in a channel, so that senders can take turns. */

@@ -1,18 +1,19 @@
 /** Format 9 has no list of the delayed parcels of an agent. The move to a later format builds it, in portions. */
-import { agentRules } from '../../../agents/shared/states/rules.ts';
+
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import { endOfDelay, type Follows, type RowContext, type RowDeadline } from '../../../protocols/store/declare.ts';
 import { listByAgent } from '../channels/by-agent.ts';
 import { batchSize } from '../channels/commands.ts';
 import { ChannelsReducer } from '../channels/reducer.ts';
 import { ofGroup, parcels, writeParcel } from '../channels/rows.ts';
+import { messageRules } from '../channels/rules.ts';
 
 /** Begins the key of the deadline that lists the next portion. The id of the last parcel follows. */
 const listPrefix = 'list after ';
 
 export class ConvertingChannelsReducer extends ChannelsReducer {
   upgraded(before: Follows, context: RowContext): void {
-    if (context.follows(agentRules.delayIndex) && !before(agentRules.delayIndex)) listSome(context, 0);
+    if (context.follows(messageRules.delayIndex) && !before(messageRules.delayIndex)) listSome(context, 0);
   }
 
   override expire(deadline: RowDeadline, context: RowContext): void {

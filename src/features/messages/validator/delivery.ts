@@ -1,6 +1,5 @@
 /** Delivers the letters of a change: to a run of this group at once, or else to a channel. */
 
-import { agentRules } from '../../../agents/shared/states/rules.ts';
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import { isSameStored } from '../../../base/encoding/same-value.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
@@ -16,6 +15,7 @@ import { accepted } from '../channels/commands.ts';
 import { stateOf } from '../channels/queries.ts';
 import { parcelsInSlot } from '../channels/reading-rows.ts';
 import { mustBeHeld, stopAwaiting } from '../channels/rows.ts';
+import { messageRules } from '../channels/rules.ts';
 import { receiveInquiry, waive } from './dependents.ts';
 import { hooksOf } from './hooks.ts';
 import { forgetCallee } from './post.ts';
@@ -59,7 +59,7 @@ function deliver(change: Change, { message, route, node, name }: Letter): void {
     ...('subject' in message && { subject: message.subject }),
     ...(message.kind === 'call' && { awaited: message.sender.call && message.id }),
     ...(message.kind === 'call' &&
-      change.context.follows(agentRules.delayIndex) && { sender: senderOf(change, message) }),
+      change.context.follows(messageRules.delayIndex) && { sender: senderOf(change, message) }),
   };
   if (!change.context.forward(command, node).ok) throw new Error('The channels have refused a message.');
   // The receiver may hold back the lane of calls until this very call has ended, so a copy takes the other lane. The

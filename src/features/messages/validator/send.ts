@@ -5,7 +5,6 @@
  * end then only names their number, and deadlines *release* them in portions.
  */
 
-import { agentRules } from '../../../agents/shared/states/rules.ts';
 import { stampOf } from '../../../base/access/owned-ids.ts';
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import { chainOfMessage } from '../../../work/workflows/journal/chains.ts';
@@ -27,6 +26,7 @@ import { dated } from '../../../work/workflows/journal/rows/reading.ts';
 import { isPacked, payerOf, payerWith, type Run } from '../../../work/workflows/journal/rows/run.ts';
 import { callees, type Letter, spent } from '../../../work/workflows/journal/rows/tables.ts';
 import { journalRules } from '../../../work/workflows/journal/rules.ts';
+import { messageRules } from '../channels/rules.ts';
 import type { Staging } from './commands.ts';
 import { post, releasePrefix, releaseStaged, releases, staged } from './post.ts';
 import { recallTimer } from './recalls.ts';
@@ -149,7 +149,7 @@ export function releaseSome(change: Change, agent: string): void {
 
 /** Returns whether an agent has sent this letter to itself, and was deleted since. */
 function isToDeletedSelf({ rows, runs, context }: Change, { message }: Letter): boolean {
-  if (!context.follows(agentRules.delayIndex) || message.kind !== 'call' || message.agent !== message.sender.agent)
+  if (!context.follows(messageRules.delayIndex) || message.kind !== 'call' || message.agent !== message.sender.agent)
     return false;
   const run = runs.find(message.sender.run);
   return run === undefined ? rows.has(spent, [message.sender.run]) : isDropped(rows, run);

@@ -10,10 +10,10 @@ import { parseReply, type Store, unwrap } from '../../../protocols/store/store.t
 import { acrossLink } from '../../../work/homes/across-link.ts';
 import { type Home, widestOf } from '../../../work/homes/homes.ts';
 import { zoneIn } from '../../../work/homes/names.ts';
-import { workRules } from '../../../work/rules.ts';
 import { withoutErased } from '../erased.ts';
 import { type ExportParts, exportPartsOf } from '../export/service.ts';
 import { type Place, type Present, presentSchema } from '../validator/import-commands.ts';
+import { transferRules } from '../validator/rules.ts';
 import { type DataLine, nameOf } from './grouping.ts';
 
 export async function look({ client }: Store, place: Place, options: OrderingOptions): Promise<Present> {
@@ -92,7 +92,7 @@ export class Destination {
 }
 
 async function requireImports({ store }: Home, options: OrderingOptions): Promise<void> {
-  if (await store.client.supports(workRules.imports, options)) return;
+  if (await store.client.supports(transferRules.imports, options)) return;
   const message = "Some validators run a release without imports. Finish the upgrade: 'quorate doctor' names them.";
   throw new QuorateError('WRONG_VERSION', message);
 }

@@ -1,10 +1,13 @@
 /** The validators' side of imports. The code that reads and sends lines is loaded by those who import. */
+
 import { internal, ofKind, ofName } from '../../../agents/shared/guard/checks.ts';
 import { guardsOf } from '../../../agents/shared/guard/guard.ts';
 import { defineService } from '../../../node/service.ts';
+import type { Needs } from '../../../node/service-parts.ts';
 import { lastImports } from '../validator/import-agent.ts';
 import type { Command } from '../validator/import-commands.ts';
 import { ImportsReducer } from '../validator/import-reducer.ts';
+import { showImportedAt } from './imported-at.ts';
 
 export const importsService = defineService({
   name: 'imports',
@@ -21,4 +24,7 @@ export const importsService = defineService({
     'imports.forget': internal,
   }),
   agentRows: [{ exist: (rows, agent) => rows.has(lastImports, [agent]), droppedBy: 'imports.forget' }],
+  start(_, { agentPlugins }: Needs<'agentPlugins'>) {
+    agentPlugins.push(showImportedAt);
+  },
 });

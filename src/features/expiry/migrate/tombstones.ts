@@ -1,13 +1,13 @@
 /**
- * In format 10, an expiry leaves a tombstone. The move to a later format deletes those, in portions. It knows them by
- * their payer, because every other deletion comes from a node.
+ * In format 10, an expiry leaves a tombstone. The move to a later format deletes those, in portions. They are the ones
+ * that no node pays for, because every other deletion comes from a node.
  */
 
-import { ExpiryReducer } from '../agents/durable/expiry/reducer.ts';
-import type { NodeId } from '../base/identity/node-id.ts';
-import type { Follows, RowContext, RowDeadline } from '../protocols/store/declare.ts';
-import { tombstones } from '../work/gone.ts';
-import { workRules } from '../work/rules.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Follows, RowContext, RowDeadline } from '../../../protocols/store/declare.ts';
+import { tombstones } from '../../../work/gone.ts';
+import { ExpiryReducer } from '../validator/reducer.ts';
+import { expiryRules } from '../validator/rules.ts';
 
 /** Begins the key of the deadline for the next portion. The last digest follows. */
 const timerPrefix = 'tombstones after ';
@@ -17,9 +17,9 @@ const nobody = { node: '' as NodeId, name: '' };
 export class ConvertingExpiryReducer extends ExpiryReducer {
   upgraded(before: Follows, context: RowContext): void {
     if (
-      context.follows(workRules.freshAfterExpiry) &&
-      before(workRules.idleExpiry) &&
-      !before(workRules.freshAfterExpiry)
+      context.follows(expiryRules.freshAfterExpiry) &&
+      before(expiryRules.idleExpiry) &&
+      !before(expiryRules.freshAfterExpiry)
     )
       deleteSome('', context);
   }

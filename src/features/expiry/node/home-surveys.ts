@@ -1,22 +1,23 @@
 /**
- * The surveys between homes, which each validator makes for the kinds that expire. It keeps the agents of other homes
- * that the waits of its own name. It releases the keeps of its own agents once the waiting home no longer names them.
+ * Stops an agent from expiring while a run in another home waits for it. Each validator does two jobs at intervals:
+ * - For the agents that its home waits for, it stores keeps (`validator/keeps.ts`) in their homes.
+ * - It releases a keep in its own home once the other home no longer waits for that agent.
  *
  * So only homes with such waits talk to each other, and an absent home holds up only the agents that it has named.
  */
 
+import { isKindKey, kindOfKey } from '../../../agents/shared/hosts/entries.ts';
+import type { KindHosts } from '../../../agents/shared/hosts/kind-hosts.ts';
 import { isLongId } from '../../../base/access/owned-ids.ts';
 import { ignoring, reportUnless } from '../../../base/catching.ts';
 import { every } from '../../../base/runtime/clock.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
 import { isExpected } from '../../../protocols/store/store.ts';
-import { tickMsOf } from '../../../work/expiring-kinds.ts';
 import type { Home, Homes } from '../../../work/homes/homes.ts';
-import { namedIn } from '../../../work/named-queries.ts';
-import { workRules } from '../../../work/rules.ts';
-import { isKindKey, kindOfKey } from '../../shared/hosts/entries.ts';
-import type { KindHosts } from '../../shared/hosts/kind-hosts.ts';
-import { keep, keepsIn, release } from './survey.ts';
+import { expiryRules } from '../validator/rules.ts';
+import { tickMsOf } from '../validator/uptime.ts';
+import { namedIn } from './named-agents.ts';
+import { keepsIn, releaseKeeps, storeKeeps } from './survey.ts';
 
 export interface HomeSurveysParts {
   readonly homes: Homes;
@@ -26,7 +27,7 @@ export interface HomeSurveysParts {
   readonly queries: readonly string[];
 }
 
-/** A wait is told within the interval of the kind's ticks, or this time if that is shorter. Milliseconds. */
+/** Surveys are as frequent as the kind's ticks, but never further apart than this. Milliseconds. */
 const longestIntervalMs = 60_000;
 
 export class HomeSurveys {
@@ -41,9 +42,9 @@ export class HomeSurveys {
     this.#parts = parts;
     this.#own = own;
     this.#unsubscribe = parts.entries.onAnyKey((key) => {
-      if (isKindKey(key)) this.#follow(kindOfKey(key));
+      if (isKindKey(key)) this.#scheduleSurveys(kindOfKey(key));
     });
-    for (const kind of parts.hosts.kinds()) this.#follow(kind);
+    for (const kind of parts.hosts.kinds()) this.#scheduleSurveys(kind);
   }
 
   stop(): void {
@@ -51,7 +52,7 @@ export class HomeSurveys {
     for (const timer of this.#timers.values()) timer.stop();
   }
 
-  #follow(kind: string): void {
+  #scheduleSurveys(kind: string): void {
     const periods = this.#parts.hosts.of(kind).flatMap(({ deleteAfterIdleMs }) => deleteAfterIdleMs ?? []);
     const everyMs = periods.length === 0 ? undefined : Math.min(longestIntervalMs, ...periods.map(tickMsOf));
     const timer = this.#timers.get(kind);
@@ -60,8 +61,8 @@ export class HomeSurveys {
     this.#timers.delete(kind);
     if (everyMs === undefined) return;
     const survey = (): void => {
-      this.#start(['keep', kind], () => this.#keepElsewhere(kind));
-      this.#start(['release', kind], () => this.#releaseOwn(kind));
+      this.#start(['keep', kind], () => this.#keepInOtherHomes(kind));
+      this.#start(['release', kind], () => this.#releaseInOwnHome(kind));
     };
     this.#timers.set(kind, { everyMs, stop: every(this.#own.store.clock, everyMs, survey) });
   }
@@ -76,10 +77,10 @@ export class HomeSurveys {
       .finally(() => this.#busy.delete(key));
   }
 
-  async #keepElsewhere(of: string): Promise<void> {
+  async #keepInOtherHomes(of: string): Promise<void> {
     const { homes, queries } = this.#parts;
     const { name: home, store } = this.#own;
-    if (homes.all(of).every(({ name }) => name === home) || !(await store.client.supports(workRules.awaitedAgents)))
+    if (homes.all(of).every(({ name }) => name === home) || !(await store.client.supports(expiryRules.awaitedAgents)))
       return;
     const places: (readonly [Home, string])[] = [];
     for (const id of await namedIn(store, queries, of)) {
@@ -90,27 +91,27 @@ export class HomeSurveys {
     }
     for (const [other, own] of Map.groupBy(places, ([one]) => one)) {
       this.#start(['keep', of, other.name], async () => {
-        if (await other.store.client.supports(workRules.awaitedAgents))
-          await keep(other.store, { of, home, ids: own.map(([, id]) => id) });
+        if (await other.store.client.supports(expiryRules.awaitedAgents))
+          await storeKeeps(other.store, { of, home, ids: own.map(([, id]) => id) });
       });
     }
   }
 
-  async #releaseOwn(of: string): Promise<void> {
+  async #releaseInOwnHome(of: string): Promise<void> {
     const { name, store } = this.#own;
     if (!this.#parts.homes.all(of).some((one) => one.name === name)) return;
-    if (!(await store.client.supports(workRules.awaitedAgents))) return;
+    if (!(await store.client.supports(expiryRules.awaitedAgents))) return;
     for (const [home, keeps] of Map.groupBy(await keepsIn(store, of), ([, by]) => by)) {
       if (home === name) continue;
       this.#start(['release', of, home], async () => {
         const named = await this.#namedBy(home, of);
         if (named !== undefined)
-          await release(store, { of, home, ids: keeps.map(([id]) => id).filter((id) => !named.has(id)) });
+          await releaseKeeps(store, { of, home, ids: keeps.map(([id]) => id).filter((id) => !named.has(id)) });
       });
     }
   }
 
-  /** A home that has left the mesh names nobody. Resolves with undefined for one that this node does not know yet. */
+  /** Resolves with the agents that a home waits for: none if it has left the mesh, and undefined if it is not known yet. */
   async #namedBy(name: string, kind: string): Promise<ReadonlySet<string> | undefined> {
     const { homes, queries } = this.#parts;
     if (!homes.hasRoot || homes.isForgotten(name) || homes.isLinked(name)) return new Set();

@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { maxCheckedRuns } from '../../../../src/agents/durable/expiry/idleness.ts';
-import { answerEndsMap, answersMap } from '../../../../src/base/access/owned-ids.ts';
-import { encodeValue } from '../../../../src/base/encoding/codec.ts';
-import type { Value } from '../../../../src/base/value.ts';
-import { createReducers } from '../../../../src/node/reducers.ts';
-import { newestFormat } from '../../../../src/protocols/store/machine/formats.ts';
-import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
-import { day, Journals, nodes, type Owned } from '../../../work/workflows/journal/journals.ts';
+import { answerEndsMap, answersMap } from '../../../src/base/access/owned-ids.ts';
+import { encodeValue } from '../../../src/base/encoding/codec.ts';
+import type { Value } from '../../../src/base/value.ts';
+import { maxCheckedRuns } from '../../../src/features/expiry/validator/idleness.ts';
+import { createReducers } from '../../../src/node/reducers.ts';
+import { newestFormat } from '../../../src/protocols/store/machine/formats.ts';
+import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
+import { day, Journals, nodes, type Owned } from '../../work/workflows/journal/journals.ts';
 
 const tickMs = 250;
 const input = encodeValue(1);

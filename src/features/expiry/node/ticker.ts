@@ -1,13 +1,17 @@
-/** Sends the ticks by which the idle agents of one kind expire in one home (`reducer.ts`). The kind's indexer does that. */
+/** Sends the ticks by which the idle agents of one kind expire in one home (`validator/uptime.ts`). Only the host that keeps the kind's index sends any. */
 
+import * as v from 'valibot';
+import type { KindJob } from '../../../agents/durable/plugins.ts';
+import { indexerAmong, type KindHost } from '../../../agents/shared/hosts/kind-hosts.ts';
 import { reportUnless } from '../../../base/catching.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
+import { whole } from '../../../protocols/store/declare.ts';
 import { isExpected, parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
-import { shortestExpiryMs, tickMsOf } from '../../../work/expiring-kinds.ts';
-import { workRules } from '../../../work/rules.ts';
-import { indexerAmong, type KindHost } from '../../shared/hosts/kind-hosts.ts';
-import { type NextTick, nextTickSchema } from './commands.ts';
-import { surveyOwn } from './survey.ts';
+import { shortestExpiryMs } from '../../../work/expiring-kinds.ts';
+import { type NextTick, nextTickSchema } from '../validator/commands.ts';
+import { expiryRules } from '../validator/rules.ts';
+import { tickMsOf } from '../validator/uptime.ts';
+import { surveyOwnHome } from './survey.ts';
 
 export interface TickerParts {
   readonly store: Store;
@@ -20,15 +24,15 @@ export interface TickerParts {
   readonly isServing: () => boolean;
 }
 
-interface StoredRule {
-  readonly afterMs?: number | undefined;
-  readonly needsTicks: boolean;
-}
+/** The part of an answer to `states.backlog` that is about expiry. The field is absent for a kind whose agents do not expire. */
+const backlogSchema = v.object({
+  expiry: v.optional(v.object({ afterMs: v.optional(whole()), needsTicks: v.boolean() })),
+});
 
-/** The pause between the ticks of a backlog, which leaves the validators time for calls. Milliseconds. */
-const backlogPauseMs = 50;
-/** The longest time for which they share a survey. Milliseconds. */
-const longestShareMs = 10_000;
+/** The pause between ticks while more agents are due, which leaves the validators time for calls. Milliseconds. */
+const busyPauseMs = 50;
+/** The longest time for which such ticks rely on the same survey. Milliseconds. */
+const maxSurveyAgeMs = 10_000;
 
 /** While hosts differ, as during a deploy, the one that would keep an agent longest is followed. */
 function periodAmong(hosts: readonly KindHost[]): number | undefined {
@@ -36,7 +40,7 @@ function periodAmong(hosts: readonly KindHost[]): number | undefined {
   return Number.isFinite(longest) ? longest : undefined;
 }
 
-export class ExpiryTicker {
+export class ExpiryTicker implements KindJob {
   readonly #parts: TickerParts;
   readonly #alarm: Alarm;
   #surveyedAt = Number.NEGATIVE_INFINITY;
@@ -47,8 +51,9 @@ export class ExpiryTicker {
     this.#alarm = new Alarm(parts.store.clock, () => void this.#tick());
   }
 
-  /** Call it with each read of the stored rule. That also resumes the ticks after a failure. */
-  follow(stored: StoredRule | undefined): void {
+  /** Starts the ticks if the validators need them or have another period. That also resumes them after a failure. */
+  onBacklog(backlog: unknown): void {
+    const stored = parseReply(backlogSchema, backlog).expiry;
     const hasChanged = stored?.afterMs !== periodAmong(this.#parts.hosts());
     if (this.#phase === 'resting' ? hasChanged || stored?.needsTicks : this.#phase === 'waiting' && hasChanged)
       void this.#tick();
@@ -67,13 +72,13 @@ export class ExpiryTicker {
     const next = await this.#send().catch(report);
     if (this.#phase !== 'sending') return;
     this.#phase = next === 'now' || next === 'later' ? 'waiting' : 'resting';
-    const pauseMs = next === 'now' ? backlogPauseMs : tickMsOf(periodAmong(hosts()) ?? shortestExpiryMs);
+    const pauseMs = next === 'now' ? busyPauseMs : tickMsOf(periodAmong(hosts()) ?? shortestExpiryMs);
     if (this.#phase === 'waiting') this.#alarm.set(store.clock.now() + pauseMs);
   }
 
   async #send(): Promise<NextTick> {
     const { store, kind, hosts, isServing } = this.#parts;
-    if (!(await store.client.supports(workRules.idleExpiry))) {
+    if (!(await store.client.supports(expiryRules.idleExpiry))) {
       store.warn?.(
         `Agents of the kind '${kind}' do not expire yet, because deleteAfterIdleMs needs the newest format. Finish the upgrade: 'quorate doctor' says what is left.`,
       );
@@ -92,13 +97,13 @@ export class ExpiryTicker {
     return parseReply(nextTickSchema, unwrap(answer));
   }
 
-  /** Resolves with true if the keeps of the home's own waits are up to date. The ticks of a backlog share a survey. */
+  /** Resolves with true if the keeps of the home's own waits are up to date. Ticks in quick succession share a survey. */
   async #survey(): Promise<boolean> {
     const { store, kind, hosts, queries } = this.#parts;
     const afterMs = periodAmong(hosts());
-    if (afterMs === undefined || !(await store.client.supports(workRules.awaitedAgents))) return false;
-    if (store.clock.now() - this.#surveyedAt < Math.min(tickMsOf(afterMs), longestShareMs)) return true;
-    await surveyOwn(store, queries, kind);
+    if (afterMs === undefined || !(await store.client.supports(expiryRules.awaitedAgents))) return false;
+    if (store.clock.now() - this.#surveyedAt < Math.min(tickMsOf(afterMs), maxSurveyAgeMs)) return true;
+    await surveyOwnHome(store, queries, kind);
     this.#surveyedAt = store.clock.now();
     return true;
   }

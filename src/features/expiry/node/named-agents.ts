@@ -1,10 +1,10 @@
 /** Asks a home which agents its open waits name. */
 
-import { agentInIds } from '../base/access/owned-ids.ts';
-import { namedPage } from '../protocols/coordination/primitives/named.ts';
-import type { ReadOptions } from '../protocols/store/options.ts';
-import { parseReply, type Store, unwrap } from '../protocols/store/store.ts';
-import { workRules } from './rules.ts';
+import { agentInIds } from '../../../base/access/owned-ids.ts';
+import { namedPage } from '../../../protocols/coordination/primitives/named.ts';
+import type { ReadOptions } from '../../../protocols/store/options.ts';
+import { parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
+import { expiryRules } from '../validator/rules.ts';
 
 /** `queries` are the `namedBy` of the kinds of wait. */
 export async function namedIn({ client }: Store, queries: readonly string[], kind: string): Promise<Set<string>> {
@@ -17,14 +17,14 @@ export async function namedIn({ client }: Store, queries: readonly string[], kin
   return named;
 }
 
-/** Reads one page of each query, so it may miss a wait among hundreds. The agent's keep shows that one a little later. */
+/** Reads only one page of each query, so it may miss a wait among hundreds. The next survey finds that one too. */
 export async function isNamedIn(
   { client }: Store,
   queries: readonly string[],
   agent: string,
   options?: ReadOptions,
 ): Promise<boolean> {
-  if (!(await client.supports(workRules.awaitedAgents, options))) return false;
+  if (!(await client.supports(expiryRules.awaitedAgents, options))) return false;
   const find = async (kind: string, prefix: string): Promise<boolean> => {
     const answer = await client.query({ kind, prefix }, options);
     // The list is still being built after an upgrade.

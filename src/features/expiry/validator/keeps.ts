@@ -1,22 +1,24 @@
 /**
- * A *keep* says that a wait in some home names an agent of this one. `survey.ts` stores and releases them, so a wait
- * itself pays nothing for expiry. A keep has no lease: it outlasts any absence of its home.
+ * A *keep* is a row which says that a wait in some home names an agent of this one, so that the agent must not expire.
+ * Nodes store and release them in the background (`node/survey.ts`), so a wait itself pays nothing for expiry. A keep
+ * has no lease: it lasts however long the waiting home is absent.
  */
+
+import { exists, type StoredSave, savesOf } from '../../../agents/shared/states/saves.ts';
 import { agentInIds, isLongId } from '../../../base/access/owned-ids.ts';
 import { type RowReader, table } from '../../../protocols/store/declare.ts';
-import { expiryRules } from '../../../work/expiring-kinds.ts';
 import { kindAbove } from '../../../work/host-lists.ts';
-import { exists, type StoredSave, savesOf } from '../../shared/states/saves.ts';
+import { kindExpiries } from './uptime.ts';
 
-/** A delayed call knows a long id only as `agentInIds` has it. */
+/** `home` is the one that waits. `agent` may be shortened by `agentInIds`, since a delayed call knows no more of a long id. */
 export type Keep = [agent: string, home: string];
 
 export const keeps = table<Keep>('expiry.keep');
 
-/** Keeps pass the quota, so their number is bounded. A further home gets its keep when one of these is released. */
+/** The most keeps of one agent, since they are exempt from the quota. A further home gets its keep when one of these is released. */
 const maxHomes = 16;
 
-/** An agent of another kind may have an id that looks like `KIND/KEY`. */
+/** Returns whether the agent exists and is of the kind that its id names. An agent of another kind may have an id that looks like `KIND/KEY`. */
 export const isKeyedAgent = (id: string, saves: readonly StoredSave[]): boolean =>
   saves.some((save) => exists(save) && save.kind === kindAbove(id));
 
@@ -38,7 +40,7 @@ export function unkeptAmong(
   rows: RowReader,
   { of: kind, home, ids }: { readonly of: string; readonly home: string; readonly ids: readonly string[] },
 ): string[] {
-  if (rows.get(expiryRules, [kind])?.afterMs === undefined) return [];
+  if (rows.get(kindExpiries, [kind])?.afterMs === undefined) return [];
   return ids.filter(
     (id) =>
       kindAbove(id) === kind &&

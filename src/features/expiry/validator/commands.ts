@@ -16,19 +16,20 @@ export const commands = v.variant('kind', [
     kind: v.literal('expiry.tick'),
     of: name,
     afterMs: v.optional(expiryMs),
-    /** The sender has just brought the keeps of this home up to date. With `awaitedAgents`, only such a tick deletes. */
+    /** The sender has just stored the keeps (`keeps.ts`) for the waits of this home. With `awaitedAgents`, only such a tick deletes. */
     hasSurveyed: since(11, v.optional(v.literal(true))),
   }),
   v.strictObject({ kind: since(11, v.literal('expiry.keep')), ...keeps }),
   v.strictObject({ kind: since(11, v.literal('expiry.release')), ...keeps }),
-  /** Only other reducers give this command. */
+  /** Starts an agent's idle time anew. Only other reducers give this command. */
   v.strictObject({ kind: v.literal('expiry.reset'), id: name }),
 ]);
 export type ExpiryCommand = v.InferOutput<typeof commands>;
 
 export const queries = v.variant('kind', [
-  /** `awaitedKeys` asks for the rule by which a key that may be sent again keeps its agent. */
+  /** When an agent expires. With `awaitedKeys`, an ended call keeps it while another home may repeat the call's key. */
   v.strictObject({ kind: v.literal('expiry.agent'), id: name, awaitedKeys: since(11, v.optional(v.literal(true))) }),
+  /** How many agents of a kind have expired. */
   v.strictObject({ kind: v.literal('expiry.count'), of: name }),
   /** Those of the agents for which `expiry.keep` would store something. */
   v.strictObject({ kind: since(11, v.literal('expiry.unkept')), ...keeps }),
