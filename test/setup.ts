@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { afterEach, aroundAll, vi } from 'vitest';
 import { endings } from './after-every-test.ts';
 import './bare-patterns.ts';
+import './checked-runs.ts';
 import { processorSeconds } from './processor-time.ts';
 import { propertySeed } from './simulation/seeds.ts';
 

@@ -1,19 +1,30 @@
 /** The parts that features add to the journal. */
 
 import { ListingJournalReducer } from '../migrate/noted-waits.ts';
+import { chainsPart } from '../work/workflows/journal/chain-part.ts';
 import { cleanupsPart } from '../work/workflows/journal/cleanups.ts';
 import { pausesPart } from '../work/workflows/journal/pauses/part.ts';
 import type { JournalReducer } from '../work/workflows/journal/reducer.ts';
-import type { Declared } from '../work/workflows/journal/rows/change.ts';
+import { Declared } from '../work/workflows/journal/rows/change.ts';
+import { selectionsPart } from '../work/workflows/journal/selection/pages.ts';
 import { signedAnswersPart } from './links/validator/signed-answers.ts';
+import { calleesPart } from './messages/validator/callees.ts';
 import { messagesPart } from './messages/validator/part.ts';
 import { roundsPart } from './rounds/validator/part.ts';
 import { waitKinds } from './waits.ts';
 
 /** Stored logs replay with the parts in this order, so a new one goes last. */
-export const declared: Declared = {
-  parts: [messagesPart, roundsPart, signedAnswersPart, pausesPart, cleanupsPart],
-  waits: waitKinds,
-};
+const parts = [
+  messagesPart,
+  roundsPart,
+  signedAnswersPart,
+  pausesPart,
+  cleanupsPart,
+  calleesPart,
+  chainsPart,
+  selectionsPart,
+];
+
+export const declared = new Declared(parts, waitKinds);
 
 export const createJournal = (): JournalReducer => new ListingJournalReducer(declared);

@@ -4,7 +4,7 @@ import type { NodeId } from '../base/identity/node-id.ts';
 import type { Follows, RowContext, RowDeadline } from '../protocols/store/declare.ts';
 import { workRules } from '../work/rules.ts';
 import { followNotes, unlistedAfter } from '../work/workflows/journal/noted-waits.ts';
-import type { Declared, JournalWaits } from '../work/workflows/journal/rows/change.ts';
+import type { JournalWaits } from '../work/workflows/journal/rows/change.ts';
 import { type Run, readRun } from '../work/workflows/journal/rows/run.ts';
 import { entries, open, part } from '../work/workflows/journal/rows/tables.ts';
 import { ConvertingJournalReducer } from './failure-index.ts';
@@ -14,20 +14,14 @@ const [portionRows, pauseMs] = [256, 50];
 const payer = { node: '' as NodeId, name: '' };
 
 export class ListingJournalReducer extends ConvertingJournalReducer {
-  readonly #waits: JournalWaits;
-
-  constructor(declared: Declared) {
-    super(declared);
-    this.#waits = declared.waits;
-  }
-
   override upgraded(before: Follows, context: RowContext): void {
     super.upgraded(before, context);
-    if (context.follows(workRules.awaitedAgents) && !before(workRules.awaitedAgents)) listSome(this.#waits, context);
+    if (context.follows(workRules.awaitedAgents) && !before(workRules.awaitedAgents))
+      listSome(this.declared.waits, context);
   }
 
   override expire(deadline: RowDeadline, context: RowContext): void {
-    if (deadline.key === timerKey) listSome(this.#waits, context);
+    if (deadline.key === timerKey) listSome(this.declared.waits, context);
     else super.expire(deadline, context);
   }
 }

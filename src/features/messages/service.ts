@@ -1,7 +1,7 @@
 /** The service of messages: the channels that carry them between homes, and that keep the delayed ones. */
 
 import * as v from 'valibot';
-import { internal, ofName, ofNames, open, unlessValidator } from '../../agents/shared/guard/checks.ts';
+import { byRun, internal, ofName, ofNames, open, unlessValidator } from '../../agents/shared/guard/checks.ts';
 import { guardsOf } from '../../agents/shared/guard/guard.ts';
 import { defineService } from '../../node/service.ts';
 import type { Needs } from '../../node/service-parts.ts';
@@ -19,6 +19,7 @@ import { survey } from './channels/survey.ts';
 import { ConvertingChannelsReducer } from './migrate/delay-index.ts';
 import { showDelayed } from './node/delayed.ts';
 import { ChannelDrivers } from './node/drivers.ts';
+import type { CutCommand } from './validator/callees.ts';
 import type { MessageCommand } from './validator/commands.ts';
 import { endingMessages, withMessages } from './validator/endings.ts';
 import { hasSubscriptions } from './validator/subscriptions.ts';
@@ -39,10 +40,11 @@ function namesSpokenFor({ message: given }: { readonly message: unknown }): read
 const namesInLeftover = (leftover: Leftover): readonly string[] =>
   'call' in leftover && leftover.call !== undefined ? namesSpokenFor(leftover.call) : [];
 
-const guards = guardsOf<ChannelCommand | MessageCommand>({
+const guards = guardsOf<ChannelCommand | MessageCommand | CutCommand>({
   'journal.receive': internal,
   'journal.bounce': internal,
   'journal.post': internal,
+  'journal.cut': (command, sender) => unlessValidator(sender, byRun(command, sender)),
 
   'channels.post': internal,
   'channels.amend': internal,

@@ -1,17 +1,18 @@
 /** The wait of `flow.call`. The validators store the id of the callee's run as its value. */
+
 import { nameOfRun } from '../../work/workflows/deadlocks/graph.ts';
 import { abortCode } from '../../work/workflows/failures.ts';
 import { behind, delay } from '../../work/workflows/handles/delays.ts';
 import { maxSleepBytes, noteHas } from '../../work/workflows/journal/activity.ts';
-import { callees } from '../../work/workflows/journal/rows/tables.ts';
 import type { Delay, OpenWait, WaitKind, WaitReader } from '../../work/workflows/wait-kind.ts';
 import { cancelCallee } from './validator/post.ts';
+import { calleeCount, callees } from './validator/rows.ts';
 
 export const callWait: WaitKind = {
   name: 'call',
   holdings: [],
   withdraw(change, run, call) {
-    if (run.callees > 0) cancelCallee(change, run, call);
+    if (calleeCount.of(run) > 0) cancelCallee(change, run, call);
   },
   waitsFor({ run, call, at }, rows) {
     const callee = rows.get(callees, [run, call]);

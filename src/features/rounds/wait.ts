@@ -30,9 +30,7 @@ const maxDepth = 1;
 export const roundWait: WaitKind = {
   name: 'round',
   holdings: [],
-  withdraw(change, run, call) {
-    if (run.roundKey !== undefined) leaveRound(change, run, call);
-  },
+  withdraw: leaveRound,
   waitsFor({ run, call }, rows) {
     const round = roundAt(rows, run, call);
     if (!isOpen(round)) return undefined;

@@ -7,7 +7,7 @@ import { guardsOf } from '../../agents/shared/guard/guard.ts';
 import type { GuardContext } from '../../protocols/store/declare.ts';
 import { kindAbove } from '../../work/host-lists.ts';
 import { type PauseCommand, sortOf } from '../../work/workflows/journal/pause-commands.ts';
-import { pauses } from '../../work/workflows/journal/rows/tables.ts';
+import { pauses } from '../../work/workflows/journal/pauses/rows.ts';
 import { defineService } from '../service.ts';
 import type { Needs } from '../service-parts.ts';
 import { validatorJobs } from './between-homes.ts';

@@ -24,6 +24,7 @@ import { Deadlocks } from '../../work/workflows/deadlocks/deadlocks.ts';
 import type { FlowServices } from '../../work/workflows/flow-services.ts';
 import { HoldUps } from '../../work/workflows/hold-ups.ts';
 import { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
+import type { ChainCommand } from '../../work/workflows/journal/chain-part.ts';
 import type { CleanupCommand } from '../../work/workflows/journal/cleanups.ts';
 import type { JournalCommand } from '../../work/workflows/journal/commands.ts';
 import type { HomesIn } from '../../work/workflows/journal/reclaims.ts';
@@ -38,7 +39,7 @@ import type { Needs } from '../service-parts.ts';
 import { runData, taskData } from '../subjects/data.ts';
 import { agentFactsIn } from './stuck-work.ts';
 
-const guards = guardsOf<JournalCommand | CleanupCommand>({
+const guards = guardsOf<JournalCommand | CleanupCommand | ChainCommand>({
   'journal.start': {
     hosts: ({ id, agent, parent }, sender) =>
       ofRun(id, sender) ??
@@ -58,7 +59,6 @@ const guards = guardsOf<JournalCommand | CleanupCommand>({
   'journal.tell': byRun,
   'journal.delete': byRun,
   'journal.withdraw': byRun,
-  'journal.cut': (command, sender) => unlessValidator(sender, byRun(command, sender)),
   'journal.rerun': {
     hosts: ({ id, as }, sender) => ofRun(id, sender) ?? ofRun(as, sender),
     creates: ({ as }) => [as],

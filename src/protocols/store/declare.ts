@@ -26,6 +26,7 @@ export {
   type SetBack,
   timeOfDate,
 } from './machine/dates.ts';
+export { hasRetention, hasTimer } from './machine/deadlines.ts';
 export { defineRules, type Follows, type Rule } from './machine/formats.ts';
 export { maxLeaseMs, maxNameLength, maxThings, maxValueBytes, minLeaseMs, strongIdsCap } from './machine/limits.ts';
 export type { Reducers } from './machine/machine.ts';

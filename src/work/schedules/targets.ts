@@ -6,7 +6,8 @@ import * as v from 'valibot';
 import { TasksReducer } from '../../protocols/coordination/primitives/tasks/reducer.ts';
 import type { RowReader } from '../../protocols/store/declare.ts';
 import type { Sent } from '../../protocols/store/store.ts';
-import { answerTo } from '../workflows/journal/queries.ts';
+import { isDropped } from '../workflows/journal/owners.ts';
+import { findRun } from '../workflows/journal/rows/run.ts';
 import { isAlarm } from './alarm-names.ts';
 import { alarmsQueue, callBackoffMs, callsQueue, type ShownTick, type Target } from './commands.ts';
 
@@ -35,7 +36,6 @@ export const cancelCommand = (queue: TargetQueue, id: string): Sent =>
 const tasks = new TasksReducer();
 
 const work = v.object({ state: v.string(), error: v.fallback(v.optional(v.string()), undefined) });
-const run = v.object({ head: work });
 const ends = ['done', 'failed', 'cancelled'] as const;
 
 export function stateOfTask(rows: RowReader, queue: string, key: string): string | undefined {
@@ -44,11 +44,14 @@ export function stateOfTask(rows: RowReader, queue: string, key: string): string
 }
 
 export function stateOfWork(rows: RowReader, queue: TargetQueue, id: string): Pick<ShownTick, 'state' | 'error'> {
-  const answer =
-    queue === undefined
-      ? answerTo({ kind: 'journal.get', id }, rows, [])
-      : tasks.query({ kind: 'tasks.get', queue, key: id }, rows);
+  if (queue === undefined) {
+    const run = findRun(rows, id);
+    return run === undefined || isDropped(rows, run)
+      ? { state: 'forgotten' }
+      : { state: run.ended ?? 'open', error: undefined };
+  }
+  const answer = tasks.query({ kind: 'tasks.get', queue, key: id }, rows);
   if (!answer.ok || answer.value === undefined) return { state: 'forgotten' };
-  const { state, error } = queue === undefined ? v.parse(run, answer.value).head : v.parse(work, answer.value);
+  const { state, error } = v.parse(work, answer.value);
   return { state: ends.find((end) => end === state) ?? 'open', error: state === 'done' ? undefined : error };
 }

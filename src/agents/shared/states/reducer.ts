@@ -68,8 +68,8 @@ import {
   withdrawnFrom,
 } from '../../../work/holds.ts';
 import { kindAbove } from '../../../work/host-lists.ts';
+import { firstOpenOf } from '../../../work/workflows/journal/rows/fair-queue.ts';
 import { findRun, hostedUnder, readRun } from '../../../work/workflows/journal/rows/run.ts';
-import { firstOpenOf } from '../../../work/workflows/journal/rows/turns.ts';
 import type { AgentRows } from './agent-rows.ts';
 import { needsCleanup, setOnDelete, startCleanup } from './cleanup-rows.ts';
 import {

@@ -7,8 +7,10 @@ import { type MessageCommand, messageCommands, type Staging, staging } from './c
 import { deliverLetters, receive } from './delivery.ts';
 import { refusalOfEntries, refusalOfStart } from './holding-back.ts';
 import { postResult, recall, releasePrefix, releaseStaged } from './post.ts';
-import { onReadingTimer, readingPrefix, releaseReading } from './readings.ts';
+import { isExpired, mayBeDropped, onReadingTimer, readingPrefix, releaseReading } from './readings.ts';
 import { recallPrefix } from './recalls.ts';
+import { retryMessage } from './retries.ts';
+import { asReading, failedTries, hasStaged, sentAtEnd } from './rows.ts';
 import { releaseSome, sendAtEnd, sendNow, stage } from './send.ts';
 import {
   askAgain,
@@ -21,6 +23,7 @@ import {
 import { giveUpIfUnknown, unknownPrefix } from './unknown-agents.ts';
 
 export const messagesPart: JournalPart<MessageCommand, Staging> = {
+  fields: [hasStaged, sentAtEnd, failedTries, asReading],
   commands: {
     schemas: messageCommands.options,
     quotaClasses: { 'journal.receive': 'end', 'journal.bounce': 'end', 'journal.post': 'end' },
@@ -47,14 +50,20 @@ export const messagesPart: JournalPart<MessageCommand, Staging> = {
     sendNow,
     sendAtEnd,
     reply: postResult,
-    releaseReading,
+    hasExpired: isExpired,
+    mayBeDropped,
     deliver: deliverLetters,
     refusalOfStart,
     refusalOfEntries,
   },
+  onAppended(change, run, entry) {
+    if (entry.kind === 'ended' && entry.retry !== undefined) retryMessage(change, run, entry.retry);
+  },
+  onReleased: releaseReading,
+  describe: (run, { links }) => links && sentAtEnd.of(run) && { sent: sentAtEnd.of(run) },
   onStopped(change, run) {
     // Messages that are still staged after the end were never committed.
-    if (run.ended !== undefined && run.hasStaged) releaseStaged(change, run, 0);
+    if (run.ended !== undefined && hasStaged.of(run)) releaseStaged(change, run, 0);
     return true;
   },
   onAgentDeleted: dropSubscriptions,

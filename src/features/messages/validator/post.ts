@@ -12,10 +12,11 @@ import { type Change, letterOf } from '../../../work/workflows/journal/rows/chan
 import { entryAt } from '../../../work/workflows/journal/rows/entries.ts';
 import { type Route, replyTo } from '../../../work/workflows/journal/rows/message.ts';
 import { payerOf, payerWith, type Run } from '../../../work/workflows/journal/rows/run.ts';
-import { type Callee, callees, type Letter } from '../../../work/workflows/journal/rows/tables.ts';
+import type { Letter } from '../../../work/workflows/journal/rows/tables.ts';
 import { withdraw } from '../channels/rows.ts';
 import { signerOf } from './hooks.ts';
 import { hasEndedUnbegun, recalledWith, recallTimer, unbegun } from './recalls.ts';
+import { type Callee, calleeCount, callees, hasStaged } from './rows.ts';
 import { finishItem } from './subscriptions.ts';
 
 /** Messages that wait to be sent, in batches. Those that an action has staged are under the number of its run. */
@@ -44,7 +45,7 @@ export function releaseStaged({ rows, context, time }: Change, run: Run, count: 
   if (rows.first(releases, [agent]) === undefined)
     context.schedule({ at: time, key: releasePrefix + agent, kind: 'timer' }, payerWith(run));
   rows.put(releases, [agent, context.nextToken()], [run.number, count], payerWith(run));
-  run.hasStaged = false;
+  hasStaged.set(run, false);
 }
 
 /** Tells the caller of a run, if it has one, how the run has ended. Only a deleted run ends without an entry. */
@@ -91,7 +92,7 @@ function postCancel(change: Change, run: Run, call: number, { id, agent, route, 
 
 export function forgetCallee({ rows, context }: Change, run: Run, call: number): Callee | undefined {
   const callee = rows.get(callees, [run.number, call]);
-  if (rows.delete(callees, [run.number, call])) run.callees -= 1;
+  if (rows.delete(callees, [run.number, call])) calleeCount.set(run, calleeCount.of(run) - 1);
   if (typeof callee?.recall === 'number') context.unschedule(recallTimer(run, call, callee.recall));
   return callee;
 }

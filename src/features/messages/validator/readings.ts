@@ -2,7 +2,7 @@
  * Drops the readings that wait in an inbox. A dropped one leaves no run, only a count.
  *
  * Invariants:
- * - A run is dropped only while it has `reading` and no owner. It loses `reading` with an owner that may have begun it.
+ * - A run is dropped only while it has the field `asReading` and no owner. It loses that with an owner that may have begun it.
  * - A run with a slot has been replaced, unless `latest` names it.
  */
 
@@ -10,12 +10,13 @@ import { table } from '../../../protocols/store/declare.ts';
 import { discardRun } from '../../../work/workflows/journal/agent-changes.ts';
 import { isDropped } from '../../../work/workflows/journal/owners.ts';
 import type { Change } from '../../../work/workflows/journal/rows/change.ts';
+import { setTurn } from '../../../work/workflows/journal/rows/fair-queue.ts';
 import { firstInInbox, laneOf } from '../../../work/workflows/journal/rows/inboxes.ts';
 import type { MessageOf } from '../../../work/workflows/journal/rows/message.ts';
-import { dated, hasExpired, type Reading } from '../../../work/workflows/journal/rows/reading.ts';
+import { dated, expiryOf, hasExpired, type Reading } from '../../../work/workflows/journal/rows/reading.ts';
 import { hasStopped, isOutOfQueue, payerOf, payerWith, type Run } from '../../../work/workflows/journal/rows/run.ts';
-import { setTurn } from '../../../work/workflows/journal/rows/turns.ts';
 import { countDropped, type DropReason, slotOf, timerOf } from '../channels/reading-rows.ts';
+import { asReading } from './rows.ts';
 
 const latest = table<[slot: string], number>('journal.latestReading');
 
@@ -33,7 +34,7 @@ export function admitReading(change: Change, run: Run, message: MessageOf<'call'
   const { rows, runs, context } = change;
   const { since, expiresInMs } = dated(message.reading as Reading, context);
   const slot = slotOf(message);
-  run.reading = { slot, since, expiresInMs };
+  asReading.set(run, { slot, since, expiresInMs });
   runs.saveOne(run);
   if (slot !== undefined) {
     const earlier = rows.get(latest, [slot]);
@@ -47,12 +48,13 @@ export function admitReading(change: Change, run: Run, message: MessageOf<'call'
 function checkReading(change: Change, number: number): void {
   const { rows, runs, context } = change;
   const run = runs.get(number);
-  if (run?.reading === undefined || run.owner !== undefined || isDropped(rows, run)) return;
-  const { slot } = run.reading;
+  const reading = run && asReading.of(run);
+  if (run === undefined || reading === undefined || run.owner !== undefined || isDropped(rows, run)) return;
+  const { slot } = reading;
   const isReplaced = slot !== undefined && rows.get(latest, [slot]) !== number;
-  const timer = timerOf(run.reading, readingPrefix + number, context);
+  const timer = timerOf(reading, readingPrefix + number, context);
   if (isReplaced) drop(change, run, 'replaced');
-  else if (hasExpired(run.reading, context)) drop(change, run, 'expired');
+  else if (hasExpired(reading, context)) drop(change, run, 'expired');
   else if (timer !== undefined) context.schedule(timer, payerWith(run));
 }
 
@@ -65,7 +67,9 @@ export function onReadingTimer(change: Change, number: string): void {
 
 /** A reading that has stepped aside waits again. Any other that ends or loses its owner is a reading no more. */
 export function releaseReading({ rows, context, time }: Change, run: Run): void {
-  const { number, reading = {} } = run;
+  const { number } = run;
+  const reading = asReading.of(run);
+  if (reading === undefined) return;
   const key = readingPrefix + number;
   const timer = timerOf(reading, key, context);
   if (timer !== undefined) context.unschedule(timer);
@@ -75,7 +79,17 @@ export function releaseReading({ rows, context, time }: Change, run: Run): void 
   }
   const { slot } = reading;
   if (slot !== undefined && rows.get(latest, [slot]) === number) rows.delete(latest, [slot]);
-  run.reading = undefined;
+  asReading.set(run, undefined);
+}
+
+export function isExpired({ context }: Change, run: Run): boolean {
+  const reading = asReading.of(run);
+  return reading !== undefined && hasExpired(reading, context);
+}
+
+export function mayBeDropped({ context }: Change, run: Run, date: number): boolean {
+  const reading = asReading.of(run);
+  return reading !== undefined && (reading.slot !== undefined || expiryOf(reading, context) <= date);
 }
 
 function drop(change: Change, run: Run, reason: DropReason): void {
@@ -88,7 +102,7 @@ function drop(change: Change, run: Run, reason: DropReason): void {
   // The sender keeps its place. Otherwise one that sends faster than the queue moves would never reach the front.
   const number = place === undefined ? undefined : firstInInbox(rows, run);
   const next = number === undefined ? undefined : runs.get(number);
-  if (next?.reading === undefined || next.subject !== subject) return;
+  if (next === undefined || asReading.of(next) === undefined || next.subject !== subject) return;
   next.place = place;
   if (turn !== undefined) setTurn(rows, next, turn, laneOf(rows, next));
   runs.saveOne(next);

@@ -11,8 +11,8 @@ import type { RowDeadline } from '../../../protocols/store/declare.ts';
 import type { Change } from '../../../work/workflows/journal/rows/change.ts';
 import { type MessageOf, maxReleased } from '../../../work/workflows/journal/rows/message.ts';
 import type { Run } from '../../../work/workflows/journal/rows/run.ts';
-import { type Callee, callees } from '../../../work/workflows/journal/rows/tables.ts';
 import { messageRules } from '../channels/rules.ts';
+import { type Callee, callees } from './rows.ts';
 
 export const recallPrefix = 'recall ';
 

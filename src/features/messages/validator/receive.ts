@@ -18,7 +18,7 @@ import { firstInInbox, joinQueue } from '../../../work/workflows/journal/rows/in
 import { isFromHome, type MessageOf, replyTo } from '../../../work/workflows/journal/rows/message.ts';
 import { isOneWay, type Run } from '../../../work/workflows/journal/rows/run.ts';
 import { spent } from '../../../work/workflows/journal/rows/tables.ts';
-import { createCall, isOfStoppedChain, revive } from '../../../work/workflows/journal/starts.ts';
+import { createCall, isCancelledAtStart, revive } from '../../../work/workflows/journal/starts.ts';
 import { signerOf } from './hooks.ts';
 import { postResult } from './post.ts';
 import { admitReading, dropsOnArrival } from './readings.ts';
@@ -62,7 +62,7 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
   else if (subject !== undefined && !mayNameSubject(rows, message))
     fail(change, run, node, { notAHostOf: kindAbove(agent) });
   else if (sender.round?.terms !== undefined && pledge === undefined) fail(change, run, node, { wrongTerms: true });
-  else if (isOfStoppedChain(change, message)) cancel(change, run, node);
+  else if (isCancelledAtStart(change, message)) cancel(change, run, node);
   else if (isQuestion) enqueueQuestion(change, run, agent);
   else if (firstInInbox(rows, run) === undefined) {
     joinQueue(change, run);

@@ -24,12 +24,13 @@ import {
 } from '../../../work/workflows/journal/rows/message.ts';
 import { dated } from '../../../work/workflows/journal/rows/reading.ts';
 import { isPacked, payerOf, payerWith, type Run } from '../../../work/workflows/journal/rows/run.ts';
-import { callees, type Letter, spent } from '../../../work/workflows/journal/rows/tables.ts';
+import { type Letter, spent } from '../../../work/workflows/journal/rows/tables.ts';
 import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import { messageRules } from '../channels/rules.ts';
 import type { Staging } from './commands.ts';
 import { post, releasePrefix, releaseStaged, releases, staged } from './post.ts';
 import { recallTimer } from './recalls.ts';
+import { calleeCount, callees, hasStaged, sentAtEnd } from './rows.ts';
 
 /**
  * Derives the id of a message, which must be the same whenever the run sends it, even if the format has moved since.
@@ -87,7 +88,7 @@ export function sendNow(change: Change, run: Run, entry: WholeEntry, outgoing: O
   const due = recallMs === undefined ? undefined : { recall: change.time + recallMs };
   change.rows.put(callees, [run.number, call], { id: message.id, agent, route, ...due }, payerOf(run));
   if (due !== undefined) change.context.schedule(recallTimer(run, call, due.recall), payerOf(run));
-  run.callees += 1;
+  calleeCount.set(run, calleeCount.of(run) + 1);
 }
 
 /** The status of a run lists at most this many of the messages that it sent with its end. */
@@ -109,11 +110,11 @@ export function sendAtEnd(change: Change, run: Run, sends: Sends): void {
       message: endingWith(change, run, one, index),
       route: one.route,
     }));
-    run.sent = idsShown(letters.values());
+    sentAtEnd.set(run, idsShown(letters.values()));
     for (const { message, route } of letters) post(change, run, message, route);
-  } else if (run.hasStaged) {
+  } else if (hasStaged.of(run)) {
     const letters = change.rows.range(staged, [run.number]).take(sends);
-    run.sent = idsShown(letters.map(([, letter]) => letter));
+    sentAtEnd.set(run, idsShown(letters.map(([, letter]) => letter)));
     releaseStaged(change, run, sends);
   }
 }
@@ -125,7 +126,7 @@ export function stage(change: Change, run: Run, { from, messages }: Staging): vo
     const letter = letterOf(run, endingWith(change, run, one, from + at), one.route);
     change.rows.put(staged, [run.number, from + at], letter, payerWith(run));
   }
-  run.hasStaged = true;
+  hasStaged.set(run, true);
 }
 
 /** Posts a portion of the staged messages of an agent, the oldest first. */

@@ -18,6 +18,7 @@ import {
   indexOfPerson,
   isOpen,
   keptRounds,
+  keyOfRounds,
   openRounds,
   payerOfRound,
   type RoundHead,
@@ -97,10 +98,11 @@ function draftOf(change: Change, run: Run, call: number): RoundHead {
   const known = roundAt(rows, number, call);
   if (known?.asker.token === token) return known;
   leaveRound(change, run, call);
-  run.roundKey ??= number;
+  const roundKey = keyOfRounds.of(run) ?? number;
+  keyOfRounds.set(run, roundKey);
   const draft = {
     number: context.nextToken(),
-    asker: { id, number, call, token, roundKey: run.roundKey, starter, workflow, subject },
+    asker: { id, number, call, token, roundKey, starter, workflow, subject },
     participants: 0,
     responded: 0,
     weight: 0,
@@ -135,7 +137,7 @@ function hold({ rows }: Change, run: Run, { id }: Act<'holds'>): void {
 /** Records a decision once, although every replay sends it. A rerun under another id cannot add any. */
 function noteDecision({ rows }: Change, run: Run, { id, value }: Act<'decides'>): void {
   const round = findRound(rows, id);
-  if (round?.ended === undefined || round.asker.roundKey !== run.roundKey) return;
+  if (round?.ended === undefined || round.asker.roundKey !== keyOfRounds.of(run)) return;
   if (rows.has(heldRounds, [round.number])) rows.delete(heldRounds, [round.number]);
   if (round.isRedacted || round.decisions === maxDecisions) return;
   const digest = Buffer.from(digestOfStored(value)).toString('base64');

@@ -10,10 +10,12 @@ import { answerRound, erasePerson } from './people.ts';
 import { endAtDeadline } from './progress.ts';
 import { receiveAnswer } from './results.ts';
 import { dropRound, leaveRound, passRounds, releaseRounds, roundExpiryPrefix } from './retention.ts';
+import { keyOfRounds, passedUpTo } from './rows.ts';
 import { beginScreening } from './screening.ts';
 import { sweepOn, sweepPrefix } from './sweep.ts';
 
 export const roundsPart: JournalPart<PersonCommand, RoundEntry, Opening> & MessageHooks = {
+  fields: [keyOfRounds, passedUpTo],
   commands: {
     schemas: personCommands.options,
     quotaClasses: { 'journal.answer': 'open', 'journal.screen': 'open', 'journal.vacate': 'end' },
@@ -29,9 +31,14 @@ export const roundsPart: JournalPart<PersonCommand, RoundEntry, Opening> & Messa
     [sweepPrefix]: (change, round) => sweepOn(change, Number(round)),
     [roundExpiryPrefix]: (change, round) => dropRound(change, Number(round)),
   },
-  onDone: leaveRound,
+  onAppended(change, run, entry) {
+    if (entry.kind === 'done') leaveRound(change, run, entry.call);
+  },
   onTimeout: endAtDeadline,
+  mayHaveAsked: (run) => keyOfRounds.of(run) !== undefined,
   onStopped: releaseRounds,
-  onReplaced: passRounds,
+  onSuccessor(_, former, run, how) {
+    if (how !== 'rerun') passRounds(former, run);
+  },
   onResult: receiveAnswer,
 };

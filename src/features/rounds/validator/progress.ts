@@ -24,6 +24,7 @@ import {
   finalView,
   idOf,
   isOpen,
+  keyOfRounds,
   type OpenedRound,
   openRounds,
   type ParticipantRow,
@@ -114,7 +115,7 @@ export function checkThreshold(change: Change, round: OpenedRound): void {
 
 /** Returns false if the wait whose time is up is not that of a round. */
 export function endAtDeadline(change: Change, run: Run, call: number): boolean {
-  const round = run.roundKey === undefined ? undefined : roundAt(change.rows, run.number, call);
+  const round = keyOfRounds.of(run) === undefined ? undefined : roundAt(change.rows, run.number, call);
   if (!isOpen(round)) return false;
   stopWaiting(change, round);
   return true;

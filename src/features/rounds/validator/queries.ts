@@ -29,6 +29,7 @@ import {
   isAwaited,
   isOpened,
   keptRounds,
+  keyOfRounds,
   type OpenedRound,
   openRounds,
   type ParticipantRow,
@@ -226,7 +227,8 @@ function numbersFor(rows: RowReader, query: Query<'list'>): IteratorObject<numbe
   if (subject !== undefined)
     return rows.range(askedPeople, [subject], { after: [subject, after], reverse: true }).map(([key]) => key[1]);
   if (run !== undefined) {
-    const roundKey = findRun(rows, run)?.roundKey ?? 0;
+    const asker = findRun(rows, run);
+    const roundKey = (asker && keyOfRounds.of(asker)) ?? 0;
     return rows.range(keptRounds, [roundKey], { after: [roundKey, after], reverse: true }).map(([key]) => key[1]);
   }
   const index = open ? openRounds : roundHeads;

@@ -14,6 +14,8 @@ import {
   heldRounds,
   isOpen,
   keptRounds,
+  keyOfRounds,
+  passedUpTo,
   payerOfRound,
   type RoundHead,
   roundAt,
@@ -30,7 +32,7 @@ const roundCost = 8;
 
 /** Withdraws the round of a call, if it has one, because the run no longer waits for it. */
 export function leaveRound(change: Change, run: Run, call: number): void {
-  const round = roundAt(change.rows, run.number, call);
+  const round = keyOfRounds.of(run) === undefined ? undefined : roundAt(change.rows, run.number, call);
   if (round === undefined) return;
   change.rows.delete(roundOfCall, [run.number, call]);
   if (round.terms === undefined) dropRound(change, round.number);
@@ -38,14 +40,14 @@ export function leaveRound(change: Change, run: Run, call: number): void {
 }
 
 export function passRounds(former: Run, successor: Run): void {
-  if (former.roundKey === undefined) return;
-  successor.roundKey = former.roundKey;
-  former.passedUpTo = former.number;
+  if (keyOfRounds.of(former) === undefined) return;
+  keyOfRounds.set(successor, keyOfRounds.of(former));
+  passedUpTo.set(former, former.number);
 }
 
 /** Returns true unless a run that has stopped has rounds left to withdraw, to pass on or to delete. */
 export function releaseRounds(change: Change, run: Run, budget: Budget): boolean {
-  const { roundKey } = run;
+  const roundKey = keyOfRounds.of(run);
   if (roundKey === undefined) return true;
   const { rows } = change;
   for (const [[, call]] of rows.range(roundOfCall, [run.number])) {
@@ -54,10 +56,10 @@ export function releaseRounds(change: Change, run: Run, budget: Budget): boolean
     leaveRound(change, run, call);
   }
   if (!run.isForgotten) return true;
-  for (const [[, number]] of rows.range(keptRounds, [roundKey], { after: [roundKey, run.passedUpTo ?? 0] })) {
+  for (const [[, number]] of rows.range(keptRounds, [roundKey], { after: [roundKey, passedUpTo.of(run) ?? 0] })) {
     if (budget.left <= 0) return false;
     budget.left -= roundCost;
-    if (run.passedUpTo === undefined) dropRound(change, number);
+    if (passedUpTo.of(run) === undefined) dropRound(change, number);
     else if (!passOn(change, run, rows.get(roundHeads, [number]) as RoundHead)) break;
   }
   return true;
@@ -66,7 +68,7 @@ export function releaseRounds(change: Change, run: Run, budget: Budget): boolean
 /** Begins the retention of a round. Returns false if it is a round of a later run. */
 function passOn({ rows, context, time }: Change, run: Run, round: RoundHead): boolean {
   if (round.asker.number !== run.number) return false;
-  run.passedUpTo = round.number;
+  passedUpTo.set(run, round.number);
   const at = Math.min(forEver, time + (run.keepMs ?? keptMs));
   round.expiry = { at, kind: run.keepMs === undefined ? 'spare' : 'retention' };
   context.schedule(deadlineOf(round.number, round.expiry), payerOfRound(round));

@@ -5,6 +5,7 @@ import type { Value } from '../../../base/value.ts';
 import { type Payer, type RowReader, type Rows, shareOf, table } from '../../../protocols/store/declare.ts';
 import type { Signing } from '../../../work/workflows/journal/rows/attestation.ts';
 import type { Change } from '../../../work/workflows/journal/rows/change.ts';
+import { runField } from '../../../work/workflows/journal/rows/fields.ts';
 import { parseRoundId, roundIdOf, screeningTopic } from './commands.ts';
 import type { ParticipantView, RoundNews, Screening } from './replies.ts';
 
@@ -177,3 +178,8 @@ export function finalView(participant: ParticipantRow): ParticipantView {
   if (participant.commitment === undefined) return { ...withoutRoute(participant), state: 'late' };
   return { ...withoutRoute(participant), state: 'gone', why: 'unrevealed' };
 }
+
+/** The key of a run's rounds, once it has had one. A run that takes over its id inherits the key. */
+export const keyOfRounds = runField<number | undefined>(66, undefined);
+/** Set if the run has such a successor: a number up to which its rounds are passed on (`retention.ts`). */
+export const passedUpTo = runField<number | undefined>(67, undefined);

@@ -19,7 +19,7 @@ import {
 import { isGuest } from '../../../work/gone.ts';
 import { alarmsOf } from '../../../work/schedules/alarm-names.ts';
 import { inputs as calls, schedules } from '../../../work/schedules/store.ts';
-import { firstOpenOf } from '../../../work/workflows/journal/rows/turns.ts';
+import { firstOpenOf } from '../../../work/workflows/journal/rows/fair-queue.ts';
 import { revisionOfAgent } from '../format/revision.ts';
 import { type ExportQuery, exportQueries, maxAgents } from './export-queries.ts';
 

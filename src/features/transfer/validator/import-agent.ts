@@ -5,9 +5,9 @@ import { savesOf } from '../../../agents/shared/states/saves.ts';
 import { type Answer, done, type RowCommandContext, type RowReader, table } from '../../../protocols/store/declare.ts';
 import { alarmsOf } from '../../../work/schedules/alarm-names.ts';
 import type { ScheduleCommand } from '../../../work/schedules/commands.ts';
+import { firstOpenOf } from '../../../work/workflows/journal/rows/fair-queue.ts';
 import { readRun } from '../../../work/workflows/journal/rows/run.ts';
 import { children, part } from '../../../work/workflows/journal/rows/tables.ts';
-import { firstOpenOf } from '../../../work/workflows/journal/rows/turns.ts';
 import { storedAlarmsOf } from '../format/revision.ts';
 import type { AgentContent } from './import-commands.ts';
 

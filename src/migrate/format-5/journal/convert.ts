@@ -7,7 +7,7 @@ import { newWorker } from '../../../work/workflows/journal/attendance.ts';
 import { entryRow, type WholeEntry } from '../../../work/workflows/journal/commands.ts';
 import { changing } from '../../../work/workflows/journal/reducer.ts';
 import { keep } from '../../../work/workflows/journal/retention.ts';
-import type { Change } from '../../../work/workflows/journal/rows/change.ts';
+import { type Change, Declared } from '../../../work/workflows/journal/rows/change.ts';
 import { add } from '../../../work/workflows/journal/rows/entries.ts';
 import { newRun, payerOf } from '../../../work/workflows/journal/rows/run.ts';
 import { children, part } from '../../../work/workflows/journal/rows/tables.ts';
@@ -30,7 +30,7 @@ const snapshotSchema = v.strictObject({
 
 /** No feature had added to the journal in format 5. */
 export const convertJournal: Converter = (snapshot, deadlines, context) =>
-  changing({ parts: [], waits: [] }, context, (change) => convert(change, snapshot, deadlines));
+  changing(new Declared([], []), context, (change) => convert(change, snapshot, deadlines));
 
 /** Runs that have ended get the default retention, counted from their end. */
 function convert(change: Change, snapshot: Value, deadlines: ReadonlyMap<string, number>): void {

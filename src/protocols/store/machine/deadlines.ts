@@ -2,7 +2,7 @@
 import { keysShare, spareShare } from './quota.ts';
 import type { RowDeadline } from './row-reducer.ts';
 import type { RowStore } from './row-store.ts';
-import { type Payer, type Rows, table } from './rows.ts';
+import { type Payer, type RowReader, type Rows, table } from './rows.ts';
 
 export type DeadlineKey = readonly [at: number, reducer: string, key: string | number];
 
@@ -16,6 +16,15 @@ export const deadlineQueues = {
 };
 type Queue = keyof typeof deadlineQueues;
 const queues = Object.keys(deadlineQueues) as Queue[];
+
+/** Returns whether a reducer has a timer with this key. Without `at` it reads all timers, so only checks may leave that out. */
+export const hasTimer = (rows: RowReader, reducer: string, key: string | number, at?: number): boolean =>
+  at === undefined
+    ? rows.range(deadlineQueues.timer, []).some(([one]) => one[1] === reducer && one[2] === key)
+    : rows.has(deadlineQueues.timer, [Math.ceil(at), reducer, key]);
+
+export const hasRetention = (rows: RowReader, reducer: string, key: string | number, at: number): boolean =>
+  queues.some((queue) => queue !== 'timer' && rows.has(deadlineQueues[queue], [Math.ceil(at), reducer, key]));
 
 export interface Due {
   readonly reducer: string;

@@ -4,8 +4,9 @@ import * as v from 'valibot';
 import { decodeValue, encodeValue } from '../../../base/encoding/codec.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import { bytes, integer, type RowReader } from '../../../protocols/store/declare.ts';
-import type { JournalWaits } from './rows/change.ts';
-import { findRun, isHalted, isOutOfQueue, type Run, readRun, stateOf } from './rows/run.ts';
+import type { Declared } from './rows/change.ts';
+import { suspended } from './rows/holds.ts';
+import { findRun, isHalted, isOutOfQueue, type Run, readRun } from './rows/run.ts';
 import { children, doubts, entries, open, part } from './rows/tables.ts';
 import { parseLabel } from './rows/waits.ts';
 
@@ -41,14 +42,14 @@ interface Budget {
   rows: number;
 }
 
-export function activitiesOf(rows: RowReader, waits: JournalWaits, ids: readonly string[]): Activity[] {
+export function activitiesOf(rows: RowReader, declared: Declared, ids: readonly string[]): Activity[] {
   const all: Activity[] = [];
   const budget = { rows: maxRows };
   let room = maxBytes;
   for (const id of ids) {
     const run = findRun(rows, id);
     const one =
-      run === undefined || run.ended !== undefined ? { isWorking: false } : activityOf(rows, waits, run, budget);
+      run === undefined || run.ended !== undefined ? { isWorking: false } : activityOf(rows, declared, run, budget);
     all.push(one);
     budget.rows -= 2;
     room -=
@@ -60,12 +61,13 @@ export function activitiesOf(rows: RowReader, waits: JournalWaits, ids: readonly
   return all;
 }
 
-function activityOf(rows: RowReader, waits: JournalWaits, run: Run, budget: Budget): Activity {
-  if (run.isSuspended) return { doubted: rows.first(doubts, [run.number])?.[1].lock, isWorking: false };
+function activityOf(rows: RowReader, declared: Declared, run: Run, budget: Budget): Activity {
+  if (declared.phaseOf(run).holds.includes(suspended))
+    return { doubted: rows.first(doubts, [run.number])?.[1].lock, isWorking: false };
   const waitsForItsDate = run.dueDate !== undefined && run.token === 0;
   if (waitsForItsDate) return { sleep: encodeValue({ until: run.dueDate }), isWorking: false };
   if (isOutOfQueue(run)) return { heldUntil: run.parkedDate ?? run.parkedUntil, isWorking: false };
-  const child = childOf(rows, run, budget);
+  const child = childOf(rows, declared, run, budget);
   const found: Activity = { child, isWorking: false };
   /** The calls that have ended, or that a later note shows as retrying. */
   const explained = new Set<number>();
@@ -83,7 +85,7 @@ function activityOf(rows: RowReader, waits: JournalWaits, run: Run, budget: Budg
     if (kind !== 'began') explained.add(call);
     if (kind === 'retrying') found.retry ??= { name, tries, at, error: value };
     if (kind !== 'began' || (child !== undefined && name.startsWith('run '))) continue;
-    const meaning = value && parseLabel(waits, name).kind?.meaningOfNote?.(value);
+    const meaning = value && parseLabel(declared.waits, name).kind?.meaningOfNote?.(value);
     if (meaning === 'waits') continue;
     const isDelayed = meaning === 'sleeps';
     // An earlier note of this call has only the marks of a serving client, and must not count as work.
@@ -100,12 +102,12 @@ export function noteHas(field: string, note: Uint8Array, mostBytes: number): boo
   return found?.ok === true && fieldOf(found.value, field) !== undefined;
 }
 
-function childOf(rows: RowReader, { number }: Run, budget: Budget): string | undefined {
+function childOf(rows: RowReader, { phaseOf }: Declared, { number }: Run, budget: Budget): string | undefined {
   let oldest: string | undefined;
   for (const [[, , its]] of rows.range(children, [number, part.child], { reverse: true }).take(maxRead)) {
     const child = rows.has(open, [its]) ? readRun(rows, its) : undefined;
     budget.rows -= child === undefined ? 2 : 3;
-    if (child !== undefined && isHalted(stateOf(child))) return child.id;
+    if (child !== undefined && isHalted(phaseOf(child).state)) return child.id;
     oldest = child?.id ?? oldest;
   }
   return oldest;

@@ -6,10 +6,10 @@ import { runTopic } from './commands.ts';
 import { end, hasLostRecord, type Loss, lose, tellOwner, turnsOf } from './owners.ts';
 import { forget } from './retention.ts';
 import { type Change, maxRunsAtOnce } from './rows/change.ts';
+import { droppedUpTo, firstOpenOf } from './rows/fair-queue.ts';
 import { historyOf } from './rows/history.ts';
 import { payerWith, type Run } from './rows/run.ts';
 import { dropped, droppedAsIdle, dropping, queued, spent } from './rows/tables.ts';
-import { droppedUpTo, firstOpenOf } from './rows/turns.ts';
 
 export const droppedPrefix = 'dropped ';
 export const spentPrefix = 'spent ';

@@ -11,8 +11,9 @@ import { bulkWorkflow, runTopic } from './commands.ts';
 import { assign, giveToWorker, type Loss, lose } from './owners.ts';
 import { refused } from './refusals.ts';
 import { type Change, maxRunsAtOnce } from './rows/change.ts';
+import { linePrefix } from './rows/holds.ts';
 import { levelOfWorker } from './rows/large-runs.ts';
-import { type First, firstsOf, hasLine, linePrefix } from './rows/lines.ts';
+import { type First, firstsOf, hasLine } from './rows/lines.ts';
 import { payerWith, type Run } from './rows/run.ts';
 import { free, owned, type Served } from './rows/tables.ts';
 import { asWorker, type Worker } from './rows/workers.ts';
@@ -146,9 +147,10 @@ function takeFree(change: Change, node: NodeId, serves: readonly Served[]): bool
   }
   const portion = [...found].sort((a, b) => a - b).map((number) => runs.get(number) as Run);
   for (const run of portion) assign(change, run);
-  const hasMoved = portion.some(
-    ({ owner, ended, heldBy, isInLine }) => isInLine || (owner ?? ended ?? heldBy) !== undefined,
-  );
+  const hasMoved = portion.some((run) => {
+    const { canGoOn, denied } = change.phaseOf(run);
+    return run.owner !== undefined || !canGoOn || denied === 'room';
+  });
   return found.size === maxRunsAtOnce && hasMoved;
 }
 

@@ -3,15 +3,28 @@
 import * as v from 'valibot';
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import type { Value } from '../../../base/value.ts';
-import { bytes, integer, type RowReader } from '../../../protocols/store/declare.ts';
-import { chainOf, isStopped } from './chains.ts';
+import { bytes, integer, name, type RowReader, since, whole } from '../../../protocols/store/declare.ts';
+import { byOrigin, chainOf, inChain, isStopped } from './chains.ts';
 import { isLargeValue, states } from './commands.ts';
 import { isDropped } from './owners.ts';
-import type { JournalQuery } from './query-schemas.ts';
+import type { Declared } from './rows/change.ts';
 import { entryAt } from './rows/entries.ts';
 import { candidatesUnder } from './rows/packed-index.ts';
-import { findRun, hashInIndex, type Run, readRun, stateOf, unpackRun } from './rows/run.ts';
+import { findRun, hashInIndex, type Run, readRun, unpackRun } from './rows/run.ts';
 import { runRows } from './rows/tables.ts';
+
+export const chainQueries = v.variant('kind', [
+  /** A page of the runs of a chain, oldest first. The first page also has the run `including`, if that is here. */
+  v.strictObject({
+    kind: since(10, v.literal('journal.chain')),
+    origin: name,
+    including: name,
+    after: v.optional(whole()),
+  }),
+  /** A sample of the newest runs that lie deep in a chain, and whose numbers are above `after`. */
+  v.strictObject({ kind: since(10, v.literal('journal.deepRuns')), after: whole() }),
+]);
+type ChainQuery = v.InferOutput<typeof chainQueries>;
 
 const maybeText = v.optional(v.string());
 
@@ -52,45 +65,48 @@ const maxRunsSearched = 50_000; // The index yields the newest first, and has so
 /** Most chains end above this depth, so health need not hear of them. */
 const leastDepth = 3;
 
-export function pageOfChain(rows: RowReader, query: JournalQuery & { kind: 'journal.chain' }): ChainPage {
+export const answerAboutChains = (rows: RowReader, query: ChainQuery, declared: Declared): Value =>
+  query.kind === 'journal.chain' ? pageOfChain(rows, declared, query) : deepRuns(rows, query.after);
+
+function pageOfChain(rows: RowReader, declared: Declared, query: ChainQuery & { kind: 'journal.chain' }): ChainPage {
   const { origin, including, after = 0 } = query;
   const isKept = (run: Run | undefined): run is Run => run !== undefined && !run.isForgotten && !isDropped(rows, run);
   const found = after === 0 ? [origin, including].map((id) => findRun(rows, id)).filter(isKept) : [];
-  const runs = found.map((run) => memberOf(rows, run));
-  const newest = candidatesUnder(rows, hashInIndex('origin', origin), Number.MAX_SAFE_INTEGER).take(maxRunsSearched);
+  const runs = found.map((run) => memberOf(rows, declared, run));
+  const newest = candidatesUnder(rows, hashInIndex(byOrigin, origin), Number.MAX_SAFE_INTEGER).take(maxRunsSearched);
   const left = newest.filter((number) => number > after).toArray();
   let room = maxPageBytes - encodeValue(runs).length;
   let next: number | undefined;
   for (const number of left.slice(-maxPageHeads).reverse()) {
     next = number === left[0] ? undefined : number;
     const run = readRun(rows, number);
-    if (!isKept(run) || run.origin !== origin) continue;
+    if (!isKept(run) || inChain.origin.of(run) !== origin) continue;
     found.push(run);
-    runs.push(memberOf(rows, run));
+    runs.push(memberOf(rows, declared, run));
     room -= encodeValue(runs.at(-1)).length;
     if (room <= 0) break;
   }
   return { runs, isStopped: found[0] !== undefined && isStopped(rows, chainOf(found[0])), next };
 }
 
-function memberOf(rows: RowReader, run: Run): ChainMember {
-  const { id, workflow, agent, startedAt, askedBy, rerunOf, ended } = run;
+function memberOf(rows: RowReader, { phaseOf }: Declared, run: Run): ChainMember {
+  const { id, workflow, agent, startedAt, rerunOf, ended } = run;
   const value = ended === 'failed' ? entryAt(rows, run, run.length - 1).value : undefined;
   const failure = isLargeValue(value) ? undefined : value;
   return {
     id,
     workflow,
     agent,
-    state: stateOf(run),
+    state: phaseOf(run).state,
     startedAt,
     endedAt: ended && run.lastAt,
-    askedBy,
+    askedBy: inChain.askedBy.of(run),
     rerunOf,
     failure,
   };
 }
 
-export function deepRuns(rows: RowReader, after: number): DeepRunsPage {
+function deepRuns(rows: RowReader, after: number): DeepRunsPage {
   const page: DeepRunsPage = { runs: [], newest: after };
   let room = maxPageBytes;
   let before = Number.MAX_SAFE_INTEGER;
@@ -100,7 +116,8 @@ export function deepRuns(rows: RowReader, after: number): DeepRunsPage {
     if (key === undefined || key[0] <= after) break;
     [before] = key;
     page.newest = Math.max(page.newest, before);
-    const { origin, depth, workflow } = unpackRun(before, head as readonly Value[]);
+    const run = unpackRun(before, head as readonly Value[]);
+    const [origin, depth, workflow] = [inChain.origin.of(run), inChain.depth.of(run), run.workflow];
     if (origin === undefined || depth < leastDepth) continue;
     page.runs.push({ origin, depth, workflow });
     room -= Buffer.byteLength(origin + workflow);

@@ -10,16 +10,37 @@ import { hash } from 'node:crypto';
 import { below, type Chain, type ChainLimits, endsSleep, newChain, restMs, stricter } from '../../../base/chain.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type RowReader, table } from '../../../protocols/store/declare.ts';
-import type { Entry } from './commands.ts';
+import type { Written } from './commands.ts';
 import type { Standing } from './replies.ts';
 import type { Change } from './rows/change.ts';
-import { findRun, type Run } from './rows/run.ts';
+import { runField, runIdField } from './rows/fields.ts';
+import type { Asked } from './rows/part.ts';
+import { findRun, type IndexedBy, type Run } from './rows/run.ts';
 import { journalRules } from './rules.ts';
 
 /** The value is a count of runs, or the date of a stop. */
 const chainRows = table<[digest: string], readonly [value: number, expiresAt: number]>('journal.chain');
 
 export const chainPrefix = 'chain ';
+
+/** What the head of a run has about its chain. */
+export const inChain = {
+  /** The id of the run that began the chain. That run itself has none, and the depth 0. */
+  origin: runIdField(72),
+  depth: runField<number>(73, 0),
+  /** The date at which the chain began, unless that is the start of this run. */
+  since: runField<number | undefined>(74, undefined),
+  /** The id of the run of the chain that has asked for this one. */
+  askedBy: runIdField(75),
+  maxDepth: runField<number | undefined>(76, undefined),
+  maxCalls: runField<number | undefined>(77, undefined),
+  /** Its number among the runs of the chain that count against `maxCalls` in this home. */
+  ordinal: runField<number | undefined>(78, undefined),
+  /** The date at which its last long sleep ended. What it asks for since then belongs to a new chain. */
+  restedAt: runField<number | undefined>(79, undefined),
+};
+
+export const byOrigin: IndexedBy = { name: 'origin', isId: true, of: inChain.origin.of };
 
 /**
  * How long the count of a chain is kept after its latest run has arrived.
@@ -49,76 +70,90 @@ export function expireChainRow({ rows }: Change, key: string): void {
   rows.delete(chainRows, [key]);
 }
 
+const limitsOf = (run: Run): ChainLimits => ({
+  maxDepth: inChain.maxDepth.of(run),
+  maxCalls: inChain.maxCalls.of(run),
+});
+
 /** Returns the place at which a run has begun. */
 export function chainOf(run: Run): Chain {
-  return { ...newChain(run.origin ?? run.id, run.chainSince ?? run.startedAt), depth: run.depth, ...stricter(run) };
+  const start = newChain(inChain.origin.of(run) ?? run.id, inChain.since.of(run) ?? run.startedAt);
+  return { ...start, depth: inChain.depth.of(run), ...stricter(limitsOf(run)) };
 }
 
 /** Returns the place from which a run asks for others now. */
-const presentChainOf = (run: Run): Chain =>
-  run.restedAt === undefined ? chainOf(run) : newChain(run.id, run.restedAt);
+function presentChainOf(run: Run): Chain {
+  const restedAt = inChain.restedAt.of(run);
+  return restedAt === undefined ? chainOf(run) : newChain(run.id, restedAt);
+}
 
 /** Returns the place of a run's message. One with a long delay names its chain only so that a stop reaches it. */
 export function chainOfMessage(run: Run, delayMs = 0): Chain {
   const chain = presentChainOf(run);
-  return delayMs >= restMs ? newChain(chain.origin, chain.since) : below(chain, run);
+  return delayMs >= restMs ? newChain(chain.origin, chain.since) : below(chain, limitsOf(run));
 }
 
-/** Returns what the host of a run must know of its chain. */
-export function standingOf(run: Run): Standing {
-  const { ordinal, source, continued } = run;
-  const isExempt = source !== undefined || continued > 0;
+/** Returns what the host of a run must know of its chain, unless the run begins that. */
+export function standingOf(run: Run): Standing | undefined {
+  if (inChain.since.of(run) === undefined) return undefined;
+  const ordinal = inChain.ordinal.of(run);
+  const isExempt = run.source !== undefined || run.continued > 0;
   return { ...chainOf(run), ...(ordinal !== undefined && { ordinal }), ...(isExempt && { isExempt }) };
 }
 
 function place(run: Run, chain: Chain): void {
-  run.origin = chain.origin === run.id ? undefined : chain.origin;
-  run.chainSince = chain.since;
-  run.depth = chain.depth;
-  run.askedBy = chain.askedBy;
-  limitChain(run, chain);
+  inChain.origin.set(run, chain.origin === run.id ? undefined : chain.origin);
+  inChain.since.set(run, chain.since);
+  inChain.depth.set(run, chain.depth);
+  inChain.askedBy.set(run, chain.askedBy);
+  tighten(run, chain);
 }
 
-export function limitChain(run: Run, limits: ChainLimits): void {
-  Object.assign(run, stricter(run, limits));
+function tighten(run: Run, limits: ChainLimits): void {
+  const { maxDepth, maxCalls } = stricter(limitsOf(run), limits);
+  inChain.maxDepth.set(run, maxDepth);
+  inChain.maxCalls.set(run, maxCalls);
 }
 
-/** Puts a new run into the chain that has asked for it. Call it before the run is first saved. */
-export function joinChain(change: Change, run: Run, chain: Chain): void {
-  if (chain.depth === 0) return;
+/** Gives a run the limits of its code, and puts a new one into the chain that has asked for it. */
+export function joinChain(change: Change, run: Run, { chain, limits }: Asked): void {
+  if (limits !== undefined) tighten(run, limits);
+  if (chain === undefined || chain.depth === 0) return;
   place(run, chain);
-  if (run.maxCalls !== undefined) countInChain(change, run);
+  if (inChain.maxCalls.of(run) !== undefined) countInChain(change, run);
 }
 
 export function countInChain(change: Change, run: Run): number {
-  if (run.ordinal !== undefined) return run.ordinal;
+  const counted = inChain.ordinal.of(run);
+  if (counted !== undefined) return counted;
   const key = countKeyOf(chainOf(run));
-  run.ordinal = (change.rows.get(chainRows, [key])?.[0] ?? 0) + 1;
-  putRow(change, run.starter, key, run.ordinal, countKeptMs);
-  return run.ordinal;
+  const ordinal = (change.rows.get(chainRows, [key])?.[0] ?? 0) + 1;
+  inChain.ordinal.set(run, ordinal);
+  putRow(change, run.starter, key, ordinal, countKeptMs);
+  return ordinal;
 }
 
-/** Notes the end of a long sleep. A sleep whose host does not state its length counts as long. */
-export function noteRest({ rows, context, date }: Change, run: Run, entry: Entry): void {
-  const isRest = context.follows(journalRules.chains) && endsSleep(entry) && (entry.tookMs ?? restMs) >= restMs;
-  if (!isRest || isStopped(rows, presentChainOf(run))) return;
-  run.restedAt = date;
-  run.maxDepth = undefined;
-  run.maxCalls = undefined;
+/** Begins a new chain at the end of a long sleep. A sleep whose host does not state its length counts as long. */
+export function noteRest({ rows, context, date }: Change, run: Run, entry: Written): void {
+  if (entry.kind !== 'done' || !context.follows(journalRules.chains)) return;
+  if (!endsSleep(entry) || (entry.tookMs ?? restMs) < restMs || isStopped(rows, presentChainOf(run))) return;
+  inChain.restedAt.set(run, date);
+  inChain.maxDepth.set(run, undefined);
+  inChain.maxCalls.set(run, undefined);
 }
 
 /** A run that continues as new is still the same run, so it gets no deeper and is not counted again. */
-export function continueChain({ context }: Change, former: Run, run: Run): void {
-  if (!context.follows(journalRules.chains)) return;
-  place(run, { ...presentChainOf(former), askedBy: former.restedAt === undefined ? former.askedBy : undefined });
+export function continueChain(former: Run, run: Run): void {
+  const askedBy = inChain.restedAt.of(former) === undefined ? inChain.askedBy.of(former) : undefined;
+  place(run, { ...presentChainOf(former), askedBy });
 }
 
 /** Gives a rerun the place of its original. If that chain was stopped, the rerun begins a new one. */
-export function repeatInChain({ rows, context, date }: Change, source: Run, run: Run): void {
+export function repeatInChain({ rows, date }: Change, source: Run, run: Run): void {
   const chain = chainOf(source);
-  if (!context.follows(journalRules.chains) || isStopped(rows, chain)) return;
+  if (isStopped(rows, chain)) return;
   // A rerun of the origin repeats the whole chain, so it needs a count of its own.
-  place(run, chain.depth === 0 ? newChain(chain.origin, date) : { ...chain, askedBy: source.askedBy });
+  place(run, chain.depth === 0 ? newChain(chain.origin, date) : { ...chain, askedBy: inChain.askedBy.of(source) });
 }
 
 export function stopChain(change: Change, node: NodeId, origin: string): void {

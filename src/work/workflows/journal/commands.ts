@@ -71,9 +71,9 @@ export const pollMs = 60_000;
 export const forEver = Number.MAX_SAFE_INTEGER;
 
 /** The name of a call. It has room for a prefix, as in `event <name>` and `approval <name>`. */
-const label = v.pipe(v.string(), v.minLength(1), v.maxLength(maxNameLength + 16));
+export const label = v.pipe(v.string(), v.minLength(1), v.maxLength(maxNameLength + 16));
 const value = v.optional(bytes(maxValueBytes));
-const call = whole(0, maxCalls - 1);
+export const call = whole(0, maxCalls - 1);
 const none = v.optional(v.undefined());
 const tookMs = v.optional(whole());
 export const flag = v.optional(v.literal(true));
@@ -321,7 +321,7 @@ export const startCommand = v.strictObject({
   agent: since(7, v.optional(v.strictTuple([name, whole(1), whole(1)]))),
   /** For a durable method: the keys of its steps come from their names. */
   namedKeys: since(8, flag),
-  /** For a durable method with a subject: it may overtake the calls of other subjects (`turns.ts`). */
+  /** For a durable method with a subject: it may overtake the calls of other subjects (`fair-queue.ts`). */
   takesTurns: since(8, flag),
   /** For a durable method whose code has begun already: the date that the code was told. */
   at: since(9, v.optional(whole(1))),
@@ -397,20 +397,9 @@ const otherCommands = v.variant('kind', [
     /** A run of the subject sends this, so its limits do not refuse it. */
     hasBegun: since(8, flag),
   }),
-  /** Fails a `flow.call` that lies on this cycle of a deadlock, if it still waits for the run `callee`. */
-  v.strictObject({
-    kind: since(9, v.literal('journal.cut')),
-    id: name,
-    call,
-    callee: name,
-    cycle: v.pipe(v.array(label), v.maxLength(maxCycleNames)),
-  }),
   /** Cancels a run only if it has never had an owner, and is not a message. Answers whether it did. */
   v.strictObject({ kind: since(8, v.literal('journal.withdraw')), id: name }),
   v.strictObject({ kind: v.literal('journal.delete'), id: name }),
-  /** Counts a run against the `maxCalls` of its chain, unless it was counted before. Answers with its number. */
-  v.strictObject({ kind: since(10, v.literal('journal.countInChain')), id: name, token: whole(1) }),
-  v.strictObject({ kind: since(10, v.literal('journal.stopChain')), origin: name }),
   /** The record of this agent has changed hands. `how` is what has become of its former holder. */
   v.strictObject({ kind: since(7, v.literal('journal.follow')), agent: name, how: v.picklist(['lost', 'left']) }),
   /** Deletes all runs of an agent. With `hasExpired`, their ids can be used again at once. */

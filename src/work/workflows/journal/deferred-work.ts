@@ -15,8 +15,8 @@ import { expire } from './retention.ts';
 import { type Change, maxRunsAtOnce } from './rows/change.ts';
 import { add, entryAt } from './rows/entries.ts';
 import type { Budget } from './rows/part.ts';
-import { hasPartRows, hasStopped, mayReopen, payerOf, type Run } from './rows/run.ts';
-import { callees, children, holdings, mailRows, part, runRows } from './rows/tables.ts';
+import { hasStopped, mayReopen, payerOf, type Run } from './rows/run.ts';
+import { children, holdings, mailRows, part, runRows } from './rows/tables.ts';
 import { approvals, isOfKind } from './rows/waits.ts';
 import { journalRules } from './rules.ts';
 
@@ -24,7 +24,6 @@ import { journalRules } from './rules.ts';
 const childCost = 4;
 const copyCost = 2;
 const holdingCost = 8;
-const calleeCost = 8;
 
 export const newBudget = (): Budget => ({ left: maxRunsAtOnce * childCost });
 
@@ -34,16 +33,16 @@ const isResumed = ({ id, rerunAs }: Run): boolean => rerunAs === id;
 /** Cancels an open run that is not being undone yet. */
 export function cancel(change: Change, run: Run, node: NodeId): void {
   add(change.rows, run, { kind: 'cancel', at: change.date, node });
-  run.heldBy = undefined;
+  for (const one of change.declared.parts) one.onControl?.(change, run, 'cancel');
   cancelChildren(change, run);
   if (run.owner === undefined) assign(change, run);
   else tellOwner(change, run);
   change.context.emit(runTopic(run.id), true);
 }
 
-/** Has the children and callees cancelled when a run begins to be undone. From then on the run can start none. */
-export function cancelChildren({ rows, deferred }: Change, run: Run): void {
-  if (run.callees > 0 || run.roundKey !== undefined) deferred.add(run);
+/** Has the children cancelled, and all else that it has asked for, when a run begins to be undone. It can then start none. */
+export function cancelChildren({ rows, deferred, declared }: Change, run: Run): void {
+  if (declared.parts.some((one) => one.mayHaveAsked?.(run))) deferred.add(run);
   if (rows.first(children, [run.number, part.child]) === undefined) return;
   run.cancelledUpTo = 0;
   deferred.add(run);
@@ -54,7 +53,7 @@ export function doDeferredWork(change: Change, budget = newBudget()): void {
   const { deferred, context, time } = change;
   if (deferred.size === 0) return;
   for (const run of deferred) {
-    const isDone = [copySome, cancelSome, recallSome, freeSome, unlistSome, dropSome].every((work) =>
+    const isDone = [copySome, cancelSome, releaseSome, freeSome, unlistSome, dropSome].every((work) =>
       work(change, run, budget),
     );
     if (!isDone) context.schedule({ at: time, key: run.number, kind: 'timer' }, payerOf(run));
@@ -121,19 +120,9 @@ function cancelSome(change: Change, run: Run, budget: Budget): boolean {
   return true;
 }
 
-/** Returns true unless a run that has stopped has callees left to cancel, or a part has rows left to release. */
-function recallSome(change: Change, run: Run, budget: Budget): boolean {
-  if (!hasStopped(run)) return true;
-  if (hasPartRows(run) && change.declared.parts.some((one) => one.onStopped?.(change, run, budget) === false))
-    return false;
-  if (run.callees === 0) return true;
-  for (const [[, call]] of change.rows.range(callees, [run.number])) {
-    if (budget.left <= 0) return false;
-    budget.left -= calleeCost;
-    free(change, run, call);
-  }
-  return true;
-}
+/** Returns true unless a part has rows left to release for a run that has stopped. */
+const releaseSome = (change: Change, run: Run, budget: Budget): boolean =>
+  !hasStopped(run) || change.declared.parts.every((one) => one.onStopped?.(change, run, budget) !== false);
 
 /** Returns true unless the run has ended and still holds something. */
 function freeSome(change: Change, run: Run, budget: Budget): boolean {

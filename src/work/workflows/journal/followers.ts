@@ -7,15 +7,14 @@
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { kindAbove } from '../../host-lists.ts';
-import { limitChain } from './chains.ts';
 import { type Follower, type JournalCommand, runTopic } from './commands.ts';
-import { end, giveToHolder, isDropped, pauseOf, saveQueues } from './owners.ts';
+import { end, giveToHolder, isCovered, isDropped, saveQueues } from './owners.ts';
 import { isUntouched } from './preview.ts';
 import type { Change } from './rows/change.ts';
 import { noteTerms } from './rows/inboxes.ts';
 import { hasInbox, inboxOf, type Run } from './rows/run.ts';
 import { inboxes, kindsWithTurns, turns } from './rows/tables.ts';
-import { addBriefEnd } from './starts.ts';
+import { addBriefEnd, noteAsked } from './starts.ts';
 
 /** Returns false if the call cannot follow `leader`, for example because it was cancelled or paused meanwhile. */
 export function endFollower(
@@ -28,7 +27,7 @@ export function endFollower(
   const { rows, runs, context, date } = change;
   const { agent } = leader;
   if (agent === undefined || leader.isBeside || leader.ended === undefined) return false;
-  if (pauseOf(rows, agent) !== undefined) return false;
+  if (isCovered(change, agent)) return false;
   // Most followers can end straight from their inboxes. But a message's turn depends on when it joins the queue, and a
   // message that the follower sends to its own agent must not find that queue empty.
   const hasTurns = rows.has(kindsWithTurns, [kindAbove(agent)]) || rows.first(turns, [agent]) !== undefined;
@@ -37,12 +36,13 @@ export function endFollower(
     runs.unload();
   }
   const run = runs.get(follower.number);
-  if (run?.agent !== agent || !isUntouched(run) || !isNextOfSender(change, run) || isDropped(rows, run)) return false;
+  if (run?.agent !== agent || !isUntouched(change, run) || !isNextOfSender(change, run) || isDropped(rows, run))
+    return false;
   if (follower.sends !== undefined && change.crowdedMail?.refusalOfStart(change, run.workflow, agent)) return false;
   giveToHolder(change, run, agent, true);
   run.release = leader.release;
   if (terms !== undefined && run.sender !== undefined) noteTerms(rows, run, terms);
-  if (limits !== undefined) limitChain(run, limits);
+  if (limits !== undefined) noteAsked(change, run, { limits });
   addBriefEnd(change, node, run, follower, date);
   end(change, run);
   context.emit(runTopic(run.id), true);

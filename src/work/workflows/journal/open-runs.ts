@@ -5,6 +5,8 @@ import type { Value } from '../../../base/value.ts';
 import type { RowReader } from '../../../protocols/store/declare.ts';
 import { isDropped } from './owners.ts';
 import type { JournalQuery } from './query-schemas.ts';
+import type { Declared } from './rows/change.ts';
+import { parked, paused } from './rows/holds.ts';
 import { messageMark } from './rows/message.ts';
 import { hasSentInput, isOutOfQueue, type Run, readRun } from './rows/run.ts';
 import { halted, open } from './rows/tables.ts';
@@ -14,7 +16,11 @@ const maxPageBytes = 64 * 1024;
 export const maxPageRows = 1_000;
 
 /** Returns one page, newest first. Runs that are being undone need no code that fits, and are left out. */
-export function pageOfOpenRuns(rows: RowReader, query: JournalQuery & { kind: 'journal.open' }): Value {
+export function pageOfOpenRuns(
+  rows: RowReader,
+  { phaseOf }: Declared,
+  query: JournalQuery & { kind: 'journal.open' },
+): Value {
   const { only, after = Number.MAX_SAFE_INTEGER } = query;
   const numbers =
     only === 'stuck'
@@ -24,8 +30,9 @@ export function pageOfOpenRuns(rows: RowReader, query: JournalQuery & { kind: 'j
   let [room, rowsLeft] = [maxPageBytes, maxPageRows];
   for (const number of numbers) {
     const run = readRun(rows, number) as Run;
-    const { id, workflow, version, subject, agent, settled, token, isPaused, parkedUntil } = run;
-    const isWanted = only === 'parked' ? parkedUntil !== undefined : only === undefined || !isPaused;
+    const { id, workflow, version, subject, agent, settled, token } = run;
+    const { holds } = phaseOf(run);
+    const isWanted = only === 'parked' ? holds.includes(parked) : only === undefined || !holds.includes(paused);
     if (isWanted && run.undoing === undefined && !isDropped(rows, run)) {
       const round = run.sender?.round;
       const hasBegun = token > 0 && !isOutOfQueue(run);

@@ -8,17 +8,15 @@
  * Invariants:
  * - Only the first run in an agent's queue has an owner, and the invitations beside it. The owner can write only while it
  *   holds the record.
- * - An agent is due (`work/holds.ts`) exactly while one of those `canGoOn`.
+ * - An agent is due (`work/holds.ts`) exactly while one of those can go on (`rows/phase.ts`).
  */
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
-import { type RowDeadline, type RowReader, timeOfDate } from '../../../protocols/store/declare.ts';
+import { type Answer, done, type RowDeadline, type RowReader, timeOfDate } from '../../../protocols/store/declare.ts';
 import { holderToken, setDue, validHoldOf } from '../../holds.ts';
-import { kindAbove } from '../../host-lists.ts';
 import { workRules } from '../../rules.ts';
 import { isBulk } from './bulk.ts';
-import { standingOf } from './chains.ts';
 import {
   bulkTopic,
   entryRow,
@@ -30,20 +28,19 @@ import {
   type WholeEntry,
   type Written,
 } from './commands.ts';
-import type { StoredPause } from './pause-commands.ts';
+import { refused } from './refusals.ts';
 import { keep } from './retention.ts';
-import type { Change } from './rows/change.ts';
+import type { Change, Declared } from './rows/change.ts';
 import { add, addMove, entryAt, watchTimeouts } from './rows/entries.ts';
+import { droppedUpTo, firstOpenOf } from './rows/fair-queue.ts';
+import { parkedPrefix } from './rows/holds.ts';
 import { firstInInbox, moveInboxes, stepAside } from './rows/inboxes.ts';
 import { hasLine, joinLine } from './rows/lines.ts';
 import { messageMark } from './rows/message.ts';
-import { hasExpired } from './rows/reading.ts';
 import {
   agentOf,
-  canGoOn,
   hasInbox,
   hasSentInput,
-  hasStopped,
   isOutOfQueue,
   mayReopen,
   ownerKeyOf,
@@ -51,8 +48,7 @@ import {
   payerWith,
   type Run,
 } from './rows/run.ts';
-import { children, part, pauses, ready } from './rows/tables.ts';
-import { droppedUpTo, firstOpenOf } from './rows/turns.ts';
+import { children, part, ready } from './rows/tables.ts';
 import type { PlacementHints } from './rows/workers.ts';
 import { leaseIfResting } from './worker-leases.ts';
 
@@ -61,7 +57,7 @@ export type Loss = 'lost' | 'left';
 
 /** Gives an ownerless run to a node that serves it, if there is one. */
 export function assign(change: Change, run: Run, hints: PlacementHints = {}): void {
-  if (endsUnbegun(change, run) || run.refusal !== undefined || run.copying !== undefined || run.isSuspended) return;
+  if (endsUnbegun(change, run) || change.phaseOf(run).denied === 'assignment') return;
   if (run.agent === undefined) assignToWorker(change, run, hints);
   else unpark(change, run);
 }
@@ -71,7 +67,7 @@ function assignToWorker(change: Change, run: Run, hints: PlacementHints): void {
   const hasWaited = run.token === 0 || (run.parkedUntil ?? run.place) !== undefined;
   const where = hasWaited && run.undoing === undefined ? 'back' : 'front';
   endParking(change, run);
-  if (followPause(change, run)) return;
+  if (followHolds(change, run)) return;
   const isBehind =
     where === 'back' && hasLine(change.rows, run.workflow) && change.workers.choose(run, hints) !== 'unserved';
   // A step is noted once it has run for a second, so a run without notes has no long step to repeat.
@@ -81,7 +77,7 @@ function assignToWorker(change: Change, run: Run, hints: PlacementHints): void {
 
 export function giveToWorker(change: Change, run: Run, hints: PlacementHints): 'given' | 'full' | 'unserved' {
   const { workers } = change;
-  if (followPause(change, run)) return 'unserved';
+  if (followHolds(change, run)) return 'unserved';
   // Once a node may have begun a step, the keys must stay as they are.
   const marking = run.isReused && run.token === 0 ? workers.choose({ ...run, isLarge: true }, hints) : 'unserved';
   if (marking !== 'unserved') Object.assign(run, { isMarked: true, isLarge: true });
@@ -145,7 +141,7 @@ export function release(change: Change, run: Run): void {
   if (run.agent !== undefined) {
     // A host that knows no messages states no version, and cannot say that the one which it refuses steps aside.
     if (run.refusal !== undefined && run.version === 0) stepAside(change.rows, run);
-    if (run.reading !== undefined) change.mail.releaseReading(change, run);
+    for (const one of change.declared.parts) one.onReleased?.(change, run);
     run.owner = undefined;
     change.agents.add(run.agent);
     return;
@@ -173,43 +169,19 @@ export function end(change: Change, run: Run): void {
   change.deferred.add(run);
 }
 
-/** Returns the pause of an agent, or else that of its kind. */
-export function pauseOf(rows: RowReader, agent: string | undefined): StoredPause | undefined {
-  if (agent === undefined || rows.first(pauses, []) === undefined) return undefined;
-  const pause = rows.get(pauses, ['agent', agent]) ?? rows.get(pauses, ['kind', kindAbove(agent)]);
-  return pause?.isPaused ? pause : undefined;
+/** Lets the holds of parts begin or end, and returns whether one of them applies. */
+export function followHolds(change: Change, run: Run): boolean {
+  let isHeld = false;
+  for (const hold of change.declared.holds) {
+    hold.follow(change, run);
+    isHeld ||= hold.applies(run);
+  }
+  return isHeld;
 }
 
-/** Holds a run if its agent is paused, and returns whether it is held. One that is being undone never is. */
-export function followPause(change: Change, run: Run): boolean {
-  if (hasStopped(run)) setHeld(change, run, undefined);
-  else if (run.heldBy === undefined) setHeld(change, run, pauseOf(change.rows, agentOf(run))?.target);
-  return run.heldBy !== undefined;
-}
-
-/** Lets a run go on after the pause that held it, unless another one covers it. */
-export function releaseHeld(change: Change, run: Run): void {
-  setHeld(change, run, pauseOf(change.rows, agentOf(run))?.target);
-  if (run.heldBy === undefined && run.owner === undefined) assign(change, run);
-}
-
-function setHeld(change: Change, run: Run, target: string | undefined): void {
-  const isNews = (run.heldBy === undefined) !== (target === undefined);
-  run.heldBy = target;
-  if (!isNews || run.ended !== undefined) return;
-  run.isInLine = false;
-  noteHold(change, run);
-  if (run.owner !== undefined) tellOwner(change, run);
-  change.context.emit(runTopic(run.id), true);
-}
-
-/** Owners of every release obey the last `pause` or `resume` in a journal. An untouched run needs neither. */
-export function noteHold({ rows, date }: Change, run: Run): void {
-  if (run.isPaused || run.length === 1) return;
-  add(rows, run, { kind: run.heldBy === undefined ? 'resume' : 'pause', at: date, node: run.starter, name: 'agent' });
-}
-
-export const parkedPrefix = 'parked ';
+/** Returns whether a part would hold a new call of this agent. */
+export const isCovered = ({ rows, declared }: Change, agent: string): boolean =>
+  declared.holds.some((hold) => hold.covers(rows, agent));
 
 const timer = ({ number }: Run, at: number): RowDeadline => ({ at, key: `${parkedPrefix}${number}`, kind: 'timer' });
 
@@ -239,6 +211,17 @@ export function saveQueues(change: Change): void {
 export const hasLostRecord = (rows: RowReader, { agent, hold }: Run): boolean =>
   agent !== undefined && holderToken(rows, agent) !== hold;
 
+/** Returns the refusal for a command that only the run's present owner may give. */
+export function notOwnedBy(
+  { rows }: Change,
+  node: NodeId,
+  run: Run,
+  { token }: { readonly token: number },
+): Answer | undefined {
+  const isOwner = run.owner === node && run.token === token && !hasLostRecord(rows, run);
+  return isOwner ? undefined : refused('STALE_TOKEN', { id: run.id, token, highest: run.token });
+}
+
 /**
  * Invitations and questions that one agent works on at once. The others wait until one of these ends or only waits.
  * @limit Agents
@@ -255,14 +238,14 @@ export function turnsOf({ rows, runs }: Change, agent: string): Run[] {
 export function advance(change: Change, agent: string, claimed?: Run): void {
   saveQueues(change);
   const turns = turnsOf(change, agent);
-  for (const run of turns) followPause(change, run);
-  const due = turns.filter(canGoOn);
+  for (const run of turns) followHolds(change, run);
+  const due = turns.filter((run) => change.phaseOf(run).canGoOn);
   setDue(agent, due[0] && payerWith(due[0]), change.context);
   for (const run of due) {
     // An invitation may have been beyond the first ones when the record changed hands.
     if (run.isBeside && run.owner !== undefined && hasLostRecord(change.rows, run)) lose(change, run, 'left');
     // When many readings expire at once, their timers lag. That of this one drops it, and advances the agent again.
-    if (run.reading !== undefined && hasExpired(run.reading, change.context)) continue;
+    if (change.mail.hasExpired(change, run)) continue;
     if (run.owner === undefined) giveToHolder(change, run, agent, run === claimed);
   }
   change.agents.delete(agent);
@@ -272,7 +255,7 @@ export function advance(change: Change, agent: string, claimed?: Run): void {
 export function enqueue(change: Change, run: Run, agent: string, isClaimed = true): void {
   const { rows, context } = change;
   if (context.follows(workRules.leanCalls) && !run.isBeside && firstOpenOf(rows, agent) === undefined) {
-    if (followPause(change, run)) return;
+    if (followHolds(change, run)) return;
     setDue(agent, payerWith(run), context);
     giveToHolder(change, run, agent, isClaimed);
   } else if (isClaimed) advance(change, agent, run);
@@ -280,7 +263,7 @@ export function enqueue(change: Change, run: Run, agent: string, isClaimed = tru
 
 /** Like `enqueue`, for the question of a round. One command brings many, so the first of an agent needs no `advance`. */
 export function enqueueQuestion(change: Change, run: Run, agent: string): void {
-  if (followPause(change, run)) return;
+  if (followHolds(change, run)) return;
   if (change.rows.first(ready, [agent]) !== undefined) change.agents.add(agent);
   else {
     setDue(agent, payerWith(run), change.context);
@@ -288,7 +271,12 @@ export function enqueueQuestion(change: Change, run: Run, agent: string): void {
   }
 }
 
-export function giveToHolder({ rows, context, date }: Change, run: Run, agent: string, isClaimed: boolean): void {
+export function giveToHolder(
+  { rows, context, date, declared }: Change,
+  run: Run,
+  agent: string,
+  isClaimed: boolean,
+): void {
   const hold = validHoldOf(rows, agent);
   if (hold === undefined) return;
   run.owner = hold.node;
@@ -298,7 +286,7 @@ export function giveToHolder({ rows, context, date }: Change, run: Run, agent: s
   if (isClaimed) return;
   // No answer brings the run of a message to its host, so the event does.
   const first = run.sender && firstEntriesOf(rows, run, maxToldBytes);
-  context.emit(nodeTopic(ownerKeyOf(run)), first === undefined ? run.id : ownedRowOf(run, first));
+  context.emit(nodeTopic(ownerKeyOf(run)), first === undefined ? run.id : ownedRowOf(declared, run, first));
   context.emit(runTopic(run.id), true);
 }
 
@@ -311,13 +299,13 @@ export function firstEntriesOf(rows: RowReader, run: Run, maxBytes = Number.POSI
 }
 
 /** Returns an `OwnedRow`, which ends with its last field that is set. */
-export function ownedRowOf(run: Run, first: Value): Value {
+export function ownedRowOf({ standingOf }: Declared, run: Run, first: Value): Value {
   const { id, version, token, length, subject } = run;
   const workflow = hasSentInput(run) ? run.workflow + messageMark : run.workflow;
   const mark = run.isMarked ? run.number : undefined;
   const held = run.agent === undefined ? undefined : [run.agent, run.hold];
   const flags = [run.hasNamedKeys || undefined, hasSentInput(run) || undefined];
-  const standing = run.chainSince === undefined ? undefined : standingOf(run);
+  const standing = standingOf(run);
   const row = [id, workflow, version, token, length, first, mark, held, subject, ...flags, run.sender?.round, standing];
   return row.slice(0, row.findLastIndex((field) => field !== undefined) + 1);
 }
@@ -377,4 +365,11 @@ export function tellEntry(change: Change, run: Run, entry: WholeEntry): void {
   const { id, token, length, owner } = run;
   if (owner === undefined || (entry.value?.length ?? 0) > maxToldBytes) tellOwner(change, run);
   else change.context.emit(nodeTopic(ownerKeyOf(run)), { id, token, index: length - 1, entry: entryRow.pack(entry) });
+}
+
+/** Tells the owner and the watchers of a run that it has changed. */
+export function announce(change: Change, run: Run): Answer {
+  tellOwner(change, run);
+  change.context.emit(runTopic(run.id), true);
+  return done();
 }

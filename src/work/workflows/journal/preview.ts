@@ -6,16 +6,15 @@
  */
 
 import type { Value } from '../../../base/value.ts';
-import type { RowContext, RowReader } from '../../../protocols/store/declare.ts';
-import { standingOf } from './chains.ts';
+import type { RowReader } from '../../../protocols/store/declare.ts';
 import { isLargeValue, maxToldBytes } from './commands.ts';
 import { waitingRow } from './replies.ts';
+import type { Change } from './rows/change.ts';
 import { entryAt } from './rows/entries.ts';
+import { lastTurnOf, turnAfter } from './rows/fair-queue.ts';
 import { laneOf } from './rows/inboxes.ts';
-import { expiryOf } from './rows/reading.ts';
-import { canGoOn, hasInbox, hasSentInput, inboxOf, type Run, readRun } from './rows/run.ts';
+import { hasInbox, hasSentInput, inboxOf, type Run, readRun } from './rows/run.ts';
 import { dropped, inboxes, queued, turns } from './rows/tables.ts';
-import { lastTurnOf, turnAfter } from './rows/turns.ts';
 
 /** A preview ends once it has about this size, because the validators keep their answers for a while. */
 const maxPreviewBytes = 16 * 1024;
@@ -23,17 +22,13 @@ const maxPreviewBytes = 16 * 1024;
 /** A host has this long to end the calls of a preview, before one of them expires. Milliseconds. */
 const previewMs = 10_000;
 
-/** The validators do not know that a host runs a call from a preview, so they could drop a reading under its hands. */
-const mayBeDropped = ({ reading }: Run, context: RowContext): boolean =>
-  reading !== undefined && (reading.slot !== undefined || expiryOf(reading, context) <= context.date + previewMs);
-
 /** Returns whether nothing has happened to a call since it was stored. */
-export const isUntouched = (run: Run): boolean =>
-  run.length === 1 && run.token === 0 && run.ended === undefined && !run.isBeside && canGoOn(run);
+export const isUntouched = (change: Change, run: Run): boolean =>
+  run.length === 1 && run.token === 0 && !run.isBeside && change.phaseOf(run).canGoOn;
 
 /** Returns up to `count` calls behind an agent's first, each as a `waitingRow`. The heads must have been saved. */
-export function previewOf(context: RowContext, agent: string, count: number): Value[] {
-  const { rows } = context;
+export function previewOf(change: Change, agent: string, count: number): Value[] {
+  const { rows, date, declared } = change;
   // The queue still has the calls of a deleted agent.
   if (rows.has(dropped, [agent])) return [];
   const preview: Value[] = [];
@@ -43,16 +38,18 @@ export function previewOf(context: RowContext, agent: string, count: number): Va
     .take(count)) {
     const { number, id, workflow, version, subject, hasNamedKeys } = run;
     const { at, name: trace, value: input } = entryAt(rows, run, 0);
-    if (!isUntouched(run) || input === undefined || input.length > maxToldBytes || isLargeValue(input)) break;
+    if (!isUntouched(change, run) || input === undefined || input.length > maxToldBytes || isLargeValue(input)) break;
+    // The validators do not know that a host runs a call from a preview, so they could drop it under its hands.
+    if (change.mail.mayBeDropped(change, run, date + previewMs)) break;
     // The caller of a final call that never had an owner may give its work to another agent.
-    if (mayBeDropped(run, context) || run.sender?.isFinal) break;
+    if (run.sender?.isFinal) break;
     const isMessage = hasSentInput(run);
-    const standing = run.chainSince === undefined ? undefined : standingOf(run);
+    const standing = declared.standingOf(run);
     preview.push(
       waitingRow.pack({ number, id, workflow, version, subject, hasNamedKeys, isMessage, standing, at, trace, input }),
     );
     bytes += input.length + id.length + workflow.length + (subject?.length ?? 0) + (trace?.length ?? 0);
-    bytes += run.origin?.length ?? 0;
+    bytes += standing === undefined || standing.origin === id ? 0 : standing.origin.length;
     if (bytes > maxPreviewBytes) break;
   }
   return preview;

@@ -7,28 +7,25 @@ import type { Value } from '../../../base/value.ts';
 import { type Answer, done, type RowReader } from '../../../protocols/store/declare.ts';
 import { activitiesOf } from './activity.ts';
 import { bulkFacts } from './bulk.ts';
-import { deepRuns, pageOfChain } from './chain-queries.ts';
 import { asHost, isLargeValue, isNote, maxWaitsShown, type WholeEntry } from './commands.ts';
 import { pageOfCounts } from './counts.ts';
 import { pageOfNoted } from './noted-waits.ts';
 import { maxPageRows, pageOfOpenRuns } from './open-runs.ts';
 import { aheadOf, firstEntriesOf, isDropped, ownedRowOf } from './owners.ts';
-import { answerAboutPauses } from './pauses/queries.ts';
 import type { JournalQuery } from './query-schemas.ts';
 import { refused } from './refusals.ts';
 import type { Head } from './replies.ts';
 import { keptFor } from './retention.ts';
 import { isAnswer, sealed } from './rows/asked.ts';
-import type { JournalWaits } from './rows/change.ts';
+import type { Declared } from './rows/change.ts';
 import { entryAt, isResult, isShort } from './rows/entries.ts';
 import { errorOf } from './rows/failures.ts';
 import { historyOf } from './rows/history.ts';
 import { indexIn, waitIdOf } from './rows/questions.ts';
-import { agentOf, findRun, isHalted, isOwed, type Run, readRun, stateOf, subjectOf } from './rows/run.ts';
+import { agentOf, findRun, isHalted, isOwed, type Run, readRun, subjectOf } from './rows/run.ts';
 import { byWorkflow, entries, halted, open, owned, part, results, versionRanges, waits } from './rows/tables.ts';
-import { allRuns, endOfRuns, openSectionsOf, owedSections, runsIn, type Visit } from './rows/walks.ts';
+import { allRuns, openSectionsOf, owedSections, runsIn, type Visit } from './rows/walks.ts';
 import { readWorker } from './rows/workers.ts';
-import { pageOfNames, pageOfSelected } from './selection/pages.ts';
 import { pageOfContended, waitsOf } from './wait-for.ts';
 import { restingSince, restingWorkers } from './worker-leases.ts';
 
@@ -41,30 +38,22 @@ const maxPageNames = 200;
 /** The most bytes of questions in one head. */
 const maxQuestionBytes = 40 * 1024;
 
-const wholeHead = { details: true, links: true, uses: true } as const;
-
-export function answerTo(query: JournalQuery, rows: RowReader, kinds: JournalWaits): Answer {
-  if (query.kind === 'journal.list') return done(pageOfRuns(rows, query));
-  if (query.kind === 'journal.select') return done(pageOfSelected(rows, query, (run) => headOf(rows, run, wholeHead)));
-  if (query.kind === 'journal.end') return done(endOfRuns(rows));
-  if (query.kind === 'journal.names') return done(pageOfNames(rows, query.after));
-  if (query.kind === 'journal.owned') return done(pageOfOwned(rows, query));
-  if (query.kind === 'journal.open') return done(pageOfOpenRuns(rows, query));
+export function answerTo(query: JournalQuery, rows: RowReader, declared: Declared): Answer {
+  if (query.kind === 'journal.list') return done(pageOfRuns(rows, declared, query));
+  if (query.kind === 'journal.owned') return done(pageOfOwned(rows, declared, query));
+  if (query.kind === 'journal.open') return done(pageOfOpenRuns(rows, declared, query));
   if (query.kind === 'journal.counts') return done(pageOfCounts(rows, query));
-  if (query.kind === 'journal.activity') return done(activitiesOf(rows, kinds, query.ids));
-  if (query.kind === 'journal.waits') return done(waitsOf(rows, kinds, query));
+  if (query.kind === 'journal.activity') return done(activitiesOf(rows, declared, query.ids));
+  if (query.kind === 'journal.waits') return done(waitsOf(rows, declared, query));
   if (query.kind === 'journal.named') return pageOfNoted(rows, query);
-  if (query.kind === 'journal.contended') return done(pageOfContended(rows, kinds, query));
+  if (query.kind === 'journal.contended') return done(pageOfContended(rows, declared, query));
   if (query.kind === 'journal.callers')
     return done(query.ids.map((id) => findRun(rows, id)).map((one) => one && [one.workflow, one.agent, one.subject]));
   if (query.kind === 'journal.failedMessages')
     return done(owedMessages(rows, query.cancelled ? 'cancelled' : 'failed'));
-  if (query.kind === 'journal.chain') return done(pageOfChain(rows, query));
-  if (query.kind === 'journal.deepRuns') return done(deepRuns(rows, query.after));
   if (query.kind === 'journal.bulk') return done(bulkFacts(rows, query.id));
   if (query.kind === 'journal.resting') return done(restingWorkers(rows));
   if (query.kind === 'journal.restingSince') return done(restingSince(rows, query.node));
-  if (query.kind === 'journal.pauses' || query.kind === 'journal.pauseOf') return done(answerAboutPauses(rows, query));
   if (query.kind === 'journal.defined') return done(definedNames(rows, query.after));
   if (query.kind === 'journal.versions') return done(definedVersions(rows, query.workflow));
   const run = findRun(rows, query.id);
@@ -79,8 +68,8 @@ export function answerTo(query: JournalQuery, rows: RowReader, kinds: JournalWai
     return token < run.number ? refused('STALE_TOKEN', { id, token }) : done(pageOfEntries(rows, run, query));
   }
   const last = run.ended === undefined ? run.refusal : run.length - 1;
-  const outcome = last === undefined ? firstInQueue(rows, run) : shownAt(rows, run, last);
-  return done({ head: headOf(rows, run, query), ...(outcome !== undefined && { outcome }) });
+  const outcome = last === undefined ? firstInQueue(rows, declared, run) : shownAt(rows, run, last);
+  return done({ head: headOf(rows, declared, run, query), ...(outcome !== undefined && { outcome }) });
 }
 
 function shownAt(rows: RowReader, run: Run, index: number): Value {
@@ -95,14 +84,15 @@ function holdsUpItsAgent(rows: RowReader, run: Run | undefined, depth = 0): bool
   return holdsUpItsAgent(rows, readRun(rows, run.parent), depth + 1);
 }
 
-function firstInQueue(rows: RowReader, run: Run): Uint8Array | undefined {
-  const isQueued = !run.isBeside && stateOf(run) === 'waiting';
+function firstInQueue(rows: RowReader, { phaseOf }: Declared, run: Run): Uint8Array | undefined {
+  const isQueued = !run.isBeside && phaseOf(run).state === 'waiting';
   const first = run.agent !== undefined && isQueued ? aheadOf(rows, run) : undefined;
   return first === undefined ? undefined : encodeValue(readRun(rows, first)?.id);
 }
 
-function headOf(
+export function headOf(
   rows: RowReader,
+  { phaseOf, parts }: Declared,
   run: Run,
   { details, links, uses }: Pick<Listing, 'details' | 'links' | 'uses'>,
 ): Head {
@@ -110,11 +100,11 @@ function headOf(
   const first = firstWaits(rows, run);
   const parent = details && run.parent !== undefined ? readRun(rows, run.parent) : undefined;
   let room = maxQuestionBytes;
-  return {
+  const head: Head = {
     id,
     workflow,
     ...(version > 0 && { version }),
-    state: stateOf(run),
+    state: phaseOf(run).state,
     ...(owner !== undefined && { node: owner }),
     startedAt,
     ...(ended !== undefined && { endedAt: lastAt }),
@@ -132,10 +122,9 @@ function headOf(
       rerunAs: run.rerunAs,
     }),
     ...(links && run.sender && (run.sender.topic ? { topic: run.sender.topic } : { caller: run.sender.run })),
-    ...(links && run.sent && { sent: run.sent }),
-    ...(uses && run.origin !== undefined && { origin: run.origin, depth: run.depth, askedBy: run.askedBy }),
     ...(uses && ended !== undefined && { keptFor: keptFor(run) }),
   };
+  return Object.assign(head, ...parts.map((one) => one.describe?.(run, { links, uses })));
 }
 
 function firstWaits(rows: RowReader, run: Run): readonly (readonly [index: number, WholeEntry])[] {
@@ -174,20 +163,20 @@ function pageOfEntries(rows: RowReader, run: Run, query: Reading): Value {
 type Listing = JournalQuery & { kind: 'journal.list' };
 
 /** Returns one page of the matching runs, newest first. */
-function pageOfRuns(rows: RowReader, query: Listing): Value {
+function pageOfRuns(rows: RowReader, declared: Declared, query: Listing): Value {
   const runs: Head[] = [];
   let room = maxPageBytes;
   let rowsLeft = maxPageRows;
   let next: number | undefined;
   let visited: number | undefined;
   for (const [number, run] of query.agent === undefined ? candidates(rows, query) : runsOf(rows, query.agent, query)) {
-    const isWanted = run !== undefined && matches(run, query) && !isDropped(rows, run);
+    const isWanted = run !== undefined && matches(declared, run, query) && !isDropped(rows, run);
     if (rowsLeft <= 0) return { runs, next: visited };
     if (isWanted && (room <= 0 || runs.length === maxPageRuns)) return { runs, next };
     visited = number;
     rowsLeft -= run === undefined ? 1 : 2;
     if (!isWanted) continue;
-    const head = { ...headOf(rows, run, query), ...(query.errors && { error: errorOf(rows, run) }) };
+    const head = { ...headOf(rows, declared, run, query), ...(query.errors && { error: errorOf(rows, run) }) };
     runs.push(head);
     next = number;
     room -= encodeValue(head).length;
@@ -201,6 +190,7 @@ const isFor = ({ subject }: Run, whom: string): boolean =>
   subject !== undefined && principalsOf(subject).includes(shortNameOf(whom));
 
 const matches = (
+  { phaseOf }: Declared,
   run: Run,
   { open: isOpen, state, workflow = run.workflow, agent = run.agent, subject, seenBy, skipsAnswers, owed }: Listing,
 ): boolean =>
@@ -212,7 +202,7 @@ const matches = (
   (owed === undefined || owed === isOwed(run)) &&
   workflow === run.workflow &&
   isOpen !== (run.ended !== undefined) &&
-  (state === undefined || state === stateOf(run));
+  (state === undefined || state === phaseOf(run).state);
 
 function runsOf(rows: RowReader, agent: string, query: Listing): Iterable<Visit> {
   const { after = Number.MAX_SAFE_INTEGER } = query;
@@ -237,7 +227,7 @@ function* candidates(rows: RowReader, query: Listing): Generator<Visit, void> {
   } else yield* workflow === undefined ? allRuns(rows, walk) : runsIn(rows, [[byWorkflow, workflow]], walk);
 }
 
-function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.owned' }): Value {
+function pageOfOwned(rows: RowReader, declared: Declared, query: JournalQuery & { kind: 'journal.owned' }): Value {
   const { node, after = 0, known = Number.POSITIVE_INFINITY } = query;
   const [owner, floor] = query.agent ? [asHost(node), 0] : [node, readWorker(rows, node)?.floor];
   if (floor === undefined) return { runs: [], next: undefined };
@@ -248,9 +238,10 @@ function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.own
     const first = token > known ? firstEntriesOf(rows, run) : undefined;
     room -= Buffer.byteLength(run.id) + Buffer.byteLength(run.workflow + (run.agent ?? '') + (run.subject ?? ''));
     if (run.sender?.round !== undefined) room -= encodeValue(run.sender.round).length;
-    room -= Buffer.byteLength(run.origin ?? '');
+    const { origin = run.id } = declared.standingOf(run) ?? {};
+    if (origin !== run.id) room -= Buffer.byteLength(origin);
     if (first !== undefined) room -= encodeValue(first).length;
-    runs.push(ownedRowOf(run, first));
+    runs.push(ownedRowOf(declared, run, first));
     if (room <= 0 || runs.length === maxPageRuns) return { runs, next: token };
   }
   return { runs, next: undefined };

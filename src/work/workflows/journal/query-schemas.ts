@@ -4,8 +4,6 @@ import * as v from 'valibot';
 import { namedQuery } from '../../../protocols/coordination/primitives/named.ts';
 import { name, node, since, whole } from '../../../protocols/store/declare.ts';
 import { flag, maxActivities, states } from './commands.ts';
-import { pauseQueries } from './pause-commands.ts';
-import { selectionQueries } from './selection/queries.ts';
 
 const reading = {
   id: name,
@@ -58,7 +56,6 @@ export const journalQueries = v.variant('kind', [
     links,
     uses,
   }),
-  ...selectionQueries,
   /** The open runs, for dry runs. */
   v.strictObject({
     kind: since(8, v.literal('journal.open')),
@@ -88,16 +85,6 @@ export const journalQueries = v.variant('kind', [
     gatherings: since(10, flag),
     after: v.optional(v.union([name, whole()])),
   }),
-  ...pauseQueries.options,
-  /** A page of the runs of a chain, oldest first. The first page also has the run `including`, if that is here. */
-  v.strictObject({
-    kind: since(10, v.literal('journal.chain')),
-    origin: name,
-    including: name,
-    after: v.optional(whole()),
-  }),
-  /** A sample of the newest runs that lie deep in a chain, and whose numbers are above `after`. */
-  v.strictObject({ kind: since(10, v.literal('journal.deepRuns')), after: whole() }),
   /** How many runs each workflow has in one page of an index (`counts.ts`). */
   v.strictObject({
     kind: since(10, v.literal('journal.counts')),

@@ -13,7 +13,7 @@
  * - No command, query or deadline touches more rows because there are more runs, or because a run is longer.
  */
 
-import { encodeValue } from '../../../base/encoding/codec.ts';
+import * as v from 'valibot';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import {
@@ -35,7 +35,6 @@ import { workRules } from '../../rules.ts';
 import { droppedPrefix, dropRuns, dropSomeRuns, followRecord, spentPrefix } from './agent-changes.ts';
 import { approve } from './approvals.ts';
 import { advanceLines, attend, dismiss, onTimer } from './attendance.ts';
-import { chainPrefix, countInChain, expireChainRow, limitChain, noteRest, stopChain } from './chains.ts';
 import {
   alwaysFits,
   commandsWith,
@@ -51,23 +50,20 @@ import { answerDoubt, doubtAllLocks } from './doubts.ts';
 import { endFollower } from './followers.ts';
 import { free, hold, settleHolding } from './holdings.ts';
 import { invitations } from './invitations.ts';
-import { retryMessage } from './message-retries.ts';
 import { followNotes } from './noted-waits.ts';
 import {
   advance,
+  announce,
   assign,
   end,
   firstEntriesOf,
-  followPause,
+  followHolds,
   handOver,
-  hasLostRecord,
   isDropped,
   lose,
-  noteHold,
+  notOwnedBy,
   ownedRowOf,
   park,
-  parkedPrefix,
-  pauseOf,
   release,
   repark,
   saveQueues,
@@ -90,28 +86,27 @@ import {
   timeoutTimer,
   watchTimeouts,
 } from './rows/entries.ts';
+import { firstOpenOf } from './rows/fair-queue.ts';
 import { historyOf } from './rows/history.ts';
+import { linePrefix, parkedPrefix } from './rows/holds.ts';
 import { noteTerms, stepAside } from './rows/inboxes.ts';
 import { takesLarge } from './rows/large-runs.ts';
-import { linePrefix } from './rows/lines.ts';
-import {
-  agentOf,
-  findRun,
-  hasPartRows,
-  hasStopped,
-  hostedUnder,
-  isOneWay,
-  payerOf,
-  type Run,
-  readRun,
-} from './rows/run.ts';
-import { callees, calls, part, spent } from './rows/tables.ts';
-import { firstOpenOf } from './rows/turns.ts';
+import { findRun, hasStopped, hostedUnder, isOneWay, payerOf, type Run, readRun } from './rows/run.ts';
+import { spent } from './rows/tables.ts';
 import { events, labelOf } from './rows/waits.ts';
 import { journalRules } from './rules.ts';
 import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
-import { continueAsNew, invalidateSources, queueCalls, recordCalls, rerun, start, startCall } from './starts.ts';
+import {
+  continueAsNew,
+  invalidateSources,
+  noteAsked,
+  queueCalls,
+  recordCalls,
+  rerun,
+  start,
+  startCall,
+} from './starts.ts';
 import { rest, restingSince } from './worker-leases.ts';
 
 type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` };
@@ -129,15 +124,16 @@ const news: ReadonlySet<string> = new Set(['waits', 'failing', 'refused', 'conti
 export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> {
   readonly name = 'journal';
   readonly commands: ReturnType<typeof commandsWith>;
-  readonly queries = journalQueries;
+  readonly queries: v.GenericSchema<unknown, JournalQuery>;
   readonly renewal = 'journal.attend';
-  readonly #declared: Declared;
+  protected readonly declared: Declared;
   /** The commands that parts have added, by their kinds. */
   readonly #added = new Map<string, JournalPart['commands']>();
+  readonly #addedQueries = new Map<string, JournalPart['queries']>();
 
   constructor(declared: Declared) {
     const { parts } = declared;
-    this.#declared = declared;
+    this.declared = declared;
     this.commands = commandsWith({
       holdings: declared.waits.flatMap((kind) => kind.holdings),
       commands: parts.flatMap(({ commands }) => commands?.schemas ?? []),
@@ -147,6 +143,12 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
       ),
     });
     for (const { commands } of parts) for (const kind in commands?.quotaClasses) this.#added.set(kind, commands);
+    const all: v.GenericSchema = v.variant('kind', [
+      ...journalQueries.options,
+      ...parts.flatMap(({ queries }) => queries?.schemas ?? []),
+    ]);
+    this.queries = all as v.GenericSchema<unknown, JournalQuery>;
+    for (const { queries } of parts) for (const kind of queries?.kinds ?? []) this.#addedQueries.set(kind, queries);
   }
 
   quotaClassOf(command: JournalCommand): QuotaClass {
@@ -177,16 +179,16 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
 
   apply(command: JournalCommand, context: RowCommandContext): Answer {
     const added = this.#added.get(command.kind);
-    if (added !== undefined)
-      return changing(this.#declared, context, (change) => added.apply(change, command, context));
+    if (added !== undefined) return changing(this.declared, context, (change) => added.apply(change, command, context));
     const isEncoded = valuesIn(command).every((value) => value === undefined || isStoredValue(value));
     if (!isEncoded) return refused('INVALID_ARGUMENT', { reason: 'not-encoded' });
     if (this.quotaClassOf(command) === 'new') context.limitTo(subjectBehind(command, context.rows));
-    return changing(this.#declared, context, (change) => perform(change, context.client, command));
+    return changing(this.declared, context, (change) => perform(change, context.client, command));
   }
 
   query(query: JournalQuery, rows: RowReader): Answer {
-    return answerTo(query, rows, this.#declared.waits);
+    const added = this.#addedQueries.get(query.kind);
+    return added ? done(added.answer(rows, query as never, this.declared)) : answerTo(query, rows, this.declared);
   }
 
   runsOf(subject: string, before: number, rows: RowReader): Iterable<readonly [number, Run | undefined]> {
@@ -194,7 +196,7 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
   }
 
   onAnswer([number, call]: RunCall, value: Value, context: RowContext): void {
-    changing(this.#declared, context, (change) => {
+    changing(this.declared, context, (change) => {
       const run = change.runs.get(number);
       if (run === undefined || run.ended !== undefined) return;
       if (call >= 0) {
@@ -207,12 +209,12 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
   }
 
   recovered(context: RowContext): void {
-    if (context.follows(storeRules.reclaims)) changing(this.#declared, context, doubtAllLocks);
-    for (const one of this.#declared.parts) one.onRestored?.(context);
+    if (context.follows(storeRules.reclaims)) changing(this.declared, context, doubtAllLocks);
+    for (const one of this.declared.parts) one.onRestored?.(context);
   }
 
   lost(node: NodeId, epoch: number, context: RowContext): void {
-    changing(this.#declared, context, (change) => {
+    changing(this.declared, context, (change) => {
       if ((change.workers.get(node)?.epoch ?? Number.POSITIVE_INFINITY) <= epoch) dismiss(change, node, 'lost');
     });
   }
@@ -220,13 +222,13 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
   redate(deadline: RowDeadline, context: RowContext): void {
     const { key } = deadline;
     const isPrefix = (one: string): boolean => String(key).startsWith(one);
-    if (this.#declared.parts.some(({ datedTimers }) => datedTimers?.some(isPrefix))) {
+    if (this.declared.parts.some(({ datedTimers }) => datedTimers?.some(isPrefix))) {
       context.unschedule(deadline);
       this.expire(deadline, context);
     }
     const prefix = [parkedPrefix, timeoutPrefix].find(isPrefix);
     if (prefix === undefined) return;
-    changing(this.#declared, context, (change) => {
+    changing(this.declared, context, (change) => {
       const run = change.runs.get(Number(String(key).slice(prefix.length)));
       if (run !== undefined) (prefix === parkedPrefix ? repark : watchTimeouts)(change, run);
     });
@@ -239,7 +241,7 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
 
   /** The key of a deadline is a number for a run, and otherwise text that begins with its purpose. */
   expire({ key, kind }: RowDeadline, context: RowContext): void {
-    changing(this.#declared, context, (change) => {
+    changing(this.declared, context, (change) => {
       if (typeof key === 'string') return onNamedTimer(change, key);
       const run = change.runs.get(key);
       if (run === undefined) return;
@@ -256,7 +258,6 @@ function onNamedTimer(change: Change, key: string): void {
   if (added !== undefined) added(change, subject);
   else if (key.startsWith(droppedPrefix)) dropSomeRuns(change, subject);
   else if (key.startsWith(spentPrefix)) change.rows.delete(spent, [subject]);
-  else if (key.startsWith(chainPrefix)) expireChainRow(change, subject);
   else if (key.startsWith(linePrefix)) change.lines.add(subject);
   else if (key.startsWith(parkedPrefix)) unpark(change, change.runs.get(Number(subject)));
   else if (key.startsWith(timeoutPrefix)) {
@@ -318,9 +319,6 @@ function perform(change: Change, node: NodeId, command: JournalCommand): Answer 
     case 'journal.follow':
       followRecord(change, command.agent, command.how);
       return done();
-    case 'journal.stopChain':
-      stopChain(change, node, command.origin);
-      return done();
     case 'journal.drop':
       dropRuns(change, command.agent, command.hasExpired === true);
       return done();
@@ -332,7 +330,7 @@ function perform(change: Change, node: NodeId, command: JournalCommand): Answer 
 function performOnRun(
   change: Change,
   node: NodeId,
-  command: Command<'append' | 'hold' | 'countInChain' | 'cut' | 'delete' | 'rerun' | 'tell' | 'withdraw'>,
+  command: Command<'append' | 'hold' | 'delete' | 'rerun' | 'tell' | 'withdraw'>,
 ): Answer {
   const { id } = command;
   const endsCall = command.kind === 'journal.append' && command.claim && change.context.follows(storeRules.packedIndex);
@@ -341,9 +339,6 @@ function performOnRun(
   if (command.kind === 'journal.append') return append(change, node, run, command);
   if (command.kind === 'journal.hold')
     return notOwnedBy(change, node, run, command) ?? hold(change, node, run, command);
-  if (command.kind === 'journal.countInChain')
-    return notOwnedBy(change, node, run, command) ?? done(countInChain(change, run));
-  if (command.kind === 'journal.cut') return cut(change, node, run, command);
   if (command.kind === 'journal.delete') return remove(change, run);
   if (command.kind === 'journal.withdraw') return withdraw(change, node, run);
   if (command.kind === 'journal.rerun') return rerun(change, node, run, command);
@@ -353,16 +348,6 @@ function performOnRun(
   return what === 'signal' || what === 'approve'
     ? signal(change, node, run, command)
     : applyControl(change, node, run, what, command);
-}
-
-function notOwnedBy(
-  { rows }: Change,
-  node: NodeId,
-  run: Run,
-  { token }: { readonly token: number },
-): Answer | undefined {
-  const isOwner = run.owner === node && run.token === token && !hasLostRecord(rows, run);
-  return isOwner ? undefined : refused('STALE_TOKEN', { id: run.id, token, highest: run.token });
 }
 
 function append(change: Change, node: NodeId, run: Run, command: Command<'append'>): Answer {
@@ -375,20 +360,20 @@ function append(change: Change, node: NodeId, run: Run, command: Command<'append
   const held = change.crowdedMail?.refusalOfEntries(change, run, entries);
   if (held !== undefined) return held;
   if (command.terms !== undefined && run.sender !== undefined) noteTerms(rows, run, command.terms);
-  // The owner must read of a pause before the outcome that leads to its next step.
-  if (entries.at(-1)?.kind !== 'ended') followPause(change, run);
+  // The owner must read of a hold before the outcome that leads to its next step.
+  if (entries.at(-1)?.kind !== 'ended') followHolds(change, run);
   run.release = command.release;
   const from = run.length;
   for (const entry of entries) {
     if (run.token !== token || run.owner !== node) break;
-    // The entry before may have ended a rest, which clears the limits.
-    if (command.limits !== undefined) limitChain(run, command.limits);
+    // The entry before may have cleared the limits.
+    if (command.limits !== undefined) noteAsked(change, run, command);
     const added = change.declared.parts.find((one) => one.entry?.kind === entry.kind)?.entry;
     if (added === undefined) appendOne(change, node, run, entry);
     else if (!hasStopped(run)) added.apply(change, run, entry);
     if ('frees' in entry && entry.frees !== undefined) free(change, run, entry.frees);
   }
-  if (hasStopped(run)) followPause(change, run);
+  if (hasStopped(run)) followHolds(change, run);
   if (entries.some((entry) => 'timeoutMs' in entry)) watchTimeouts(change, run);
   followUp(change); // Those who watch this run should find its children cancelled.
   if (entries.some(({ kind }) => news.has(kind))) context.emit(runTopic(id), true);
@@ -399,7 +384,7 @@ function append(change: Change, node: NodeId, run: Run, command: Command<'append
   if (!claim || run.agent === undefined || run.ended === undefined) return done([from, run.length, date]);
   const next = claimNext(change, run.agent);
   if (preview === undefined || !Array.isArray(next)) return done([from, run.length, date, next]);
-  return done([from, run.length, date, next, previewOf(context, run.agent, preview)]);
+  return done([from, run.length, date, next, previewOf(change, run.agent, preview)]);
 }
 
 /** Gives an agent's next call to its holder without an event. Returns a `NextCall`, or undefined if none can begin. */
@@ -413,7 +398,7 @@ function claimNext(change: Change, agent: string): Value {
   advance(change, agent, next);
   if (next.owner === undefined) return undefined;
   context.emit(runTopic(next.id), true);
-  return ownedRowOf(next, firstEntriesOf(rows, next, maxToldBytes));
+  return ownedRowOf(change.declared, next, firstEntriesOf(rows, next, maxToldBytes));
 }
 
 function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void {
@@ -430,18 +415,16 @@ function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void
   else if (entry.kind === 'left') leave(change, run, entry);
   else if (entry.kind === 'continued') continueAsNew(change, run, entry);
   else add(change.rows, run, entryOf(entry, change.date, node));
-  if (entry.kind === 'done' && entry.tries === undefined) noteRest(change, run, entryOf(entry, change.date, node));
   if (change.context.follows(workRules.awaitedAgents) && entry.kind !== 'ofPart')
     followNotes(change.rows, change.declared.waits, run, entry);
   // An owner's own time must not keep others from moving a silent run.
   if ('at' in entry) run.lastAt = change.date;
   if (entry.kind === 'waits') answerFromBuffer(change, run, entry.name);
   else if (entry.kind === 'failed') free(change, run, entry.call);
-  else if (entry.kind === 'done' && hasPartRows(run)) for (const one of parts) one.onDone?.(change, run, entry.call);
   else if (entry.kind === 'failing') cancelChildren(change, run);
   else if (entry.kind === 'ended') end(change, run);
   else if (entry.kind === 'undone' || entry.kind === 'notUndone') invalidateSources(change, run, entry.call);
-  if (entry.kind === 'ended' && entry.retry !== undefined) retryMessage(change, run, entry.retry);
+  for (const one of parts) one.onAppended?.(change, run, entry);
 }
 
 /** Returns the field of a wait that a part has declared, with its value. */
@@ -505,18 +488,6 @@ function timeOut(change: Change, run: Run): void {
   context.emit(runTopic(run.id), true);
 }
 
-/** Cuts a deadlock. The callee is cancelled, because it could begin the cycle again. */
-function cut(change: Change, node: NodeId, run: Run, { call, callee, cycle }: Command<'cut'>): Answer {
-  const { rows, date } = change;
-  const wait = rows.get(calls, [run.number, part.call, call]);
-  const isOpen = run.ended === undefined && rows.get(callees, [run.number, call])?.id === callee;
-  if (!isOpen || typeof wait !== 'object') return done();
-  add(rows, run, { kind: 'failed', at: date, node, call, name: wait[1], value: encodeValue({ deadlock: cycle }) });
-  free(change, run, call);
-  watchTimeouts(change, run);
-  return announce(change, run);
-}
-
 function applyControl(
   change: Change,
   node: NodeId,
@@ -528,8 +499,9 @@ function applyControl(
   const { undoing, isPaused, refusal } = run;
   const isSo = { cancel: undoing !== undefined, pause: isPaused, resume: !isPaused && refusal === undefined };
   if (isSo[what]) {
-    if (what === 'resume' && run.heldBy !== undefined && pauseOf(rows, agentOf(run)) !== undefined)
-      return refused('CONFLICT', { id: run.id, reason: 'agent-paused' });
+    const holds = what === 'resume' ? change.declared.holds : [];
+    const [held] = holds.flatMap((hold) => hold.refusalOfResume?.(change, run) ?? []);
+    if (held !== undefined) return held;
     // A repeated request suggests that the owner is not acting on the first one.
     if (what !== 'pause' && date - corrected(run.lastAt, context) >= silentMs) handOver(change, run);
     return done();
@@ -541,7 +513,7 @@ function applyControl(
     return done();
   }
   add(rows, run, { kind: what, at: date, node });
-  if (run.heldBy !== undefined) noteHold(change, run);
+  for (const one of change.declared.parts) one.onControl?.(change, run, what);
   if (run.owner === undefined) assign(change, run, takes && { to: node });
   return announce(change, run);
 }
@@ -563,12 +535,6 @@ function undo(change: Change, node: NodeId, run: Run): Answer {
     Object.assign(run, { ended: undefined, isOverdue: false, length: run.length - 1 });
   }
   cancel(change, run, node);
-  return done();
-}
-
-function announce(change: Change, run: Run): Answer {
-  tellOwner(change, run);
-  change.context.emit(runTopic(run.id), true);
   return done();
 }
 

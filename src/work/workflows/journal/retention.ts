@@ -112,8 +112,8 @@ export function isAwaited(change: Change, run: Run): boolean {
   const { runs, time } = change;
   const parent = run.parent === undefined ? undefined : runs.get(run.parent);
   if (parent === undefined || parent.ended !== undefined) return false;
-  const isRunning = parent.owner !== undefined && !parent.isPaused && parent.heldBy === undefined;
-  return !isRunning || Math.max(timeOf(change, parent.runningSince), timeOf(change, run.lastAt)) > time - collectMs;
+  const isExecuting = change.phaseOf(parent).name === 'executing';
+  return !isExecuting || Math.max(timeOf(change, parent.runningSince), timeOf(change, run.lastAt)) > time - collectMs;
 }
 
 /** Forgets a run whose retention has ended, unless somebody may be about to read its result. */

@@ -11,19 +11,19 @@ import { holderToken, recordLeaseMs } from '../../holds.ts';
 import { workRules } from '../../rules.ts';
 import { dropRun } from './agent-changes.ts';
 import { isBulk, reserved } from './bulk.ts';
-import { continueChain, isStopped, joinChain, limitChain, repeatInChain, standingOf } from './chains.ts';
 import { type BriefEnd, isCleanup, type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
 import { cancel, cancelChildren } from './deferred-work.ts';
 import { type Attends, noteInvitation } from './invitations.ts';
-import { assign, end, enqueue, isDropped, pauseOf, release, tellOwner } from './owners.ts';
+import { assign, end, enqueue, isCovered, isDropped, release, tellOwner } from './owners.ts';
 import { refused } from './refusals.ts';
 import { forget, isAwaited, keep, keepFor, mayBeUndone, mayHaveBeenUsed } from './retention.ts';
 import { isAnswer } from './rows/asked.ts';
 import type { Change } from './rows/change.ts';
 import { add, entryAt, watchTimeouts } from './rows/entries.ts';
+import { firstOpenOf, takeTurn } from './rows/fair-queue.ts';
+import type { Asked } from './rows/part.ts';
 import { agentOf, isOneWay, isOwed, newRun, payerOf, type Run } from './rows/run.ts';
 import { children, part, spent } from './rows/tables.ts';
-import { firstOpenOf, takeTurn } from './rows/turns.ts';
 import { journalRules } from './rules.ts';
 import { passMail, putBack } from './signals.ts';
 
@@ -93,7 +93,7 @@ export function start(change: Change, node: NodeId, command: Start): Answer {
   }
   const run = create(change, { id, workflow, starter: node, parent: parent?.number, isGenerated: generated === true });
   run.subject = command.subject;
-  noteChain(change, run, command);
+  noteAsked(change, run, command);
   run.isFollowUp = isFollowUp(change, command);
   if (command.keptFor) keepFor(change, run, command.keptFor);
   if (parent !== undefined) {
@@ -102,32 +102,32 @@ export function start(change: Change, node: NodeId, command: Start): Answer {
     rows.put(children, [parent.number, part.child, run.number], true, payerOf(run));
   }
   add(rows, run, { kind: 'started', at: date, node, name: trace, value: input });
-  if (endsWithChain(change, run, command)) return done();
+  if (endsAtStart(change, run, command)) return done();
   const previous = claimant && change.workers.get(claimant)?.latest;
   assign(change, run, { claimant });
   if (claimant === undefined || run.owner !== claimant) return done();
-  return claimed(run, previous, date);
+  return claimed(change, run, previous, date);
 }
 
-function noteChain(change: Change, run: Run, { chain, limits }: Pick<Start, 'chain' | 'limits'>): void {
-  if (limits !== undefined) limitChain(run, limits);
-  if (chain !== undefined) joinChain(change, run, chain);
+export function noteAsked(change: Change, run: Run, asked: Asked): void {
+  for (const one of change.declared.parts) one.onAsked?.(change, run, asked);
 }
 
-export const isOfStoppedChain = ({ rows }: Change, { chain }: Pick<Start, 'chain'>): boolean =>
-  chain !== undefined && isStopped(rows, chain);
+export const isCancelledAtStart = (change: Change, asked: Asked): boolean =>
+  change.declared.parts.some((one) => one.cancelsStart?.(change, asked));
 
-/** Cancels a new run if its chain was stopped, and returns whether it did. Unlike a refusal, that answers every caller. */
-function endsWithChain(change: Change, run: Run, asked: Pick<Start, 'chain'>): boolean {
-  if (!isOfStoppedChain(change, asked)) return false;
+/** Cancels a new run if a part says so, and returns whether it did. */
+function endsAtStart(change: Change, run: Run, asked: Asked): boolean {
+  if (!isCancelledAtStart(change, asked)) return false;
   cancel(change, run, run.starter);
   return true;
 }
 
-function claimed(run: Run, previous: number | undefined, at: number): Answer {
+function claimed({ declared }: Change, run: Run, previous: number | undefined, at: number): Answer {
   const { version, token, isMarked, number, hasNamedKeys } = run;
   const claim = [version, token, previous, at, isMarked ? number : undefined];
-  if (run.chainSince !== undefined) return done([...claim, hasNamedKeys || undefined, standingOf(run)]);
+  const standing = declared.standingOf(run);
+  if (standing !== undefined) return done([...claim, hasNamedKeys || undefined, standing]);
   return done(hasNamedKeys ? [...claim, true] : claim);
 }
 
@@ -158,7 +158,7 @@ export function startCall(
   if (!run.isBeside) revive(change, agent);
   takeTurn(rows, run, takesTurns && subject);
   add(rows, run, { kind: 'started', at: run.startedAt, node, name: command.trace, value: input });
-  if (endsWithChain(change, run, command)) return done();
+  if (endsAtStart(change, run, command)) return done();
   enqueue(change, run, agent);
   const attended =
     attends && change.context.forward(Object.assign({}, attends, { agent }), node, { call: [run.number, -1], run: id });
@@ -167,7 +167,7 @@ export function startCall(
     noteInvitation(change, run, attends as Attends);
     if (!command.evenIfDeleted && isDeleted(rows, agent)) dropRun(change, run);
   }
-  return run.owner === node ? claimed(run, run.token, run.startedAt) : done();
+  return run.owner === node ? claimed(change, run, run.token, run.startedAt) : done();
 }
 
 export function queueCalls(
@@ -187,12 +187,12 @@ export function queueCalls(
   return done(claims);
 }
 
-/** Returns whether code could begin before its call was stored: on the right state, near the right date, and unpaused. */
-const mayHaveBegun = ({ rows, date }: Change, agent: string, { at }: Start): boolean =>
+/** Returns whether code could begin before its call was stored: on the right state, near the right date, and not held. */
+const mayHaveBegun = (change: Change, agent: string, { at }: Start): boolean =>
   at !== undefined &&
-  Math.abs(date - at) <= recordLeaseMs &&
-  firstOpenOf(rows, agent) === undefined &&
-  pauseOf(rows, agent) === undefined;
+  Math.abs(change.date - at) <= recordLeaseMs &&
+  firstOpenOf(change.rows, agent) === undefined &&
+  !isCovered(change, agent);
 
 /** An ordinary call creates a deleted agent anew, and makes a guest stay. A group without tombstones saves the digest. */
 export function revive({ rows, context }: Change, agent: string): void {
@@ -214,7 +214,7 @@ export function createCall(change: Change, node: NodeId, command: Omit<Start, 'k
     isKeyless: change.context.follows(storeRules.keysLast) && command.generated === true,
   });
   run.isFollowUp = isFollowUp(change, command);
-  noteChain(change, run, command);
+  noteAsked(change, run, command);
   if (command.keptFor) keepFor(change, run, command.keptFor);
   return run;
 }
@@ -237,7 +237,7 @@ export function recordCalls(
     const isNew = findKept(change, id) === undefined && !rows.has(spent, [id]);
     const isInTurn = holderToken(rows, agent) === hold && mayHaveBegun(change, agent, start);
     const isAllowed = subject === undefined || hasBegun || mayOpenWork(rows, subject);
-    if (!isNew || !isInTurn || !isAllowed || isOfStoppedChain(change, start)) return refused('CONFLICT', { id });
+    if (!isNew || !isInTurn || !isAllowed || isCancelledAtStart(change, start)) return refused('CONFLICT', { id });
     if (change.crowdedMail?.refusalOfStart(change, start.workflow, agent)) return refused('CONFLICT', { id });
     const run = createCall(change, node, start, start.at);
     revive(change, agent);
@@ -332,12 +332,11 @@ export function continueAsNew(change: Change, former: Run, entry: Written & { ki
   run.home = former.home;
   run.dependent = former.dependent;
   giveTo(run, former);
-  continueChain(change, former, run);
+  for (const one of change.declared.parts) one.onSuccessor?.(change, former, run, 'continued');
   takeTurn(rows, run);
   runs.add(run);
   putBack(rows, former, entry.unread);
   passMail(former, run);
-  for (const one of change.declared.parts) one.onReplaced?.(former, run);
   if (parent !== undefined && rows.delete(children, [parent, part.child, former.number])) {
     rows.put(children, [parent, part.child, run.number], true, payerOf(run));
   }
@@ -359,7 +358,8 @@ export function rerun(
   node: NodeId,
   source: Run,
   { id, as, reused, version = 0, generated, resumes }: JournalCommand & { kind: 'journal.rerun' },
-  ofRetry?: Pick<Run, 'dueDate' | 'retried' | 'sender'>,
+  /** Changes the new run before it is queued. */
+  adjust?: (run: Run) => void,
 ): Answer {
   const { rows, runs, date } = change;
   if (isBulk(change, source.workflow)) return reserved(id);
@@ -394,11 +394,11 @@ export function rerun(
   const run = create(change, { id: as, workflow, starter: node, parent: undefined, isGenerated: generated === true });
   Object.assign(run, { version, source: source.number, rerunOf: id, reused, copying: 1 });
   giveTo(run, source);
-  repeatInChain(change, source, run);
+  for (const one of change.declared.parts) one.onSuccessor?.(change, source, run, resumes ? 'resumed' : 'rerun');
   // The caller of a message has had its one result, and a rerun is new work of its subject.
   run.sender = source.sender && { ...source.sender, call: undefined, since: undefined };
   run.dueDate = source.dueDate;
-  Object.assign(run, ofRetry);
+  adjust?.(run);
   takeTurn(rows, run);
   add(rows, run, { kind: 'started', at: date, node, value: entryAt(rows, source, 0).value });
   const hasNoRetention = isOwed(source);
@@ -413,7 +413,6 @@ export function rerun(
     run.firstInput = source.firstInput;
     run.home = source.home;
     run.dependent = source.dependent;
-    for (const one of change.declared.parts) one.onReplaced?.(source, run);
     forget(change, source);
   }
   return done();

@@ -16,12 +16,12 @@ import { maxPageRows } from './open-runs.ts';
 import { aheadOf, isDropped } from './owners.ts';
 import type { JournalQuery } from './query-schemas.ts';
 import { lockOfStandIn, takingCall } from './reclaims.ts';
-import type { JournalWaits } from './rows/change.ts';
+import type { Declared } from './rows/change.ts';
 import { entryAt } from './rows/entries.ts';
-import { findRun, type Run, readRun, stateOf } from './rows/run.ts';
+import { firstOpenOf } from './rows/fair-queue.ts';
+import { findRun, type Run, readRun } from './rows/run.ts';
 import { delegationOf, held } from './rows/stand-in-rows.ts';
 import { calls, children, halted, holdings, open, part, waits } from './rows/tables.ts';
-import { firstOpenOf } from './rows/turns.ts';
 import { parseLabel, type Target, targetSchema } from './rows/waits.ts';
 import { standInWorkflow } from './stand-in-commands.ts';
 
@@ -60,18 +60,18 @@ const only = (one: Target): WaitsPage => ({ on: [one], canEnd: false });
 type WaitsQuery = JournalQuery & { kind: 'journal.waits' };
 type ContendedQuery = JournalQuery & { kind: 'journal.contended' };
 
-export function waitsOf(rows: RowReader, kinds: JournalWaits, query: WaitsQuery): WaitsPage {
+export function waitsOf(rows: RowReader, declared: Declared, query: WaitsQuery): WaitsPage {
   const { of, id, after = [0, 0], gatherings } = query;
   switch (of) {
     case 'run':
-      return ofRun(rows, kinds, query);
+      return ofRun(rows, declared, query);
     case 'lock':
       return pageOf(inWayOfLock(rows, id, after));
     case 'standIn': {
       const run = findRun(rows, id);
       const lock = run && lockOfStandIn(rows, run);
       if (lock !== undefined) return lock.token === 0 ? only({ of: 'lock', id: lock.name }) : free;
-      const on = gatherings && run && awaitedAt(rows, kinds, run, takingCall, gatherings).on;
+      const on = gatherings && run && awaitedAt(rows, declared, run, takingCall, gatherings).on;
       return on?.of === 'gathering' ? only(on) : free;
     }
     case 'participant': {
@@ -109,15 +109,16 @@ function pageOf(items: Iterable<Item>): WaitsPage {
   return page;
 }
 
-function ofRun(rows: RowReader, kinds: JournalWaits, query: WaitsQuery): WaitsPage {
+function ofRun(rows: RowReader, declared: Declared, query: WaitsQuery): WaitsPage {
   const run = findRun(rows, query.id);
   if (run === undefined || isDropped(rows, run) || run.undoing !== undefined) return free;
   const { number, length, settled, owner } = run;
-  const ahead = queuedBehind(rows, run);
+  const ahead = queuedBehind(rows, declared, run);
   const facts = { number, length, settled, owner, isQueued: ahead !== undefined };
   if (ahead !== undefined) return { ...only({ of: 'run', id: ahead.id }), run: facts };
-  if (stateOf(run) !== 'running' || run.isSuspended) return free;
-  const page = pageOf(awaitedByRun(rows, kinds, run, query));
+  const { state, denied } = declared.phaseOf(run);
+  if (state !== 'running' || denied === 'assignment') return free;
+  const page = pageOf(awaitedByRun(rows, declared, run, query));
   // A run that is invited from another home races its answer with a sleep for as long as the invitation can last.
   const lateMs = rows.get(invitations, [number])?.kind === 'invitees.add' ? query.invitedForMs : undefined;
   const hasTimeout = !query.gatherings && run.timeoutAt !== undefined;
@@ -136,20 +137,20 @@ function wakesBefore(
   return parkedUntil !== forEver && (lateMs === undefined || parkedDate - startedAt < lateMs * clockTolerance);
 }
 
-function queuedBehind(rows: RowReader, run: Run): Run | undefined {
-  if (run.agent === undefined || run.isBeside || stateOf(run) !== 'waiting') return undefined;
+function queuedBehind(rows: RowReader, { phaseOf }: Declared, run: Run): Run | undefined {
+  if (run.agent === undefined || run.isBeside || phaseOf(run).state !== 'waiting') return undefined;
   const ahead = aheadOf(rows, run);
   return ahead === undefined || ahead === run.number ? undefined : readRun(rows, ahead);
 }
 
 /** Yields the waits of a run, which are the cursor's section 0, and then the children of a parked one. */
-function* awaitedByRun(rows: RowReader, kinds: JournalWaits, run: Run, query: WaitsQuery): Generator<Item, void> {
+function* awaitedByRun(rows: RowReader, declared: Declared, run: Run, query: WaitsQuery): Generator<Item, void> {
   const { number } = run;
   const [section, last] = query.after ?? [0, 0];
   const unread = section === 0 ? rows.range(waits, [number, part.wait], { after: [number, part.wait, last] }) : [];
   for (const [[, , index]] of unread) {
     const { call = 0 } = entryAt(rows, run, index);
-    yield { at: [0, index], ...awaitedAt(rows, kinds, run, call, query.gatherings) };
+    yield { at: [0, index], ...awaitedAt(rows, declared, run, call, query.gatherings) };
   }
   if (run.owner !== undefined) return;
   const lastChild = section === 0 ? 0 : last;
@@ -161,7 +162,7 @@ function* awaitedByRun(rows: RowReader, kinds: JournalWaits, run: Run, query: Wa
 
 function awaitedAt(
   rows: RowReader,
-  kinds: JournalWaits,
+  declared: Declared,
   run: Run,
   call: number,
   gatherings: boolean | undefined,
@@ -172,8 +173,8 @@ function awaitedAt(
   const holding = rows.get(holdings, [run.number, call]);
   // The validators do not check a label against its command, so the command decides.
   const kind = holding
-    ? kinds.find((one) => one.holdings.some(({ take }) => take === holding[0]))
-    : parseLabel(kinds, label).kind;
+    ? declared.waits.find((one) => one.holdings.some(({ take }) => take === holding[0]))
+    : parseLabel(declared.waits, label).kind;
   const delegation = holding?.[0] === 'standIns.hold' ? delegationOf(rows, holding[1]) : undefined;
   const on: Target | undefined = delegation
     ? { of: 'standIn', id: delegation.standIn, home: rootName }
@@ -217,12 +218,12 @@ function takerIn(rows: RowReader, lock: LockEntry): Target | undefined {
  */
 export function pageOfContended(
   rows: RowReader,
-  kinds: JournalWaits,
+  declared: Declared,
   query: ContendedQuery,
 ): v.InferOutput<typeof contendedPage> {
   const ids = new Set<string>();
   let itemsLeft = query.of === 'gathering' ? maxPageRows : maxPageItems;
-  for (const [next, id] of contended(rows, kinds, query)) {
+  for (const [next, id] of contended(rows, declared, query)) {
     if (id !== undefined) ids.add(id);
     itemsLeft -= 1;
     if (itemsLeft === 0 || ids.size === maxContended) return { ids: [...ids], next };
@@ -232,27 +233,29 @@ export function pageOfContended(
 
 type Contended = Iterable<readonly [cursor: string | number, id: string | undefined]>;
 
-function contended(rows: RowReader, kinds: JournalWaits, { of, after, gatherings }: ContendedQuery): Contended {
+function contended(rows: RowReader, declared: Declared, { of, after, gatherings }: ContendedQuery): Contended {
   if (of === 'lock') return new LockReader(rows).contended(`${after ?? ''}`).map((name) => [name, name]);
   const last = typeof after === 'number' ? after : 0;
-  if (of === 'gathering') return searchedGatherings(rows, kinds, last);
+  if (of === 'gathering') return searchedGatherings(rows, declared, last);
   return rows.range(halted, ['waiting'], { after: ['waiting', last] }).map(([[, number]]) => {
     const run = readRun(rows, number) as Run;
-    if (run.sender?.call !== undefined) return [number, queuedBehind(rows, run)?.id];
+    if (run.sender?.call !== undefined) return [number, queuedBehind(rows, declared, run)?.id];
     // The step of an answer may have made this call, while the run ahead waits for that answer.
-    const ahead = gatherings && run.sender === undefined ? queuedBehind(rows, run) : undefined;
+    const ahead = gatherings && run.sender === undefined ? queuedBehind(rows, declared, run) : undefined;
     return [number, ahead?.waiting ? ahead.id : undefined];
   });
 }
 
 /** Reads the holdings of the runs after the number `last`. Each takes one row, unless it is the first at a gathering. */
-function* searchedGatherings(rows: RowReader, kinds: JournalWaits, last: number): Contended {
-  const searched = kinds.filter(({ searchedBy }) => searchedBy === 'validators').flatMap((kind) => kind.holdings);
+function* searchedGatherings(rows: RowReader, declared: Declared, last: number): Contended {
+  const searched = declared.waits
+    .filter(({ searchedBy }) => searchedBy === 'validators')
+    .flatMap((kind) => kind.holdings);
   const seen = new Set<string>();
   for (const [[number, call], [take, id]] of rows.range(holdings, [], { from: [last + 1, 0] })) {
     const key = `${take} ${id}`;
     const isNew = take !== 'standIns.hold' && searched.some((one) => one.take === take) && !seen.has(key);
-    const on = isNew ? awaitedAt(rows, kinds, readRun(rows, number) as Run, call, true).on : undefined;
+    const on = isNew ? awaitedAt(rows, declared, readRun(rows, number) as Run, call, true).on : undefined;
     if (on !== undefined) seen.add(key);
     yield [number, on?.of === 'gathering' ? on.id : undefined];
   }

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { callKeyOf, generatedKey, runIdOf, stampOf } from '../../../../src/base/access/owned-ids.ts';
 import { isLeaf, type Page } from '../../../../src/storage/tree/page.ts';
-import { hashInIndex } from '../../../../src/work/workflows/journal/rows/run.ts';
+import { hashInIndex, indexedBy } from '../../../../src/work/workflows/journal/rows/run.ts';
 import { Histories, messageTo } from './histories.ts';
 
 const agents = 100;
@@ -70,5 +70,5 @@ it('generated ids are indexed in the order of time, whatever their agent or form
     const key = stampOf(1.8e12 + n * 20_000).padEnd(32, 'f');
     return `box/${40 - n}/add:${[key, generatedKey(key), `${key}~m`, `${key}/child`][n % 4]}`;
   });
-  expect(ids.toReversed().sort((a, b) => hashInIndex('id', a) - hashInIndex('id', b))).toEqual(ids);
+  expect(ids.toReversed().sort((a, b) => hashInIndex(indexedBy.id, a) - hashInIndex(indexedBy.id, b))).toEqual(ids);
 });

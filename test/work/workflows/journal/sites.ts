@@ -4,20 +4,22 @@ import { expect } from 'vitest';
 import { StatesReducer } from '../../../../src/agents/shared/states/reducer.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { createIdentity, type Identity } from '../../../../src/base/identity/identity.ts';
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';
-import { createJournal, declared } from '../../../../src/features/journal.ts';
+import { declared } from '../../../../src/features/journal.ts';
 import { type Uplink, uplinkRow } from '../../../../src/features/links/validator/rows.ts';
 import type { ChannelCommand } from '../../../../src/features/messages/channels/commands.ts';
 import { ChannelsReducer } from '../../../../src/features/messages/channels/reducer.ts';
 import { rosterOf } from '../../../../src/features/rounds/validator/signatures.ts';
-import { type Answer, done, type RowCommandContext } from '../../../../src/protocols/store/declare.ts';
+import { type Answer, done } from '../../../../src/protocols/store/declare.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
 import { end } from '../../../../src/work/workflows/journal/owners.ts';
-import { changing, type JournalReducer } from '../../../../src/work/workflows/journal/reducer.ts';
+import { JournalReducer } from '../../../../src/work/workflows/journal/reducer.ts';
+import { type Change, Declared, type JournalPart } from '../../../../src/work/workflows/journal/rows/change.ts';
 import { add } from '../../../../src/work/workflows/journal/rows/entries.ts';
 import type { Message, MessageOf } from '../../../../src/work/workflows/journal/rows/message.ts';
 import { Rounds } from '../../../features/rounds/rounds.ts';
-import { Journals } from './journals.ts';
+import { Journals, nodes } from './journals.ts';
 
 export type Call = MessageOf<'call'>;
 export type Result = MessageOf<'result'>;
@@ -35,20 +37,16 @@ class Outbox extends ChannelsReducer {
 }
 
 /** Lets a test change rows as a link or a host would. */
-class Hand {
-  readonly name = 'hand';
-  readonly commands = v.variant('kind', [v.strictObject({ kind: v.literal('hand.act') })]);
-  readonly queries = v.variant('kind', []);
-  act: ((context: RowCommandContext) => void) | undefined;
-  quotaClassOf = () => 'end' as const;
-  query = (): Answer => done();
-  /** The deadlines that an act sets come back here. */
-  expire: JournalReducer['expire'] = (deadline, context) => createJournal().expire(deadline, context);
-
-  apply(_: unknown, context: RowCommandContext): Answer {
-    this.act?.(context);
-    return done();
-  }
+class Hand implements JournalPart {
+  act: ((change: Change) => void) | undefined;
+  readonly commands = {
+    schemas: [v.strictObject({ kind: v.literal('journal.act') })],
+    quotaClasses: { 'journal.act': 'end' as const },
+    apply: (change: Change): Answer => {
+      this.act?.(change);
+      return done();
+    },
+  };
 }
 
 export class Site {
@@ -57,14 +55,18 @@ export class Site {
   readonly #outbox = new Outbox();
   readonly #hand = new Hand();
   readonly #journal = new Journals(
-    new CoordinationMachine([createJournal(), new StatesReducer(), this.#outbox, this.#hand]),
+    new CoordinationMachine([
+      new JournalReducer(new Declared([...declared.parts, this.#hand], declared.waits)),
+      new StatesReducer(),
+      this.#outbox,
+    ]),
   );
 
   constructor(name: string) {
     this.name = name;
     this.identity = createIdentity(new TextEncoder().encode(name.padEnd(32)));
     const uplink = { enrolment: { seed: this.identity.seed, origin: 'the hub' } } as Uplink;
-    this.#act(({ rows, client }) => rows.put(uplinkRow, [], uplink, { node: client, name: 'links' }));
+    this.#act(({ rows }) => rows.put(uplinkRow, [], uplink, { node: nodes[0] as NodeId, name: 'links' }));
   }
 
   /** This and the next two methods return what leaves the site. */
@@ -75,21 +77,19 @@ export class Site {
   /** Takes a question, and ends its run unless that has ended. The run asks to be kept for only a millisecond. */
   answer(question: Call, value: Value, state = 'done'): Result[] {
     const atOnce = this.receive(question);
-    const atEnd = this.#act((context) =>
-      changing(declared, context, (change) => {
-        const run = change.runs.find(question.id);
-        if (run === undefined || run.ended !== undefined) return;
-        run.keepMs = 1;
-        add(change.rows, run, {
-          kind: 'ended',
-          at: change.date,
-          node: run.starter,
-          name: state,
-          value: encodeValue(value),
-        });
-        end(change, run);
-      }),
-    );
+    const atEnd = this.#act((change) => {
+      const run = change.runs.find(question.id);
+      if (run === undefined || run.ended !== undefined) return;
+      run.keepMs = 1;
+      add(change.rows, run, {
+        kind: 'ended',
+        at: change.date,
+        node: run.starter,
+        name: state,
+        value: encodeValue(value),
+      });
+      end(change, run);
+    });
     return [...atOnce, ...atEnd];
   }
 
@@ -100,7 +100,7 @@ export class Site {
 
   #act(act: Hand['act']): Result[] {
     this.#hand.act = act;
-    return this.#order({ kind: 'hand.act' });
+    return this.#order({ kind: 'journal.act' });
   }
 
   #order(command: object): Result[] {

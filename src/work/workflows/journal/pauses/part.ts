@@ -1,6 +1,6 @@
 /**
  * The pause of a kind or an agent is one row, so it costs the same for any number of runs. A run is *held* when it next
- * would get an owner, or appends (`followPause` in `owners.ts`). A sweep tells the owners of the others, which may only
+ * would get an owner, or appends (`hold.ts`). A sweep tells the owners of the others, which may only
  * be waiting to retry a step.
  *
  * Invariants:
@@ -9,15 +9,15 @@
  */
 
 import { type Answer, done, type Payer, type RowDeadline } from '../../../../protocols/store/declare.ts';
-import { followPause, releaseHeld } from '../owners.ts';
-import { type PauseCommand, pauseCommands, pausesTopic, sortOf } from '../pause-commands.ts';
+import { type PauseCommand, pauseCommands, pauseQueries, pausesTopic, sortOf } from '../pause-commands.ts';
 import { type Change, type JournalPart, maxRunsAtOnce } from '../rows/change.ts';
 import { payerWith, type Run } from '../rows/run.ts';
-import { held, owned, pauseSweep, pauses } from '../rows/tables.ts';
+import { owned } from '../rows/tables.ts';
 import { journalRules } from '../rules.ts';
+import { agentPaused, onControl, releaseHeld } from './hold.ts';
+import { answerAboutPauses } from './queries.ts';
+import { held, heldBy, pauseSweep, pauses, releasePrefix, sweepPrefix } from './rows.ts';
 
-const sweepPrefix = 'pausing ';
-const releasePrefix = 'unpausing ';
 /**
  * Held runs that go on in each second after a pause has ended, in each home. The calls behind them follow as usual.
  * @limit Agents
@@ -28,6 +28,10 @@ const releasedAtOnce = 20;
 const timer = (key: string, at: number): RowDeadline => ({ at, key, kind: 'timer' });
 
 export const pausesPart: JournalPart<PauseCommand> = {
+  fields: [heldBy],
+  hold: agentPaused,
+  onControl,
+  queries: { schemas: pauseQueries.options, kinds: ['journal.pauses', 'journal.pauseOf'], answer: answerAboutPauses },
   commands: {
     schemas: pauseCommands.options,
     quotaClasses: { 'journal.pause': 'open', 'journal.unpause': 'end' },
@@ -71,7 +75,7 @@ function sweepSome(change: Change): void {
   const { rows, runs, context, time } = change;
   const { after, repeats = false } = rows.get(pauseSweep, []) ?? {};
   const portion = rows.range(owned, [], { after }).take(maxRunsAtOnce).toArray();
-  for (const [, number] of portion) followPause(change, runs.get(number) as Run);
+  for (const [, number] of portion) agentPaused.follow(change, runs.get(number) as Run);
   const last = portion[maxRunsAtOnce - 1];
   if (last === undefined) {
     rows.delete(pauseSweep, []);

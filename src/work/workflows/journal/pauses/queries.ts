@@ -2,10 +2,9 @@
 
 import type { Value } from '../../../../base/value.ts';
 import type { RowReader } from '../../../../protocols/store/declare.ts';
-import { pauseOf } from '../owners.ts';
 import type { PauseQuery, StoredPause } from '../pause-commands.ts';
 import { agentOf, findRun } from '../rows/run.ts';
-import { pauses } from '../rows/tables.ts';
+import { pauseOf, pauses } from './rows.ts';
 
 const maxPageBytes = 48 * 1024;
 

@@ -4,31 +4,31 @@ import type { Value } from '../../../../base/value.ts';
 import { isCrowded, type RowContext, type Rows, shareOf, storeRules } from '../../../../protocols/store/declare.ts';
 import { countRun, runsOfAgent } from '../../../holds.ts';
 import type { Kinded } from '../commands.ts';
+import type { Standing } from '../replies.ts';
 import { journalRules } from '../rules.ts';
 import { countRunOfLink } from './backlogs.ts';
 import { failures, indexFailure } from './failures.ts';
-import { levelOfRun } from './large-runs.ts';
+import { endTurn } from './fair-queue.ts';
+import { packerOf } from './fields.ts';
+import { coreHolds } from './holds.ts';
+import { type IndexKeys, indexKeysOf, unindexed } from './index-keys.ts';
 import { updateIndex } from './packed-index.ts';
 import type { PartOf } from './part.ts';
+import { type Phase, phasesWith } from './phase.ts';
 import {
   agentOf,
-  canGoOn,
   findWith,
-  hashesInIndex,
+  hashInIndex,
   hasInbox,
+  type IndexedBy,
   inboxOf,
-  isHalted,
-  isKeptFailure,
-  isOwed,
+  indexedBy,
   isPacked,
   isSame,
   needsPath,
-  ownerKeyOf,
-  packRun,
   payerOf,
   payerWith,
   type Run,
-  stateOf,
   subjectOf,
   unpackRun,
 } from './run.ts';
@@ -39,7 +39,6 @@ import {
   free,
   halted,
   heads,
-  held,
   inboxes,
   type Letter,
   lines,
@@ -52,7 +51,6 @@ import {
   queued,
   ready,
 } from './tables.ts';
-import { endTurn } from './turns.ts';
 import type { JournalWait } from './waits.ts';
 import { Workers } from './workers.ts';
 
@@ -61,6 +59,7 @@ export const maxRunsAtOnce = 64;
 
 export type JournalPart<Command extends Kinded = Kinded, Entry extends Kinded = Kinded, Field = unknown> = PartOf<
   Change,
+  Declared,
   Command,
   Entry,
   Field
@@ -69,9 +68,25 @@ export type JournalPart<Command extends Kinded = Kinded, Entry extends Kinded = 
 export type JournalWaits = readonly JournalWait<Change>[];
 
 /** What the features add to the journal. It must be the same at every validator. */
-export interface Declared {
+export class Declared {
   readonly parts: readonly JournalPart[];
   readonly waits: JournalWaits;
+  /** Those of the parts. */
+  readonly holds: readonly NonNullable<JournalPart['hold']>[];
+  readonly indexedBy: readonly IndexedBy[];
+  readonly phaseOf: (run: Run) => Phase;
+  readonly pack: (run: Run) => readonly Value[];
+  readonly standingOf: (run: Run) => Standing | undefined;
+
+  constructor(parts: readonly JournalPart[], waits: JournalWaits) {
+    this.parts = parts;
+    this.waits = waits;
+    this.holds = parts.flatMap(({ hold }) => hold ?? []);
+    this.indexedBy = [...Object.values(indexedBy), ...parts.flatMap((one) => one.indexedBy ?? [])];
+    this.phaseOf = phasesWith([...coreHolds, ...this.holds]);
+    this.pack = packerOf(parts.flatMap(({ fields }) => fields ?? []));
+    this.standingOf = parts.find(({ standingOf }) => standingOf)?.standingOf ?? (() => undefined);
+  }
 }
 
 export class Change {
@@ -102,13 +117,17 @@ export class Change {
     this.rows = context.rows;
     this.time = context.time;
     this.date = context.date;
-    this.runs = new Runs(context);
+    this.runs = new Runs(declared, context);
   }
 
   /** Only the runs of workflows have workers, so the call of an agent never reads this. */
   get workers(): Workers {
     this.#workers ??= new Workers(this.context);
     return this.#workers;
+  }
+
+  phaseOf(run: Run): Phase {
+    return this.declared.phaseOf(run);
   }
 
   get mail(): NonNullable<JournalPart['mail']> {
@@ -135,66 +154,6 @@ export const letterOf = (run: Run, message: Letter['message'], route: Letter['ro
   name: run.workflow,
 });
 
-/** The indexes in which a head appears. */
-interface IndexKeys {
-  readonly isKnown: boolean;
-  readonly isOpen: boolean;
-  /** It is the run of a message, and cannot be dropped for room yet. */
-  readonly isPending: boolean;
-  readonly isFailure: boolean;
-  readonly isReady: boolean;
-  readonly isBeside: boolean;
-  /** The run's place in its agent's queue. */
-  readonly queued: number | undefined;
-  readonly halted: [state: string, run: number] | undefined;
-  readonly heldBy: string | undefined;
-  readonly owned: [owner: string, token: number] | undefined;
-  readonly free: [workflow: string, large: number, version: number, run: number] | undefined;
-  readonly line: [workflow: string, version: number, place: number, run: number] | undefined;
-}
-
-const unindexed: IndexKeys = {
-  isKnown: false,
-  isOpen: false,
-  isPending: false,
-  isFailure: false,
-  isReady: false,
-  isBeside: false,
-  queued: undefined,
-  halted: undefined,
-  heldBy: undefined,
-  owned: undefined,
-  free: undefined,
-  line: undefined,
-};
-
-function indexKeysOf(run: Run): IndexKeys {
-  const { number, workflow, version, owner, token, ended, isForgotten, isInLine, place = 0 } = run;
-  // A stuck run waits until it is resumed.
-  const isFree = owner === undefined && ended === undefined && canGoOn(run);
-  const state = stateOf(run);
-  const queued = placeInQueue(run);
-  return {
-    isKnown: !isForgotten,
-    isOpen: ended === undefined,
-    isPending: run.sender !== undefined && !isForgotten && (ended === undefined || run.isOverdue || isOwed(run)),
-    isFailure: isKeptFailure(run),
-    isReady: run.isBeside && ended === undefined && canGoOn(run),
-    isBeside: ended === undefined && queued !== number,
-    queued,
-    halted: isHalted(state) || isOwed(run) ? [state, number] : undefined,
-    heldBy: ended === undefined ? run.heldBy : undefined,
-    owned: owner === undefined ? undefined : [ownerKeyOf(run), token],
-    line: isFree && isInLine ? [workflow, version, place, number] : undefined,
-    free: isFree && !isInLine && run.agent === undefined ? [workflow, levelOfRun(run), version, number] : undefined,
-  };
-}
-
-function placeInQueue({ agent, ended, isBeside, sender, place, number }: Run): number | undefined {
-  if (agent === undefined || ended !== undefined || isBeside) return undefined;
-  return sender === undefined ? number : place;
-}
-
 interface Loaded {
   readonly run: Run;
   /** The head as it is stored now. */
@@ -203,12 +162,14 @@ interface Loaded {
 }
 
 /** The runs that one change touches. Each head is read once and written once, with its indexes. */
-class Runs {
+export class Runs {
+  readonly #declared: Declared;
   readonly #context: RowContext;
   readonly #rows: Rows;
   readonly #loaded = new Map<number, Loaded>();
 
-  constructor(context: RowContext) {
+  constructor(declared: Declared, context: RowContext) {
+    this.#declared = declared;
     this.#context = context;
     this.#rows = context.rows;
   }
@@ -227,7 +188,7 @@ class Runs {
     const stored = this.#rows.get(heads, [number, part.head]);
     if (stored === undefined) return undefined;
     const run = unpackRun(number, stored);
-    this.#loaded.set(number, { run, stored, keys: indexKeysOf(run) });
+    this.#loaded.set(number, { run, stored, keys: this.#keysOf(run) });
     return run;
   }
 
@@ -254,13 +215,26 @@ class Runs {
 
   saveOne(run: Run): void {
     const loaded = this.#loaded.get(run.number) as Loaded;
-    const stored = packRun(run);
+    const stored = this.#declared.pack(run);
     if (isSame(stored, loaded.stored)) return;
     this.#rows.put(heads, [run.number, part.head], stored, payerOf(run));
-    const keys = indexKeysOf(run);
+    const keys = this.#keysOf(run);
     this.#index(run, loaded.keys, keys);
     loaded.stored = stored;
     loaded.keys = keys;
+  }
+
+  #keysOf(run: Run): IndexKeys {
+    return indexKeysOf(run, this.#declared.phaseOf(run), this.#declared.holds);
+  }
+
+  #indexHolds(run: Run, before: IndexKeys['held'], now: IndexKeys['held']): void {
+    for (const [at, { index }] of this.#declared.holds.entries()) {
+      const [former, name] = [before[at], now[at]];
+      if (index === undefined || former === name) continue;
+      if (former !== undefined) this.#rows.delete(index.table, [former, run.number]);
+      if (name !== undefined) this.#rows.put(index.table, [name, run.number], true, payerOf(run));
+    }
   }
 
   #indexLine(run: Run, before: IndexKeys['line'], now: IndexKeys['line']): void {
@@ -278,7 +252,12 @@ class Runs {
   /** `step` is 1 for a new run, and -1 for a forgotten one. The rows serve many runs, so no workflow pays for them. */
   #indexPacked(run: Run, step: 1 | -1): void {
     const payer = { node: run.starter, name: '' };
-    updateIndex(this.#rows, hashesInIndex(run), run.number, step, payer);
+    const hashes: number[] = [];
+    for (const by of this.#declared.indexedBy) {
+      const value = by.of(run);
+      if (value !== undefined) hashes.push(hashInIndex(by, value));
+    }
+    updateIndex(this.#rows, hashes, run.number, step, payer);
     const agent = agentOf(run);
     if (agent !== undefined) countRun(this.#rows, agent, run.subject, step, run.starter);
     if (!needsPath(run)) return;
@@ -337,16 +316,14 @@ class Runs {
     if (now.isPending !== before.isPending) countRunOfLink(this.#context, run, now.isPending);
     if ((agentOf(run) ?? run.subject) !== undefined) this.#indexByOwner(run, before, now, packs);
     if (run.agent !== undefined) this.#indexQueue(run, run.agent, before, now);
-    if (now.isFailure && this.#context.follows(journalRules.failureIndex)) indexFailure(rows, run);
+    if (now.isFailure && this.#context.follows(journalRules.failureIndex))
+      indexFailure(rows, run, this.#declared.pack(run));
     else if (before.isFailure && this.#context.follows(journalRules.failureIndex)) rows.delete(failures, [number]);
     if (!isSame(before.halted, now.halted)) {
       if (before.halted !== undefined) rows.delete(halted, before.halted);
       if (now.halted !== undefined) rows.put(halted, now.halted, workflow, payer);
     }
-    if (before.heldBy !== now.heldBy) {
-      if (before.heldBy !== undefined) rows.delete(held, [before.heldBy, number]);
-      if (now.heldBy !== undefined) rows.put(held, [now.heldBy, number], true, payer);
-    }
+    if (before.held !== now.held) this.#indexHolds(run, before.held, now.held);
     if (!isSame(before.owned, now.owned)) {
       if (before.owned !== undefined) rows.delete(owned, before.owned);
       if (now.owned !== undefined) rows.put(owned, now.owned, number, payer);

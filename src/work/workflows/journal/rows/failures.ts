@@ -5,7 +5,7 @@
 
 import type { Value } from '../../../../base/value.ts';
 import { type RowReader, type Rows, table } from '../../../../protocols/store/declare.ts';
-import { packRun, payerOf, type Run } from './run.ts';
+import { payerOf, type Run } from './run.ts';
 import { entries, part, results } from './tables.ts';
 
 export const failures = table<[run: number], readonly [head: readonly Value[], error: Uint8Array | undefined]>(
@@ -25,8 +25,8 @@ export function errorOf(rows: RowReader, { number, length, ended }: Run): Uint8A
 }
 
 /** Call it whenever the head of a failed run is written. */
-export function indexFailure(rows: Rows, run: Run): void {
+export function indexFailure(rows: Rows, run: Run, head: readonly Value[]): void {
   const error = errorOf(rows, run);
   const copy = error !== undefined && error.length <= maxCopiedBytes ? error : undefined;
-  rows.put(failures, [run.number], [packRun(run), copy], payerOf(run));
+  rows.put(failures, [run.number], [head, copy], payerOf(run));
 }

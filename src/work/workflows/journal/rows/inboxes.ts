@@ -10,10 +10,10 @@
 import type { RowReader, Rows } from '../../../../protocols/store/declare.ts';
 import { kindAbove } from '../../../host-lists.ts';
 import type { Change } from './change.ts';
+import { droppedUpTo, endTurn, firstOpenOf, takeTurn } from './fair-queue.ts';
 import type { Terms } from './message.ts';
 import { inboxOf, payerWith, type Run } from './run.ts';
 import { inboxes, kindsWithTurns, turns } from './tables.ts';
-import { droppedUpTo, endTurn, firstOpenOf, takeTurn } from './turns.ts';
 
 /** Returns the number of the first open message with the same sender and agent as this one. */
 export function firstInInbox(rows: RowReader, message: Run): number | undefined {
@@ -27,7 +27,7 @@ export function moveInboxes(change: Change): void {
   for (const touched of change.inboxes) {
     const number = firstInInbox(rows, touched);
     const first = number === undefined ? undefined : runs.get(number);
-    if (first === undefined || (first.place ?? first.refusal ?? first.parkedUntil) !== undefined) continue;
+    if (first === undefined || first.place !== undefined || change.phaseOf(first).keepsAside) continue;
     joinQueue(change, first);
     runs.saveOne(first);
   }

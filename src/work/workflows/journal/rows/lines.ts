@@ -9,7 +9,6 @@ import type { Change } from './change.ts';
 import type { Run } from './run.ts';
 import { lines, places } from './tables.ts';
 
-export const linePrefix = 'line ';
 /** The most lines of one workflow that are looked at. */
 const maxLines = 64;
 

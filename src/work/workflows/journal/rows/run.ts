@@ -15,7 +15,6 @@ import { asHost } from '../commands.ts';
 import type { Head } from '../replies.ts';
 import type { Sender } from './message.ts';
 import { findUnder, hashOf } from './packed-index.ts';
-import type { Reading } from './reading.ts';
 import { heads, numbers, owned, part } from './tables.ts';
 
 export interface Run {
@@ -123,7 +122,7 @@ export interface Run {
   holdings: number;
   /** The run answers an invitation or a round. It changes no state, so it need not wait in its agent's queue. */
   isBeside: boolean;
-  /** Its place among the calls of its agent, while subjects take turns there (`turns.ts`). */
+  /** Its place among the calls of its agent, while subjects take turns there (`fair-queue.ts`). */
   turn: number | undefined;
   /** It gets no owner, because one of its locks is in doubt (`doubts.ts`). */
   isSuspended: boolean;
@@ -131,21 +130,11 @@ export interface Run {
   isInLine: boolean;
   /** Its place in that line, or that of a message in its agent's queue (`inboxes.ts`). */
   place: number | undefined;
-  /** How many rows it has in `callees`. */
-  callees: number;
   /** For the run of a message: who has sent that, and the name of this home if the sender's is another. */
   sender: Sender | undefined;
   home: string | undefined;
-  /** It has rows in `staged` that are not being released yet. */
-  hasStaged: boolean;
-  /** The ids of the first messages that left with the end, for which there are no entries. */
-  sent: string[] | undefined;
   /** The work in another home for which the run is kept (`dependents.ts`). `home` is then set too. */
   dependent: Dependent | undefined;
-  /** The key of its rounds, once it has had one. A run that takes over its id inherits the key. */
-  roundKey: number | undefined;
-  /** Set if it has such a successor: a number up to which its rounds are passed on (`rounds/validator/retention.ts`). */
-  passedUpTo: number | undefined;
   /** A message that was cancelled with all work of its subject, and not by somebody who named it. */
   isEndedWithSubject: boolean;
   /** For such a message that was still delayed, and for its reruns: the date at which its delay ends. */
@@ -154,118 +143,22 @@ export interface Run {
   isFollowUp: boolean;
   /** The application's release that has executed the run. */
   release: string | undefined;
-  /** The id of the run that began its chain (`chains.ts`). That run itself has none, and the depth 0. */
-  origin: string | undefined;
-  depth: number;
-  /** The date at which its chain began, unless that is the start of this run. */
-  chainSince: number | undefined;
-  /** The id of the run of its chain that has asked for it. */
-  askedBy: string | undefined;
-  maxDepth: number | undefined;
-  maxCalls: number | undefined;
-  /** Its number among the runs of its chain that count against `maxCalls` in this home. */
-  ordinal: number | undefined;
-  /** The date at which its last long sleep ended. What it asks for since then belongs to a new chain. */
-  restedAt: number | undefined;
-  /** The kind or agent whose pause holds the run. `isPaused` is only for a pause of the run itself. */
-  heldBy: string | undefined;
-  /** For a message: how many tries have failed before this one (`message-retries.ts`). */
-  retried: number;
-  /** Set while the message may yet be dropped (`messages/validator/readings.ts`). */
-  reading: (Pick<Reading, 'since' | 'expiresInMs'> & { readonly slot?: string | undefined }) | undefined;
+  /** The head as it was read, with the changes of features. Each finds its own fields there (`fields.ts`). */
+  ofFeatures: readonly Value[];
 }
 
-export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
-  number: given.number,
-  id: given.id,
-  workflow: given.workflow,
-  starter: given.starter,
-  startedAt: given.startedAt,
-  version: 0,
-  token: 0,
-  owner: undefined,
-  length: 0,
-  lastAt: 0,
-  runningSince: 0,
-  taken: undefined,
-  settled: 0,
-  inOrder: 0,
-  isGenerated: false,
-  ended: undefined,
-  expiresAt: undefined,
-  keepMs: undefined,
-  isKeyless: false,
-  parent: given.parent,
-  notes: 0,
-  waiting: 0,
-  signalled: 0,
-  isPaused: false,
-  isLarge: false,
-  refusal: undefined,
-  holder: undefined,
-  undoing: undefined,
-  undoneBy: undefined,
-  cancelledUpTo: undefined,
-  isOverdue: false,
-  isForgotten: false,
-  isReused: false,
-  isMarked: false,
-  isUndoable: false,
-  continued: 0,
-  firstInput: undefined,
-  mailbox: undefined,
-  returned: 0,
-  spoiled: undefined,
-  source: undefined,
-  rerunOf: undefined,
-  reused: 0,
-  copying: undefined,
-  rerunAs: undefined,
-  copiers: 0,
-  hasDiverged: false,
-  timeoutAt: undefined,
-  agent: undefined,
-  hold: undefined,
-  parkedUntil: undefined,
-  parkedDate: undefined,
-  forAgent: undefined,
-  subject: undefined,
-  hasNamedKeys: false,
-  holdings: 0,
-  isBeside: false,
-  turn: undefined,
-  isSuspended: false,
-  isInLine: false,
-  place: undefined,
-  callees: 0,
-  sender: undefined,
-  home: undefined,
-  hasStaged: false,
-  sent: undefined,
-  dependent: undefined,
-  roundKey: undefined,
-  passedUpTo: undefined,
-  isEndedWithSubject: false,
-  dueDate: undefined,
-  isFollowUp: false,
-  release: undefined,
-  origin: undefined,
-  depth: 0,
-  chainSince: undefined,
-  askedBy: undefined,
-  maxDepth: undefined,
-  maxCalls: undefined,
-  ordinal: undefined,
-  restedAt: undefined,
-  heldBy: undefined,
-  retried: 0,
-  reading: undefined,
-});
+export function newRun(given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run {
+  const run = unpackRun(given.number, [given.id, given.workflow, given.starter, given.startedAt]);
+  return Object.assign(run, { parent: given.parent });
+}
 
-// Packing and unpacking name each field, because a loop would be the slowest part of a step. Only append fields.
+// Packing and unpacking name each field, because a loop would be the slowest part of a step. A position never changes.
+
+/** A position that belongs to a feature. So do all behind the last that is listed here. */
+const _ = undefined;
 
 // biome-ignore format: a table
-const fieldsOf = (run: Run): Value[] => [
+export const coreFieldsOf = (run: Run): Value[] => [
   run.id, run.workflow, run.starter, run.startedAt, run.version, run.token, run.owner === run.starter || run.owner,
   run.length, run.lastAt, run.runningSince, run.taken, run.settled, run.inOrder, run.isGenerated,
   run.ended, run.expiresAt, run.keepMs, run.parent, run.notes, run.waiting, run.signalled,
@@ -274,34 +167,17 @@ const fieldsOf = (run: Run): Value[] => [
   run.mailbox, run.returned, run.spoiled, run.source, run.rerunOf, run.reused, run.copying,
   run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt, run.agent, run.hold, run.parkedUntil, run.forAgent,
   run.subject, run.hasNamedKeys, run.holdings, run.isBeside, run.turn, run.isSuspended, run.parkedDate, run.isKeyless,
-  run.isInLine, run.place, run.callees, run.sender, run.home, run.hasStaged, run.sent, run.dependent,
-  run.roundKey, run.passedUpTo, run.isEndedWithSubject, run.dueDate, run.isFollowUp,
-  run.release, shortened(run.origin, run), run.depth, run.chainSince, shortened(run.askedBy, run),
-  run.maxDepth, run.maxCalls, run.ordinal, run.restedAt, run.heldBy, run.retried, run.reading,
+  run.isInLine, run.place, _, run.sender, run.home, _, _, run.dependent,
+  _, _, run.isEndedWithSubject, run.dueDate, run.isFollowUp, run.release,
 ];
-
-/** The id of a message's sender is in the row already, so `true` stands for it. */
-const shortened = (id: string | undefined, { sender }: Run): Value => id && (id === sender?.run || id);
-const expanded = (id: Value, sender: Value): Value => (id === true ? (sender as Sender).run : id);
-
-/** The fields before `ended`. They are always stored. */
-const usualFields = 14;
-
-/** Each step writes this row. So it ends with its last field that is set, and most runs set none of the later ones. */
-export function packRun(run: Run): readonly Value[] {
-  const fields = fieldsOf(run);
-  let { length } = fields;
-  while (length > usualFields && fields[length - 1] === unset[length - 1]) length -= 1;
-  return fields.slice(0, length);
-}
 
 // biome-ignore format: a table
 export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   number,
-  id: at[0], workflow: at[1], starter: at[2], startedAt: at[3], version: at[4],
-  token: at[5], owner: at[6] === true ? at[2] : at[6], length: at[7], lastAt: at[8], runningSince: at[9],
-  taken: at[10], settled: at[11], inOrder: at[12], isGenerated: at[13], ended: at[14],
-  expiresAt: at[15], keepMs: at[16], parent: at[17], notes: at[18] ?? 0, waiting: at[19] ?? 0,
+  id: at[0], workflow: at[1], starter: at[2], startedAt: at[3], version: at[4] ?? 0,
+  token: at[5] ?? 0, owner: at[6] === true ? at[2] : at[6], length: at[7] ?? 0, lastAt: at[8] ?? 0,
+  runningSince: at[9] ?? 0, taken: at[10], settled: at[11] ?? 0, inOrder: at[12] ?? 0, isGenerated: at[13] ?? false,
+  ended: at[14], expiresAt: at[15], keepMs: at[16], parent: at[17], notes: at[18] ?? 0, waiting: at[19] ?? 0,
   signalled: at[20] ?? 0, isPaused: at[21] ?? false, isLarge: at[22] ?? false, refusal: at[23], holder: at[24],
   undoing: at[25], undoneBy: at[26], cancelledUpTo: at[27], isOverdue: at[28] ?? false, isForgotten: at[29] ?? false,
   isReused: at[30] ?? false, isMarked: at[31] ?? false, isUndoable: at[32] ?? false, continued: at[33] ?? 0,
@@ -309,18 +185,11 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   reused: at[40] ?? 0, copying: at[41], rerunAs: at[42], copiers: at[43] ?? 0, hasDiverged: at[44] ?? false,
   timeoutAt: at[45], agent: at[46], hold: at[47], parkedUntil: at[48], forAgent: at[49], subject: at[50],
   hasNamedKeys: at[51] ?? false, holdings: at[52] ?? 0, isBeside: at[53] ?? false, turn: at[54],
-  isSuspended: at[55] ?? false, parkedDate: at[56],
-  isKeyless: at[57] ?? false, isInLine: at[58] ?? false, place: at[59],
-  callees: at[60] ?? 0, sender: at[61], home: at[62], hasStaged: at[63] ?? false,
-  sent: at[64],
-  dependent: at[65], roundKey: at[66], passedUpTo: at[67], isEndedWithSubject: at[68] ?? false, dueDate: at[69],
-  isFollowUp: at[70] ?? false,
-  release: at[71], origin: expanded(at[72], at[61]), depth: at[73] ?? 0, chainSince: at[74],
-  askedBy: expanded(at[75], at[61]), maxDepth: at[76], maxCalls: at[77], ordinal: at[78], restedAt: at[79],
-  heldBy: at[80], retried: at[81] ?? 0, reading: at[82],
+  isSuspended: at[55] ?? false, parkedDate: at[56], isKeyless: at[57] ?? false, isInLine: at[58] ?? false,
+  place: at[59], sender: at[61], home: at[62], dependent: at[65], isEndedWithSubject: at[68] ?? false,
+  dueDate: at[69], isFollowUp: at[70] ?? false, release: at[71],
+  ofFeatures: at,
 }) as Run;
-
-const unset = fieldsOf(unpackRun(0, []));
 
 /** Returns whether two packed rows or keys have the same fields. */
 export const isSame = (a: readonly Value[] | undefined, b: readonly Value[] | undefined): boolean =>
@@ -349,26 +218,12 @@ export function findWith(
   likely: number | undefined,
   check: (number: number) => Run | undefined,
 ): Run | undefined {
-  const found = (likely === undefined ? undefined : check(likely)) ?? findUnder(rows, hashInIndex('id', id), check);
+  const found =
+    (likely === undefined ? undefined : check(likely)) ?? findUnder(rows, hashInIndex(indexedBy.id, id), check);
   if (found !== undefined) return found;
   const number = rows.get(numbers, [id]);
   return number === undefined ? undefined : check(number);
 }
-
-export function stateOf(run: Run): Head['state'] {
-  const { ended, refusal, isPaused, undoing, owner, parkedUntil, isSuspended, isInLine } = run;
-  if (ended !== undefined) return ended;
-  if (refusal !== undefined) return 'stuck';
-  if (isPaused || run.heldBy !== undefined) return 'paused';
-  if (owner === undefined && parkedUntil === undefined && !isSuspended && !isInLine) return 'waiting';
-  return undoing === undefined ? 'running' : 'undoing';
-}
-
-/** Returns whether nothing but its turn keeps an open call of an agent from going on. The owner of a held run finishes its step. */
-export const canGoOn = (run: Run): boolean =>
-  (run.parkedUntil ?? run.refusal ?? run.copying) === undefined &&
-  !run.isSuspended &&
-  (run.heldBy === undefined || run.owner !== undefined);
 
 /** Runs in these states are few among many, and wait for a person. So they have an index. */
 export const isHalted = (state: Head['state'] | undefined): state is 'waiting' | 'paused' | 'stuck' =>
@@ -445,15 +300,21 @@ export function needsPath(run: Run): boolean {
   return run.id.includes('/') && !(agent?.includes('/') && run.id.startsWith(`${agentInIds(agent)}/`));
 }
 
-/** What the packed index finds a run by. None of these may change once the run is saved, and the words are stored. */
+/** Something that the packed index finds runs by. It must not change once a run is saved. */
+export interface IndexedBy {
+  /** The word is stored. */
+  readonly name: string;
+  /** The values are ids of runs, so the index keeps those of one period together. */
+  readonly isId?: true;
+  of(run: Run): string | undefined;
+}
+
 export const indexedBy = {
-  id: (run: Run): string => run.id,
-  agent: agentOf,
-  subject: (run: Run): string | undefined => run.subject,
-  requester: subjectOf,
-  origin: (run: Run): string | undefined => run.origin,
-};
-export type IndexedBy = keyof typeof indexedBy;
+  id: { name: 'id', isId: true, of: (run) => run.id },
+  agent: { name: 'agent', of: agentOf },
+  subject: { name: 'subject', of: (run) => run.subject },
+  requester: { name: 'requester', of: subjectOf },
+} satisfies Record<string, IndexedBy>;
 
 /**
  * Returns digits that ids share if they were generated at about the same time: from the stamp in a key (`stampOf`), or
@@ -462,17 +323,8 @@ export type IndexedBy = keyof typeof indexedBy;
 const periodOf = (id: string): string | undefined =>
   (/:(?:auto\.)?[\da-f]{4}([\da-f]{4})/.exec(id) ?? /-[\da-f]{5}([\da-f]{4})[\da-f]{3}(?:\/|$)/.exec(id))?.[1];
 
-export const hashInIndex = (by: IndexedBy, value: string): number =>
-  hashOf(`${by} ${value}`, by === 'id' || by === 'origin' ? periodOf(value) : undefined);
-
-export function hashesInIndex(run: Run): number[] {
-  const hashes: number[] = [];
-  for (const by of Object.keys(indexedBy) as IndexedBy[]) {
-    const value = indexedBy[by](run);
-    if (value !== undefined) hashes.push(hashInIndex(by, value));
-  }
-  return hashes;
-}
+export const hashInIndex = ({ name, isId }: IndexedBy, value: string): number =>
+  hashOf(`${name} ${value}`, isId && periodOf(value));
 
 /** Returns whether a run began with the rule `packedIndex`. Other runs stay in the plain indexes until they expire. */
 export const isPacked = ({ rows, follows }: RowContext, { id, number }: Run): boolean =>
@@ -480,6 +332,3 @@ export const isPacked = ({ rows, follows }: RowContext, { id, number }: Run): bo
 
 /** Returns whether a run has ended or is being undone. */
 export const hasStopped = ({ ended, undoing }: Run): boolean => (ended ?? undoing) !== undefined;
-
-/** Returns whether a part of the journal may keep rows for a run (`part.ts`). */
-export const hasPartRows = ({ hasStaged, roundKey }: Run): boolean => hasStaged || roundKey !== undefined;

@@ -7,7 +7,6 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { table } from '../../../../protocols/store/declare.ts';
 import type { EntryKind } from '../commands.ts';
-import type { StoredPause } from '../pause-commands.ts';
 import type { Message, Route, Subscribed } from './message.ts';
 
 /** The parts before `result` are needed only while the run is open. The head comes last, so it is deleted last. */
@@ -108,7 +107,7 @@ export const queued = table<[agent: string, place: number], number | true>('jour
 export const inboxes = table<[agent: string, sender: string, run: number]>('journal.inbox');
 /** The kinds whose subjects take turns, as their hosts have last said with a message. */
 export const kindsWithTurns = table<[kind: string]>('journal.turnKind');
-/** See `turns.ts`. The second has the same calls by subject, or under `''` if nobody may overtake them. */
+/** See `fair-queue.ts`. The second has the same calls by subject, or under `''` if nobody may overtake them. */
 export const turns = table<[agent: string, turn: number, run: number]>('journal.turn');
 export const lanes = table<[agent: string, subject: string, turn: number, run: number]>('journal.lane');
 /** The open runs of each agent that `queued` lacks under their numbers: its invitations, and some messages. */
@@ -134,14 +133,6 @@ export const droppedAsIdle = table<[agent: string]>('journal.droppedAsIdle');
 /** The ids of a deleted agent's recent calls, so that a caller who sends one again does not bring the agent back. */
 export const spent = table<[id: string]>('journal.spent');
 
-// Pauses. See `pauses/part.ts`.
-
-export const pauses = table<[sort: 'kind' | 'agent', target: string], StoredPause>('journal.pause');
-/** An index of `Run.heldBy`. */
-export const held = table<[target: string, run: number]>('journal.held');
-/** The last key of `owned` that the sweep has visited, and whether it must then begin again. */
-export const pauseSweep = table<[], { after: [owner: string, token: number]; repeats: boolean }>('journal.sweep');
-
 // Messages. See `features/messages/validator`.
 
 /** A message with its route and its payer. */
@@ -151,15 +142,6 @@ export type Letter = {
   readonly node: NodeId;
   readonly name: string;
 };
-export type Callee = {
-  readonly id: string;
-  readonly agent: string;
-  readonly route: Route;
-  /** The agreed time at which the call is recalled, until that has happened. */
-  readonly recall?: number | 'sent';
-};
-/** The run that each open `flow.call` waits for. */
-export const callees = table<[run: number, call: number], Callee>('journal.callee');
 
 // Nodes that execute runs.
 

@@ -5,14 +5,17 @@ import { nameOfWorkflow } from '../../../../base/reporting/run-names.ts';
 import { fieldTest } from '../../../../base/selection/criteria.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { RowReader } from '../../../../protocols/store/declare.ts';
+import { inChain } from '../chains.ts';
 import { isDropped } from '../owners.ts';
-import type { Head } from '../replies.ts';
+import { headOf } from '../queries.ts';
 import { answersPrefix, isAnswer } from '../rows/asked.ts';
+import type { Declared, JournalPart } from '../rows/change.ts';
 import { entryAt } from '../rows/entries.ts';
 import { errorOf } from '../rows/failures.ts';
-import { isOwed, type Run, stateOf } from '../rows/run.ts';
+import { isOwed, type Run } from '../rows/run.ts';
+import { endOfRuns } from '../rows/walks.ts';
 import { walkFor, workflowNames } from './plan.ts';
-import type { RunFacts, SelectQuery } from './queries.ts';
+import { type RunFacts, type SelectionQuery, type SelectQuery, selectionQueries } from './queries.ts';
 
 /** A validator does nothing else while it answers, so a page passes over few runs. */
 const maxVisits = 128;
@@ -23,7 +26,20 @@ const maxPageNames = 100;
 /** Cancelling the mesh's own runs, such as the stand-ins that hold locks, would harm work that was not selected. */
 const isInternal = ({ workflow }: Run): boolean => /^quorate[./]/.test(workflow);
 
-export function pageOfSelected(rows: RowReader, query: SelectQuery, headOf: (run: Run) => Head): Value {
+const wholeHead = { details: true, links: true, uses: true } as const;
+
+export const selectionsPart: JournalPart = {
+  queries: {
+    schemas: selectionQueries,
+    kinds: ['journal.select', 'journal.end', 'journal.names'],
+    answer(rows, query: SelectionQuery, declared) {
+      if (query.kind === 'journal.select') return pageOfSelected(rows, declared, query);
+      return query.kind === 'journal.end' ? endOfRuns(rows) : pageOfNames(rows, query.after);
+    },
+  },
+};
+
+function pageOfSelected(rows: RowReader, declared: Declared, query: SelectQuery): Value {
   const { above, below, heads, fields } = query;
   const tests = query.tests.map(([field, value, op]) => ({ field, passes: fieldTest(op, value) }));
   const runs: Value[] = [];
@@ -34,7 +50,7 @@ export function pageOfSelected(rows: RowReader, query: SelectQuery, headOf: (run
     if (number <= above || number >= below) break;
     if (run !== undefined && !run.isForgotten && !isInternal(run)) {
       at = run.continued === 0 ? run.startedAt : entryAt(rows, run, 0).at;
-      const facts = factsOf(run);
+      const facts = factsOf(declared, run);
       if (tests.every(({ field, passes }) => passes(facts[field])) && !isDropped(rows, run)) {
         const given = fields ? Object.fromEntries(fields.map((field) => [field, facts[field]])) : facts;
         const found = {
@@ -42,7 +58,7 @@ export function pageOfSelected(rows: RowReader, query: SelectQuery, headOf: (run
           at,
           facts: given,
           error: copiedError ?? errorOf(rows, run),
-          head: heads && headOf(run),
+          head: heads && headOf(rows, declared, run, wholeHead),
         };
         runs.push(found);
         room -= encodeValue(found).length;
@@ -54,7 +70,7 @@ export function pageOfSelected(rows: RowReader, query: SelectQuery, headOf: (run
   return { runs };
 }
 
-function factsOf(run: Run): RunFacts {
+function factsOf({ phaseOf }: Declared, run: Run): RunFacts {
   const { id, workflow, agent, subject, startedAt, lastAt, ended } = run;
   const dot = workflow.lastIndexOf(isAnswer(run) ? `.${answersPrefix}` : '.');
   return {
@@ -63,22 +79,22 @@ function factsOf(run: Run): RunFacts {
     agent,
     kind: agent && workflow.slice(0, dot),
     action: agent && nameOfWorkflow(workflow.slice(dot + 1)),
-    state: stateOf(run),
+    state: phaseOf(run).state,
     open: ended === undefined,
     owed: isOwed(run),
     rerun: run.rerunAs !== undefined,
     child: run.parent !== undefined,
     subject,
     release: run.release,
-    origin: run.origin ?? id,
-    depth: run.depth,
+    origin: inChain.origin.of(run) ?? id,
+    depth: inChain.depth.of(run),
     startedAt,
     changedAt: lastAt,
     endedAt: ended && lastAt,
   };
 }
 
-export function pageOfNames(rows: RowReader, after = ''): Value {
+function pageOfNames(rows: RowReader, after = ''): Value {
   const names = workflowNames(rows, '', after).take(maxPageNames).toArray();
   return { names, next: names[maxPageNames - 1] };
 }

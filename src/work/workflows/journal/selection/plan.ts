@@ -5,9 +5,11 @@
  */
 
 import type { RowReader } from '../../../../protocols/store/declare.ts';
+import { byOrigin } from '../chains.ts';
+import type { Head } from '../replies.ts';
 import { failures, unindexedBelow } from '../rows/failures.ts';
-import { historyOf } from '../rows/history.ts';
-import { findRun, isHalted, readRun, type stateOf, unpackRun } from '../rows/run.ts';
+import { historyOf, packedHistoryOf } from '../rows/history.ts';
+import { findRun, isHalted, readRun, unpackRun } from '../rows/run.ts';
 import { byWorkflow, halted, numbers, open } from '../rows/tables.ts';
 import { allRuns, openSectionsOf, owedSections, runsIn, type Section, type Visit, type Walk } from '../rows/walks.ts';
 import type { RunFacts, SelectQuery } from './queries.ts';
@@ -42,7 +44,7 @@ export function walkFor(rows: RowReader, query: SelectQuery): Iterable<Visit> {
   if (isOnly('owed', true)) return runsIn(rows, owedSections, walk);
   if (isOnly('open', true) || states?.every((state) => !endStates.includes(state))) {
     if (agents !== undefined) return runsIn(rows, agents.flatMap(openSectionsOf), walk);
-    if (states?.every((state) => isHalted(state as ReturnType<typeof stateOf>))) return inSections(halted, states);
+    if (states?.every((state) => isHalted(state as Head['state']))) return inSections(halted, states);
     return rows.range(open, [], { ...walk, after: [walk.after] }).map(([[number]]) => [number, readRun(rows, number)]);
   }
   // The history of a subject lacks the runs that are not in the packed index.
@@ -91,7 +93,7 @@ function historyIn(
 function* chainOf(rows: RowReader, origin: string, below: number): Generator<Visit, undefined> {
   let first = findRun(rows, origin);
   if (first !== undefined && first.number >= below) first = undefined;
-  for (const [number, run] of historyOf(rows, 'origin', origin, below)) {
+  for (const [number, run] of packedHistoryOf(rows, byOrigin, origin, below)) {
     if (first !== undefined && first.number >= number) {
       const isSame = first.number === number;
       yield [first.number, first];

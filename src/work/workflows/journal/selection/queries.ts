@@ -55,6 +55,7 @@ export const selectionQueries = [
   /** The names of the workflows that have runs. */
   v.strictObject({ kind: since(10, v.literal('journal.names')), after: v.optional(name) }),
 ] as const;
+export type SelectionQuery = v.InferOutput<(typeof selectionQueries)[number]>;
 
 /** `at` is the date at which a run got its number. The runs of several homes are merged by it. */
 const place = { number: integer, at: v.number() };

@@ -5,20 +5,25 @@
 
 import { runIdOf } from '../../../base/access/owned-ids.ts';
 import { backoffDelay } from '../../../base/runtime/backoff.ts';
-import { isOfEndedWork } from '../../ended-work.ts';
-import { chainOf, isStopped } from './chains.ts';
-import { longestBackoffMs, type Retry } from './commands.ts';
-import type { Change } from './rows/change.ts';
-import { isOwed, type Run } from './rows/run.ts';
-import { rerun } from './starts.ts';
+import { isOfEndedWork } from '../../../work/ended-work.ts';
+import { chainOf, isStopped } from '../../../work/workflows/journal/chains.ts';
+import { longestBackoffMs, type Retry } from '../../../work/workflows/journal/commands.ts';
+import type { Change } from '../../../work/workflows/journal/rows/change.ts';
+import { isOwed, type Run } from '../../../work/workflows/journal/rows/run.ts';
+import { rerun } from '../../../work/workflows/journal/starts.ts';
+import { failedTries } from './rows.ts';
 
 /** If the rerun is refused, as for the award of an allocation, the message stays owed. */
 export function retryMessage(change: Change, failed: Run, { retries, backoffMs, reused }: Retry): void {
-  const { id, number, agent = '', workflow, subject, sender, retried, starter } = failed;
+  const { id, number, agent = '', workflow, subject, sender, starter } = failed;
+  const retried = failedTries.of(failed);
   if (failed.ended !== 'failed' || !isOwed(failed) || retried >= retries) return;
   if (isOfEndedWork(change.context, subject, sender?.since) || isStopped(change.rows, chainOf(failed))) return;
   const as = `${runIdOf(agent, workflow.slice(agent.indexOf('/') + 1), `retry-${number}`)}~m`;
   const dueDate = change.date + backoffDelay(retried, backoffMs, Math.max(backoffMs, longestBackoffMs));
   const command = { kind: 'journal.rerun', id, as, reused, generated: true } as const;
-  rerun(change, starter, failed, command, { dueDate, retried: retried + 1, sender });
+  rerun(change, starter, failed, command, (run) => {
+    Object.assign(run, { dueDate, sender });
+    failedTries.set(run, retried + 1);
+  });
 }

@@ -1,0 +1,53 @@
+/** Runs `checkRun` after each command of every machine in this process, on the runs that the command has touched. */
+import { CoordinationMachine } from '../src/protocols/store/machine/machine.ts';
+import { checkRun } from '../src/work/workflows/journal/check-run.ts';
+import { Change, Runs } from '../src/work/workflows/journal/rows/change.ts';
+import { readRun } from '../src/work/workflows/journal/rows/run.ts';
+import { afterEveryTest } from './after-every-test.ts';
+
+/** A validator outlives what a reducer throws, so the findings are kept for the end of the test. */
+const broken = new Set<string>();
+const touched = new Set<number>();
+let latest: Change | undefined;
+
+/** Returns what was found so far, which then fails no test. */
+function takeBrokenInvariants(): string[] {
+  const found = [...broken];
+  broken.clear();
+  return found;
+}
+
+function checkTouched({ rows, declared }: Change): void {
+  for (const number of touched) {
+    const run = readRun(rows, number);
+    for (const invariant of run === undefined ? [] : checkRun(rows, declared, run)) {
+      if (broken.size < 5) broken.add(`${invariant}: ${JSON.stringify({ ...run, ofFeatures: undefined })}`);
+    }
+  }
+}
+
+const { saveOne } = Runs.prototype;
+Runs.prototype.saveOne = function (run) {
+  touched.add(run.number);
+  saveOne.call(this, run);
+};
+
+const { save } = Change.prototype;
+Change.prototype.save = function () {
+  latest = this;
+  save.call(this);
+};
+
+const { apply } = CoordinationMachine.prototype;
+CoordinationMachine.prototype.apply = function (command, context) {
+  touched.clear();
+  latest = undefined;
+  const answer = apply.call(this, command, context);
+  if (latest !== undefined) checkTouched(latest);
+  return answer;
+};
+
+afterEveryTest(async () => {
+  const found = takeBrokenInvariants();
+  if (found.length > 0) throw new Error(`A command has broken the invariants of a run:\n${found.join('\n')}`);
+});
