@@ -62,7 +62,7 @@ const orders = {
     ['replication'],
   ],
   'work/workflows': [
-    ['worker', 'proxies', 'chains'],
+    ['worker', 'proxies'],
     ['flow'],
     ['waits'],
     ['handles'],
@@ -73,10 +73,10 @@ const orders = {
     ['journal', 'workflows.ts'],
     ['mesh-flow.ts'],
     ['agent-named.ts'],
-    ['agent-definition.ts', 'calls.ts', 'chains.ts', 'step.ts', 'patches.ts', 'hold-ups.ts'],
+    ['agent-definition.ts', 'calls.ts', 'step.ts', 'patches.ts', 'hold-ups.ts'],
   ],
   agents: [['teams'], ['durable', 'supervised'], ['shared'], ['api']],
-  'agents/durable': [['definition', 'deploys', 'views'], ['sleep'], ['calls', 'pauses', 'search'], ['plugins.ts']],
+  'agents/durable': [['definition', 'deploys', 'views'], ['sleep'], ['calls', 'search'], ['plugins.ts']],
   'agents/supervised': [['supervisor'], ['runs', 'resumption'], ['placement'], ['specs'], ['saves']],
   'agents/shared': [
     ['instance'],

@@ -125,6 +125,7 @@ export type {
   Award,
   UnawardedLot,
 } from './features/allocation/api/allocation.ts';
+export type { ChainOptions, Chains, RunInTree, RunTree, RunTreeOptions } from './features/chains/api/chains.ts';
 export type { Crew, CrewGrant, Crews } from './features/links/api/crews.ts';
 export type {
   ApproveDevicesOptions,
@@ -448,7 +449,6 @@ export type {
   TopicSubscription,
 } from './work/streams/streams.ts';
 export type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './work/workflows/calls.ts';
-export type { ChainOptions, Chains, RunInTree, RunTree, RunTreeOptions } from './work/workflows/chains.ts';
 export type {
   FlowVariable,
   MeshFlow,

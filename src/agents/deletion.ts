@@ -9,14 +9,15 @@ import { checkAgentId, kindOfId } from '../crdt/registry/record.ts';
 import { acrossLink } from '../work/homes/across-link.ts';
 import { homesUnder } from '../work/homes/listing.ts';
 import type { OwnedResources } from '../work/owned-resources.ts';
-import { pausesIn } from '../work/workflows/handles/pauses.ts';
 import type { DeleteAgentOptions } from './api/agents.ts';
 import type { DurableAgents, DurableAgentsParts } from './durable/durable-agents.ts';
+import type { AgentRows } from './shared/states/agent-rows.ts';
 import type { SupervisedAgents, WaitOptions } from './supervised/supervised-agents.ts';
 
 export interface DeletionParts extends Pick<DurableAgentsParts, 'policies' | 'homes' | 'records' | 'features'> {
   readonly durable: DurableAgents;
   readonly supervised: SupervisedAgents;
+  readonly agentRows: readonly AgentRows[];
   readonly settled: () => Promise<void>;
 }
 
@@ -98,9 +99,9 @@ export async function deleteAgents(
   count += await records.deleteAll(kind, { prefix, ...wait });
   await stopAwake(false);
   durable.sleep.lastErrors.forget(kind, { id: prefix, isPrefix: true });
-  // An agent can be paused before it has a record.
   for (const { store } of await homesUnder(homes, prefix, wait))
-    for await (const { target } of pausesIn(store, { of: 'agent', prefix }, wait)) await deleteOne({ id: target });
+    for (const { listAgents } of parts.agentRows)
+      for await (const id of listAgents?.(store, prefix, wait) ?? []) await deleteOne({ id });
   // Some agents have saves, but have never had a record.
   for await (const saved of records.saved(prefix, wait)) {
     if (isMeant(saved) && (await deleteOne(saved))) count += 1;

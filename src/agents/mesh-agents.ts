@@ -14,6 +14,7 @@ import type { AgentId, Value } from '../base/value.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
 import { checkAgentId, kindOfId } from '../crdt/registry/record.ts';
 import type { FindOptions, FoundAgents } from '../crdt/registry/search.ts';
+import type { FeatureAgents } from '../features/api.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
 import type { KindLimits } from '../protocols/messaging/limits.ts';
 import type { AgentManager } from '../protocols/messaging/managed-agents.ts';
@@ -45,7 +46,6 @@ import type {
 } from './api/agents.ts';
 import type { AgentFactory } from './api/factory.ts';
 import type { AgentKindOptions, HostOptions } from './api/options.ts';
-import type { AgentPause, PauseOptions, PauseOutcome, PauseTarget } from './api/pauses.ts';
 import type { Placement, Rebalancing } from './api/placement.ts';
 import type { AgentSelection } from './api/selection.ts';
 import type { AnyApi, StartedAgent, StartOptions } from './api/starting.ts';
@@ -64,7 +64,6 @@ import {
   stopArguments,
 } from './arguments.ts';
 import { type DeletionParts, deleteAgent, deleteAgents } from './deletion.ts';
-import { AgentPauses } from './durable/agent-pauses.ts';
 import { invitedMethods } from './durable/calls/invited.ts';
 import { factsOf, hasMethod, kindOf } from './durable/definition/hosting.ts';
 import type { Deploys } from './durable/deploys/deploys.ts';
@@ -96,13 +95,14 @@ export interface MeshAgentsParts extends Omit<HostedKindsParts & DurableAgentsPa
   readonly rng: Rng;
   readonly operationsLog: OperationsLog;
   readonly infrastructure: Infrastructure;
+  readonly agentRows: DeletionParts['agentRows'];
 }
 
 type SavedOptions = NonNullable<Parameters<Agents['saved']>[0]>;
 
 const letters = 'abcdefghijkmnpqrstuvwxyz23456789';
 
-export class MeshAgents implements Agents {
+export class MeshAgents implements Omit<Agents, keyof FeatureAgents> {
   /** What messaging must know of these agents. */
   readonly manager: AgentManager;
   readonly namedValues: () => NamedValue[];
@@ -117,7 +117,6 @@ export class MeshAgents implements Agents {
   readonly #hosted: HostedKinds;
   readonly #supervised: SupervisedAgents;
   readonly #durable: DurableAgents;
-  readonly #pauses: AgentPauses;
   readonly #kindWorkflows: KindWorkflows;
   readonly #refs: RefParts;
   readonly #deletion: DeletionParts;
@@ -148,10 +147,9 @@ export class MeshAgents implements Agents {
     this.#supervised = supervised;
     this.#durable = durable;
     this.#deletion = { ...parts, durable, supervised };
-    this.#pauses = new AgentPauses({ ...parts, durable });
     this.#kindWorkflows = new KindWorkflows(parts);
     this.#refs = {
-      explain: (id, error) => this.#pauses.explain(id, error),
+      plugins: parts.plugins,
       messaging: parts.messaging,
       workflows: durable.runs,
       kinds: durable.kinds,
@@ -195,7 +193,12 @@ export class MeshAgents implements Agents {
   }
 
   host<Api, View>(definition: AgentDefinition<Api, View>, options?: HostOptions): AgentKind<Api, View> {
-    const kind = kindOf(definition, this, this.#parts.workflows.root.worker.verbs.ofActions, options);
+    const kind = kindOf(
+      definition,
+      this as this & FeatureAgents,
+      this.#parts.workflows.root.worker.verbs.ofActions,
+      options,
+    );
     const hosted = this.define(...kind) as AgentKind<unknown> as AgentKind<Api, View>;
     return { ...hosted, get: (key) => this.#get(hosted.name, key, definition) };
   }
@@ -323,21 +326,7 @@ export class MeshAgents implements Agents {
 
   async inspect(id: AgentId, options: InspectOptions = {}): Promise<AgentDetails | undefined> {
     const { largeValues, signal, timeoutMs } = checkCall('inspect', inspectArguments, options, { id });
-    const details = await this.#durable.inspect(id, largeValues, { signal, timeoutMs });
-    const pause = details && (await this.#pauses.of(id, { signal, timeoutMs }));
-    return pause ? { ...details, pause } : details;
-  }
-
-  pause(target: PauseTarget, options?: PauseOptions): Promise<PauseOutcome> {
-    return this.#pauses.change('pause', target, options);
-  }
-
-  unpause(target: PauseTarget, options?: PauseOptions): Promise<PauseOutcome> {
-    return this.#pauses.change('unpause', target, options);
-  }
-
-  paused(options?: Parameters<Agents['paused']>[0]): AsyncIterable<AgentPause> {
-    return this.#pauses.list(checkCall('paused', kindsArguments, options));
+    return this.#durable.inspect(id, largeValues, { signal, timeoutMs });
   }
 
   async kinds(options?: Parameters<Agents['kinds']>[0]): Promise<readonly KindCount[]> {

@@ -6,9 +6,10 @@ import type { Operation } from './operation.ts';
 export interface CommandGroup {
   /** The first word of its commands. */
   readonly name: string;
-  readonly summary: string;
-  /** The part of `quorate --help` that lists it. */
-  readonly section: 'mesh' | 'work';
+  /** Left out if it adds commands to a group of the core. */
+  readonly summary?: string;
+  /** Where `quorate --help` lists it: in one of two parts, or after the core's commands for `agents` or `workflows`. */
+  readonly section: 'mesh' | 'work' | 'agents' | 'workflows';
   readonly operations: readonly Operation[];
   /** Checks that cost too much for `mesh.health()`, so that only `quorate doctor` runs them. */
   diagnose?(mesh: Mesh, signal: AbortSignal): Promise<Finding[]>;

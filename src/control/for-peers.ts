@@ -12,7 +12,7 @@ import { checkInput, type Operation, type OperationContext } from './operation.t
 
 type Loader = () => Promise<readonly Operation[]>;
 
-/** Loads the core's operations by the first word of their names. Any other name is looked up among the features. */
+/** Loads the core's operations by the first word of their names. A name that they lack is looked up among the features. */
 const loaders = new Map<string | undefined, Loader>([
   ['agents', async () => (await import('./operations/call.ts')).calls],
   ['inspect', async () => (await import('./operations/keyed-agents.ts')).keyedAgents],
@@ -53,7 +53,9 @@ function forOperator(found: Operation, { by: operator, reason, permit }: Operato
 
 export const operationsOf = (mesh: Mesh): RunForPeer =>
   async function* (name, input, context) {
-    const found = (await load(loaders.get(name.split(' ', 1)[0]))).find((one) => one.name === name) ?? notAcross(name);
+    const isMeant = (one: Operation): boolean => one.name === name;
+    const found =
+      (await load(loaders.get(name.split(' ', 1)[0]))).find(isMeant) ?? (await load()).find(isMeant) ?? notAcross(name);
     const operation = 'permit' in context ? forOperator(found, context) : forPeer(found);
     // None of these operations reads the facts of a node.
     const answer = operation.run(mesh, checkInput(operation, input), context as OperationContext);

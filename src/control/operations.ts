@@ -74,6 +74,7 @@ const declared: Readonly<Record<string, readonly Operation[]>> = {
     ...keyedAgents,
     ...supervision,
     ...bulkOnAgents,
+    ...ofFeatures('agents'),
     call,
     ...calls,
     ...serving,
@@ -94,6 +95,7 @@ const declared: Readonly<Record<string, readonly Operation[]>> = {
     ...leases,
     ...[...atoms, barrier, ...barriers, ...proposals, ...votes, ...auctions].map(scoped),
     ...workflows,
+    ...ofFeatures('workflows'),
     ...bulkOnRuns,
     ...ofFeatures('work'),
     ...schedules,
@@ -129,7 +131,7 @@ export const groups: Readonly<Record<string, string>> = {
   variables: 'show and change shared variables',
   breakers: 'list, reset and trip circuit breakers',
   limits: 'list and resume rate limits',
-  ...Object.fromEntries(featureGroups.map(({ name, summary }) => [name, summary])),
+  ...Object.fromEntries(featureGroups.flatMap(({ name, summary }) => (summary ? [[name, summary]] : []))),
 };
 
 const operations: ReadonlyMap<string, Operation> = new Map(

@@ -1,4 +1,5 @@
 /** The services of the features, by their place among the core's (`node/services.ts`). A new one usually goes `last`. */
+import { chainsService } from './chains/service.ts';
 import { expiryService } from './expiry/service.ts';
 import { hubDocumentsService, siteDocumentsService } from './links/documents/service.ts';
 import {
@@ -10,6 +11,7 @@ import {
   siteMirrorService,
 } from './links/service.ts';
 import { messagesService } from './messages/service.ts';
+import { pausesService } from './pauses/service.ts';
 import { roundsService } from './rounds/service.ts';
 import { exportsService } from './transfer/export/service.ts';
 import { importsService } from './transfer/import/service.ts';
@@ -19,6 +21,6 @@ export const featureServices = {
   beforeHomes: [linksService, siteDocumentsService],
   beforeVariables: [linkRoutesService, siteMirrorService, inheritanceService],
   afterVariables: [hubMirrorsService],
-  afterWorkers: [expiryService, messagesService],
+  afterWorkers: [pausesService, chainsService, expiryService, messagesService],
   last: [roundsService, exportsService, importsService, hubDocumentsService, linkTrafficService],
 } as const;

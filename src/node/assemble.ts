@@ -19,6 +19,9 @@ export async function assemble<Custom>(
     platform: platform as Platform<unknown>,
     homeFindings: () => collect('homeFindings'),
     subjectData: services.flatMap((service) => service.subjectData ?? []),
+    agentRows: services.flatMap((service) => service.agentRows ?? []),
+    holdExplainers: services.flatMap((service) => service.explainHold ?? []),
+    workWatchesOf: (store) => services.flatMap((service) => service.watchWork?.(store) ?? []),
   };
   // The loop adds the others. `PartsAfter` has checked that each is made before a service needs it.
   const parts = first as AllParts;

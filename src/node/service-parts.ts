@@ -7,15 +7,18 @@ import type { OrderedDocuments } from '../agents/shared/documents/ordered-docume
 import type { KnownHomes } from '../agents/shared/homes/known-homes.ts';
 import type { KindHosts } from '../agents/shared/hosts/kind-hosts.ts';
 import type { Policies } from '../agents/shared/policy/policies.ts';
+import type { AgentRows } from '../agents/shared/states/agent-rows.ts';
 import type { Access } from '../base/access/access-control.ts';
 import type { KnownLinks } from '../base/links/links.ts';
 import type { Finding } from '../base/reporting/finding.ts';
 import type { HybridClock } from '../base/runtime/hlc.ts';
+import type { FeatureAgents, FeatureWorkflows } from '../features/api.ts';
 import type { MeshDocuments } from '../protocols/documents/mesh-documents.ts';
 import type { MeshInfrastructure } from '../protocols/infrastructure/mesh-infrastructure.ts';
 import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import type { LocalRegistry } from '../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../protocols/sharing/shared-entries.ts';
+import type { Store } from '../protocols/store/store.ts';
 import type { MeshVariables } from '../protocols/variables/mesh-variables.ts';
 import type { VariableMirror } from '../protocols/variables/mirror.ts';
 import type { Home } from '../work/homes/homes.ts';
@@ -25,10 +28,11 @@ import type { SharedReceipts } from '../work/outbox/shared-receipts.ts';
 import type { HomeStreams } from '../work/streams/home-streams.ts';
 import type { Deadlocks } from '../work/workflows/deadlocks/deadlocks.ts';
 import type { FlowServices } from '../work/workflows/flow-services.ts';
-import type { ReaderStore } from '../work/workflows/handles/delay-reader.ts';
+import type { ExplainHold, ReaderStore } from '../work/workflows/handles/delay-reader.ts';
 import type { HomeWorkflows } from '../work/workflows/home-workflows.ts';
 import type { RunStore } from '../work/workflows/run/tenure.ts';
 import type { HomeChannels } from './health/mesh-homes.ts';
+import type { WorkWatch } from './health/work-watch.ts';
 import type { Platform, PlatformCoordination } from './platform.ts';
 import type { SubjectData, SubjectParts } from './subjects/inventory.ts';
 import type { noAgents } from './wiring/zone-only.ts';
@@ -37,8 +41,11 @@ export interface Parts {
   readonly platform: Platform<unknown>;
   /** Returns the `homeFindings` of all services that have started. */
   readonly homeFindings: () => Finding[];
-  /** The `subjectData` of all services. */
+  /** What all services declare as `subjectData`, `agentRows`, `explainHold` and `watchWork`. */
   readonly subjectData: readonly SubjectData[];
+  readonly agentRows: readonly AgentRows[];
+  readonly holdExplainers: readonly ExplainHold[];
+  readonly workWatchesOf: (store: Store) => WorkWatch[];
   readonly hlc: HybridClock;
   /** Typed without the application's metadata, because services use only the common fields of agents. */
   readonly registry: LocalRegistry;
@@ -64,11 +71,11 @@ export interface Parts {
   readonly reports: FlowServices['reports'];
   readonly deadlocks: Deadlocks;
   readonly runStoreOf: (home: Home) => RunStore & ReaderStore;
-  readonly workflows: HomeWorkflows;
+  readonly workflows: HomeWorkflows & FeatureWorkflows;
   /** Logs each text once. */
   readonly warn: (text: string) => void;
   /** A node that holds only its zone refuses all operations on agents, and knows no `hosts`. */
-  readonly agents: MeshAgents | ReturnType<typeof noAgents>;
+  readonly agents: (MeshAgents | ReturnType<typeof noAgents>) & FeatureAgents;
   readonly hosts: KindHosts | undefined;
   /** Services add theirs when they start. */
   readonly agentPlugins: AgentPlugin[];

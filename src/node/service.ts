@@ -11,6 +11,8 @@ import type { Store } from '../protocols/store/store.ts';
 import type { Cipher } from '../storage/encryption/cipher.ts';
 import type { OnBan } from '../work/endings/bans.ts';
 import type { Pass } from '../work/endings/reducer.ts';
+import type { ExplainHold } from '../work/workflows/handles/delay-reader.ts';
+import type { WorkWatch } from './health/work-watch.ts';
 import type { Assembly } from './parts.ts';
 import type { Parts } from './service-parts.ts';
 import type { SubjectData } from './subjects/inventory.ts';
@@ -32,6 +34,10 @@ export interface Service<Needed = Parts, Made = unknown> extends ValidatorSide {
   findings?(parts: NoInfer<Needed & Made>): Iterable<Finding>;
   /** Returns the problems with the work of this node's own home, which its validators also report to other nodes. */
   homeFindings?(parts: NoInfer<Needed & Made>): Iterable<Finding>;
+  /** Returns a watch on the work of one group. A node makes one for the root, and one for its own home. */
+  watchWork?(store: Store): WorkWatch;
+  /** Tells the status of a run why the service's hold keeps it from going on. */
+  readonly explainHold?: ExplainHold;
   /** Says how full its caps are, so that health warns at 80 %. It is called every second, and must read only memory. */
   fills?(parts: NoInfer<Needed & Made>): Iterable<Fill>;
   /** What it stores for a subject, for `access.export` and `access.erase`. */

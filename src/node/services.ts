@@ -18,7 +18,6 @@ import { messagingService, waitingCallsService } from './wiring/messaging.ts';
 import { operationsLogService } from './wiring/operations-log.ts';
 import { outboxDeliveryService, outboxService, receiptsService } from './wiring/outbox.ts';
 import { policiesService } from './wiring/ownership.ts';
-import { pausesService } from './wiring/pauses.ts';
 import { entriesService, keptFeedsService, registryService } from './wiring/registry.ts';
 import { reportsService } from './wiring/reports.ts';
 import { schedulesService } from './wiring/schedules.ts';
@@ -59,7 +58,6 @@ const list = [
   bulkService,
   workersService,
   betweenHomesService,
-  pausesService,
   ...featureServices.afterWorkers,
   schedulesService,
   homeDirectoryService,
@@ -73,7 +71,9 @@ const list = [
 ] as const;
 
 /** The parts that exist before any service starts. */
-export type FirstParts = Needs<'platform' | 'homeFindings' | 'subjectData'>;
+export type FirstParts = Needs<
+  'platform' | 'homeFindings' | 'subjectData' | 'agentRows' | 'workWatchesOf' | 'holdExplainers'
+>;
 export type AllParts = PartsAfter<typeof list, FirstParts>;
 
 export const services: readonly Service<AllParts>[] = list;

@@ -10,12 +10,12 @@ import type { Thrown } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { FindOptions, FoundAgents } from '../../crdt/registry/search.ts';
+import type { FeatureAgentDetails, FeatureAgents } from '../../features/api.ts';
 import type { AgentHandler, Messaging } from '../../protocols/messaging/messaging.ts';
 import type { AcrossHomes } from '../../work/homes/listing-options.ts';
 import type { AgentDefinition } from '../../work/workflows/agent-definition.ts';
 import type { AgentContext, AgentFactory } from './factory.ts';
 import type { AgentKindOptions, HostOptions } from './options.ts';
-import type { AgentPause, PauseOptions, PauseOutcome, PauseTarget } from './pauses.ts';
 import type { Placement, Rebalancing } from './placement.ts';
 import type { AgentSelection } from './selection.ts';
 import type { AnyApi, StartedAgent, StartOptions } from './starting.ts';
@@ -95,7 +95,7 @@ export interface AgentError {
   readonly message: string;
 }
 
-export interface AgentDetails extends Pick<KeyedAgent, 'id' | 'node' | 'bytes' | 'savedAt'> {
+export interface AgentDetails extends FeatureAgentDetails, Pick<KeyedAgent, 'id' | 'node' | 'bytes' | 'savedAt'> {
   readonly kind: string;
   /** As it is stored, without `migrate`. */
   readonly state: Value;
@@ -111,8 +111,6 @@ export interface AgentDetails extends Pick<KeyedAgent, 'id' | 'node' | 'bytes' |
   readonly lists: Readonly<Record<string, number>>;
   /** What its factory or a plain method last threw, while that host runs. A failed durable call is a failed run. */
   readonly lastError: AgentError | undefined;
-  /** Its own pause, or else that of its kind. */
-  readonly pause?: AgentPause;
   /**
    * The first 50 delayed messages that it has sent, or that wait for it in its own home, if there are any. A message
    * from another home or site shows only at its sender.
@@ -172,7 +170,7 @@ export interface FailedAgent {
  * Defines and manages durable and supervised agents. Any member can start, stop and move agents, and read and change
  * their states, but none can take a strong agent from its holder.
  */
-export interface Agents {
+export interface Agents extends FeatureAgents {
   /**
    * Lets this process run the agents of a definition. `options` override those of the definition.
    * Throws `INVALID_ARGUMENT`, and `ALREADY_EXISTS` if this process already hosts the kind, unless `replace` is set.
@@ -271,19 +269,6 @@ export interface Agents {
   select(where: Where): AgentSelection;
   /** Reads what the validators keep of an agent, without waking it. Resolves with undefined if they have no record. */
   inspect(id: AgentId, options?: InspectOptions): Promise<AgentDetails | undefined>;
-  /**
-   * Stops the durable work of a kind or an agent until `unpause`, also through restarts. Calls, messages and alarms are
-   * still stored, queries still answer, and open runs and their children stop before their next step. Undos still run.
-   * Throws `NOT_FOUND` for an unknown kind, `NOT_PERMITTED` for one without durable methods, and `NO_QUORUM`.
-   *
-   * @example
-   * await mesh.agents.pause({ kind: 'payment' }, { reason: 'the provider is down' });
-   */
-  pause(target: PauseTarget, options?: PauseOptions): Promise<PauseOutcome>;
-  /** Ends the pause of exactly this target. Its runs go on gradually, oldest first, unless they were paused singly. */
-  unpause(target: PauseTarget, options?: PauseOptions): Promise<PauseOutcome>;
-  /** Yields the paused kinds, and then the agents that were paused by their ids. */
-  paused(options?: Pick<StartOptions, 'signal' | 'timeoutMs'> & AcrossHomes): AsyncIterable<AgentPause>;
   /** Counts the agents of each kind with `idleMs`. It takes the same time for any number. */
   kinds(options?: Pick<StartOptions, 'signal' | 'timeoutMs'> & AcrossHomes): Promise<readonly KindCount[]>;
   /**

@@ -49,6 +49,7 @@ import type { DurableCalls, StartCallOptions } from '../api/durable.ts';
 import type { StartedAgent } from '../api/starting.ts';
 import { type KeyedCall, obstacleIn } from './calls/obstacles.ts';
 import type { LinkedAgents } from './linked-agents.ts';
+import type { AgentPlugin } from './plugins.ts';
 import { HeldUp } from './sleep/held-up.ts';
 import { type DefinedFacts, mayBeDurableMethod, type SleepingKinds } from './sleep/kinds.ts';
 
@@ -56,8 +57,7 @@ export interface RefParts {
   readonly messaging: LocalMessaging;
   readonly workflows: HomeWorkflows;
   readonly kinds: SleepingKinds;
-  /** Resolves with the error of a durable call, which then says if a pause has caused it. */
-  readonly explain: (id: AgentId, error: unknown) => Promise<unknown>;
+  readonly plugins: readonly AgentPlugin[];
   /** Set once this mesh has a link. */
   links?: LinkedAgents;
   /** Starts an agent that no message wakes, because its kind has no `idleMs`, and then calls `send`. */
@@ -338,8 +338,14 @@ async function resent(
         continue;
       place?.leave();
       throw mayBeDurableMethod(parts.kinds.factsOf(kind) ?? {}, asked.method ?? '')
-        ? await parts.explain(id, unknown)
+        ? await explained(parts, id, unknown)
         : unknown;
     }
   }
+}
+
+async function explained({ plugins }: RefParts, id: AgentId, failure: unknown): Promise<unknown> {
+  let error = failure;
+  for (const { explainFailure } of plugins) if (explainFailure) error = await explainFailure(id, error);
+  return error;
 }

@@ -12,7 +12,11 @@ export interface AgentPlugin {
   /** Adds a number to a kind in `agents.kinds`. */
   counterOf?(kind: string): KindCounter | undefined;
   /** Starts work that lasts while this node hosts a kind in a home. `isServing` says whether callers could wake its agents here now. */
-  startJob?(kind: string, home: Home, isServing: () => boolean): KindJob;
+  startJob?(kind: string, home: Home, isServing: () => boolean): KindJob | undefined;
+  /** A host awaits this before it takes an agent of the kind. `home` is undefined if it does not know the agent's yet. */
+  beforeWake?(kind: string, home: Home | undefined): Promise<void> | undefined;
+  /** Resolves with the error for a durable call whose outcome is unknown: the same, or one that also names the cause. */
+  explainFailure?(id: AgentId, error: unknown): Promise<unknown>;
 }
 
 export interface KindJob {

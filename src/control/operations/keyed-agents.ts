@@ -36,16 +36,6 @@ export const keyedAgents: readonly Operation[] = [
       lacking(homes, (onAbsent) => agents.kinds({ ...options, signal, onAbsent })),
   }),
   operation({
-    name: 'agents paused',
-    access: 'administration',
-    isReading: true,
-    summary: 'list the paused kinds and agents, with who paused them and why',
-    input: { limit, without, timeoutMs },
-    run: ({ agents }, { limit: most, without: homes, ...options }, { signal }) =>
-      lacking(homes, (onAbsent) => collect(agents.paused({ ...options, signal, onAbsent }), { limit: most })),
-    text: describePauses,
-  }),
-  operation({
     name: 'agents find',
     access: 'administration',
     isReading: true,
@@ -122,7 +112,7 @@ async function detailsOf(mesh: Mesh, of: string, largeValues: boolean, waitOptio
   throw new QuorateError('NOT_FOUND', why, { id: of });
 }
 
-function describePauses(pauses: readonly NonNullable<AgentPage['pause']>[]): string {
+export function describePauses(pauses: readonly NonNullable<AgentPage['pause']>[]): string {
   const rows = pauses.map(({ kind, id = `all of ${kind}`, since, by, reason = '' }) => [
     id,
     ago(since, Date.now()),

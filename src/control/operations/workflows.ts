@@ -19,7 +19,6 @@ import { omitted } from './listing.ts';
 import { describeEntries, entriesFor } from './log.ts';
 import { runList } from './run-list.ts';
 import { runPage } from './run-page.ts';
-import { runTree } from './run-tree.ts';
 import { describeEvent, describeRun, describeStep, describeSteps, id, oneStep, withCommands } from './runs.ts';
 
 const timeoutMs = timeout();
@@ -254,7 +253,6 @@ includes the id, so a late answer never reaches the next question:
     },
     text: describeRun,
   }),
-  runTree,
   ...runPage,
 ];
 

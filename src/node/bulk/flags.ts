@@ -1,6 +1,6 @@
 /** Pauses and unpauses kinds or agents that the terms name. Each takes one command, so this needs no scan and no run. */
 
-import type { PauseTarget } from '../../agents/api/pauses.ts';
+import type { PauseTarget } from '../../features/api.ts';
 import type { BulkGroup } from '../../work/bulk/changes.ts';
 import type { Order, Progress } from '../../work/bulk/order.ts';
 import { checkKinds } from './agent-verbs.ts';

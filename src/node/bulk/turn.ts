@@ -1,5 +1,5 @@
 /** A site's turn in a change of its hub. The first fixes the items, and each later one changes a page of them. */
-import type { PauseTarget } from '../../agents/api/pauses.ts';
+import type { PauseTarget } from '../../features/api.ts';
 import type { Progress } from '../../work/bulk/order.ts';
 import type { Turn } from '../../work/bulk/sites.ts';
 import type { Scope } from '../../work/selection/sites.ts';

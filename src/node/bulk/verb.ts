@@ -1,13 +1,13 @@
 /** What a verb of bulk changes declares, and what several verbs share. */
 
 import * as v from 'valibot';
-import type { AgentPause } from '../../agents/api/pauses.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { errorGroupOf } from '../../base/reporting/error-group.ts';
 import type { Condition, Where } from '../../base/selection/conditions.ts';
 import { type Vocabulary, valuesOf } from '../../base/selection/conditions.ts';
 import { describeThrown } from '../../base/thrown.ts';
+import type { AgentPause } from '../../features/api.ts';
 import type { Order } from '../../work/bulk/order.ts';
 import type { ScanOptions, Selection } from '../../work/selection/selection.ts';
 import type { Scope } from '../../work/selection/sites.ts';

@@ -24,8 +24,8 @@ import { inDeadlock } from '../../work/workflows/handles/delays.ts';
 import type { RunReader } from '../../work/workflows/handles/run-reader.ts';
 import type { FailedMessages } from '../../work/workflows/journal/replies.ts';
 import type { WorkflowStatus } from '../../work/workflows/workflows.ts';
-import type { GrowingChains } from './growing-chains.ts';
 import { asWord } from './storage.ts';
+import type { WorkWatch } from './work-watch.ts';
 
 export interface StuckWorkParts extends Pick<Store, 'self' | 'onError'> {
   readonly clock: Clock;
@@ -33,7 +33,7 @@ export interface StuckWorkParts extends Pick<Store, 'self' | 'onError'> {
   readonly status: () => Pick<OrderingStatus, 'validators' | 'replica'>;
   readonly runs: Pick<RunReader, 'list' | 'owedMessages'>;
   readonly firstGap: () => Promise<Gap | undefined>;
-  readonly chains: Pick<GrowingChains, 'look' | 'findings'>;
+  readonly watches: readonly WorkWatch[];
   readonly sweep: Sweep | undefined;
   readonly unwakeable: () => Unwakeable;
 }
@@ -83,7 +83,8 @@ export class StuckWork {
       const advice = `Deploy code that can run it, or delete the agent. The last error: ${agent.why}`;
       findings.push(warn('wakes', `${someOf('agent', agent.id, count)} cannot wake`, printable(advice)));
     }
-    findings.push(...this.#owed.values(), ...this.#parts.chains.findings());
+    findings.push(...this.#owed.values());
+    for (const watch of this.#parts.watches) findings.push(...watch.findings());
     if (this.#gap !== undefined) findings.push(ofGap(this.#gap));
     return findings;
   }
@@ -120,7 +121,7 @@ export class StuckWork {
     if (validators.includes(self)) await this.#readOwed();
     else this.#owed.clear();
     this.#gap = validators.includes(self) ? await this.#parts.firstGap() : undefined;
-    if (validators.includes(self)) await this.#parts.chains.look();
+    if (validators.includes(self)) for (const watch of this.#parts.watches) await watch.look();
     const broken = halted.filter(({ delay }) => delay?.needsRepair);
     const now = clock.now();
     const seenAt = new Map(broken.map(({ id }) => [id, this.#seenAt.get(id) ?? now]));

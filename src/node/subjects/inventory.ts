@@ -4,6 +4,7 @@ import * as v from 'valibot';
 import type { Agents } from '../../agents/api/agents.ts';
 import type { Definitions } from '../../agents/durable/definition/callers.ts';
 import { documentNames } from '../../agents/shared/documents/commands.ts';
+import type { AgentRows } from '../../agents/shared/states/agent-rows.ts';
 import { kindsSchema, recordsSchema } from '../../agents/shared/states/commands.ts';
 import { spellingsOf } from '../../base/access/owned-ids.ts';
 import type { SubjectDataOptions, SubjectItem } from '../../base/access/subjects.ts';
@@ -18,7 +19,6 @@ import { parseReply, type Sent, thingsSchema, unwrap } from '../../protocols/sto
 import type { Home, Homes } from '../../work/homes/homes.ts';
 import { distinct } from '../../work/homes/listing.ts';
 import type { Streams } from '../../work/streams/streams.ts';
-import { pausesIn } from '../../work/workflows/handles/pauses.ts';
 import type { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
 
 /** What the code about subjects uses of a node. */
@@ -32,6 +32,7 @@ export interface SubjectParts {
   readonly streams: Pick<Streams, 'get' | 'list'>;
   readonly documents: Pick<MeshDocuments, 'editedBy' | 'contentOf' | 'erase'>;
   readonly subjectData: readonly SubjectData[];
+  readonly agentRows: readonly AgentRows[];
   readonly warn: (text: string) => void;
 }
 
@@ -151,9 +152,9 @@ export class Inventory {
     const ids = [...stems].flatMap((stem) => spellingsOf(this.user).map((spelled) => `${stem}/${spelled}`));
     for (const id of ids.filter(({ length }) => length < maxNameLength)) {
       if (await this.hasAgent(id)) yield id;
-      // An agent can be paused before it has a record.
-      for await (const { target } of pausesIn(this.home.store, { of: 'agent', prefix: id }, this.options))
-        if (this.isNamesake(target)) yield target;
+      for (const { listAgents } of this.parts.agentRows)
+        for await (const one of listAgents?.(this.home.store, id, this.options) ?? [])
+          if (this.isNamesake(one)) yield one;
       const below = { kind: 'states.records', of: kindOf(id), prefix: `${id}/` };
       for await (const { records } of this.pages(below, recordsSchema)) yield* records.map(([one]) => one);
     }

@@ -52,7 +52,7 @@ const guards = guardsOf<StatesCommand | IndexCommand>({
 
 type Needed = Needs<'platform' | 'hlc' | 'registry' | 'entries' | 'settled' | 'policies' | 'updateLog' | 'messaging'> &
   Needs<'coordination' | 'homes' | 'infrastructure' | 'streams' | 'deadlocks' | 'workflows' | 'warn'> &
-  Needs<'operationsLog'>;
+  Needs<'operationsLog' | 'agentRows'>;
 
 export const agentsService = defineService({
   name: 'agents',
@@ -70,7 +70,8 @@ export const agentsService = defineService({
     const definitions = checkCallers({ hosts, policies, registry, membership, messaging, warn });
     if (options.replicate === 'zone')
       messaging.sendQueues.waker = new RelayedWaker({ clock, membership, registry, messaging, policies });
-    return { agents, hosts, agentPlugins, definitions };
+    // Later services add the methods of features.
+    return { agents: agents as Parts['agents'], hosts, agentPlugins, definitions };
   },
   stop: ({ agents }) => agents.close(),
   findings: ({ platform, agents }) => agentFindings(platform.resumption?.warning, agents.stuck()),
@@ -104,6 +105,7 @@ function agentsOver(
     deadlocks,
     workflows,
     plugins,
+    agentRows: parts.agentRows,
     operationsLog: parts.operationsLog,
     entries: parts.entries,
     registry: parts.registry,

@@ -30,7 +30,15 @@ export const homesService = defineService({
 });
 
 type Needed = Needs<
-  'homes' | 'links' | 'coordination' | 'entries' | 'hosts' | 'runStoreOf' | 'channels' | 'homeFindings'
+  | 'homes'
+  | 'links'
+  | 'coordination'
+  | 'entries'
+  | 'hosts'
+  | 'runStoreOf'
+  | 'channels'
+  | 'homeFindings'
+  | 'workWatchesOf'
 >;
 
 /** This node reports on the home that it validates, and reads the reports on all. */
@@ -44,7 +52,7 @@ export const homeDirectoryService = defineService({
     let stuck: StuckWork | undefined;
     const work = (): Finding[] => [...(stuck?.findings() ?? []), ...homeFindings()];
     const report = (home: Home): void => {
-      stuck = watchStuckWork(assembly, { store: runStoreOf(home), entries, status: () => home.coordination.status() });
+      stuck = watchStuckWork(assembly, parts, runStoreOf(home), () => home.coordination.status());
       const reporter = new HomeReporter({ home, isEdge, clock, entries, work });
       lifecycle.add('report on the home', () => reporter.stop());
     };

@@ -12,7 +12,6 @@ import { firstGapIn } from '../../work/streams/mesh-streams.ts';
 import { Sweep } from '../../work/workflows/deadlocks/deadlocks.ts';
 import type { AgentFacts, ReaderStore } from '../../work/workflows/handles/delay-reader.ts';
 import { RunReader } from '../../work/workflows/handles/run-reader.ts';
-import { GrowingChains } from '../health/growing-chains.ts';
 import { StuckWork, type StuckWorkParts } from '../health/stuck-work.ts';
 import type { Assembly } from '../parts.ts';
 import { defineService } from '../service.ts';
@@ -22,12 +21,9 @@ import type { Needs } from '../service-parts.ts';
 export const stuckWorkService = defineService({
   name: 'stuck work',
   logsAs: 'coordination',
-  start(
-    assembly,
-    { homes, runStoreOf, entries, coordination }: Needs<'homes' | 'runStoreOf' | 'entries' | 'coordination'>,
-  ) {
-    const status = () => coordination.coordination.status();
-    return { stuckWork: watchStuckWork(assembly, { store: runStoreOf(homes.root), entries, status }) };
+  start(assembly, parts: Needs<'homes' | 'runStoreOf' | 'entries' | 'coordination' | 'workWatchesOf'>) {
+    const status = () => parts.coordination.coordination.status();
+    return { stuckWork: watchStuckWork(assembly, parts, parts.runStoreOf(parts.homes.root), status) };
   },
   findings: ({ stuckWork }) => stuckWork.findings(),
 });
@@ -49,7 +45,9 @@ export const agentFactsIn = (entries: SharedEntries, home: string): AgentFacts =
 
 export function watchStuckWork<Custom>(
   { options: { logger }, clock, lifecycle }: Assembly<Custom>,
-  { store, entries, status }: { store: ReaderStore; entries: SharedEntries; status: StuckWorkParts['status'] },
+  { entries, workWatchesOf }: Needs<'entries' | 'workWatchesOf'>,
+  store: ReaderStore,
+  status: StuckWorkParts['status'],
 ): StuckWork {
   const { self, onError } = store;
   const runs = new RunReader(store, waitKinds, (text) => logger.warn(text));
@@ -57,7 +55,6 @@ export function watchStuckWork<Custom>(
   const agents = () => (store.home === rootName ? unwakeable(entries) : { count: 0, some: [] });
   const sweep = store.deadlocks && new Sweep(store.deadlocks, store);
   const firstGap = () => firstGapIn(store);
-  const chains = new GrowingChains(store);
   const watch = new StuckWork({
     self,
     clock,
@@ -66,7 +63,7 @@ export function watchStuckWork<Custom>(
     status,
     runs,
     firstGap,
-    chains,
+    watches: workWatchesOf(store),
     sweep,
     unwakeable: agents,
   });

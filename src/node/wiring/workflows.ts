@@ -35,7 +35,7 @@ import { defineStandIn } from '../../work/workflows/proxies/stand-in.ts';
 import { StandInReconciler } from '../../work/workflows/proxies/stand-in-reconciler.ts';
 import { ShardWork } from '../../work/workflows/shard-work.ts';
 import { defineService } from '../service.ts';
-import type { Needs } from '../service-parts.ts';
+import type { Needs, Parts } from '../service-parts.ts';
 import { runData, taskData } from '../subjects/data.ts';
 import { agentFactsIn } from './stuck-work.ts';
 
@@ -76,18 +76,18 @@ const guards = guardsOf<JournalCommand | CleanupCommand | ChainCommand>({
   'journal.dismiss': (_, sender) => unlessValidator(sender, refused('NOT_PERMITTED')),
 });
 
+type Needed = Needs<
+  'homes' | 'links' | 'registry' | 'messaging' | 'entries' | 'observe' | 'reports' | 'holdExplainers'
+>;
+
 /** `workersService` stops the runs, because they must end before the agents do. */
 export const workflowsService = defineService({
   name: 'workflows',
   logsAs: 'coordination',
   reducers: () => [createJournal()],
   guards,
-  start(
-    { options },
-    parts: Needs<'homes' | 'links' | 'registry' | 'messaging' | 'entries' | 'observe' | 'reports'>,
-    later,
-  ) {
-    const { homes, links, registry, messaging, entries, observe, reports } = parts;
+  start({ options }, parts: Needed, later) {
+    const { homes, links, registry, messaging, entries, observe, reports, holdExplainers } = parts;
     const deadlocks = new Deadlocks(homes, { registry, messaging }, waitKinds);
     const services: FlowServices = {
       holdUps: new HoldUps(homes.root.store.clock),
@@ -107,9 +107,11 @@ export const workflowsService = defineService({
       restsWhenIdle: options.mode === 'hybrid',
       deadlocks,
       waitKinds,
+      holdExplainers,
       storeOfRun: async (id, within) => runStoreOf(await homes.find(id, within)),
     });
-    const workflows: HomeWorkflows = new HomeWorkflows(homes, runStoreOf, (text) => options.logger.warn(text));
+    // Later services add the methods of features.
+    const workflows = new HomeWorkflows(homes, runStoreOf, (text) => options.logger.warn(text)) as Parts['workflows'];
     return { workflows, runStoreOf, deadlocks, holdUps: services.holdUps, warn: warnOnce(options.logger) };
   },
   fills: ({ workflows }) => workflows.fills(),

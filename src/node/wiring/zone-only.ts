@@ -5,6 +5,7 @@ import { ignoring } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Rng } from '../../base/runtime/clock.ts';
+import type { FeatureAgents } from '../../features/api.ts';
 import { holdsAll, type Member, type Membership } from '../../protocols/membership/membership.ts';
 import type { SourceChoice } from '../../protocols/replication/sources.ts';
 import type { MeshParts } from '../parts.ts';
@@ -41,17 +42,19 @@ export function sourceChoice({ membership, isConnected, rng, liars }: ChoicePart
   };
 }
 
+/** Returns a method of `agents` that throws, because this node holds only its zone. */
+export const refuse = (name: keyof Agents) => (): never => {
+  const message = `agents.${name} needs a node that knows the whole mesh, and this one holds only its zone (replicate: 'zone'). Call it on another node, or start this one with replicate: 'all'. Agents of registry.register work here too.`;
+  throw new QuorateError('NOT_PERMITTED', message, { name });
+};
+
 /** Returns an `agents` that rejects all operations. Placement needs the state of the whole mesh. */
-export function noAgents(): MeshParts<unknown>['agents'] & {
+export function noAgents(): Omit<MeshParts<unknown>['agents'], keyof FeatureAgents> & {
   close(): Promise<void>;
   selectWithin(): never;
   stuck(): undefined;
   namedValues(): [];
 } {
-  const refuse = (name: keyof Agents) => (): never => {
-    const message = `agents.${name} needs a node that knows the whole mesh, and this one holds only its zone (replicate: 'zone'). Call it on another node, or start this one with replicate: 'all'. Agents of registry.register work here too.`;
-    throw new QuorateError('NOT_PERMITTED', message, { name });
-  };
   return {
     host: refuse('host'),
     define: refuse('define'),
@@ -64,9 +67,6 @@ export function noAgents(): MeshParts<unknown>['agents'] & {
     deleteAll: async () => refuse('deleteAll')(),
     inspect: async () => refuse('inspect')(),
     find: async () => refuse('find')(),
-    pause: async () => refuse('pause')(),
-    unpause: async () => refuse('unpause')(),
-    paused: refuse('paused'),
     kinds: async () => [],
     all: refuse('all'),
     saved: refuse('saved'),

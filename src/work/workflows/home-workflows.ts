@@ -11,6 +11,7 @@ import { storedRunId } from '../../base/reporting/run-names.ts';
 import type { Where } from '../../base/selection/conditions.ts';
 import { servedCalls } from '../../base/served-calls.ts';
 import type { Value } from '../../base/value.ts';
+import type { FeatureWorkflows } from '../../features/api.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { Store } from '../../protocols/store/store.ts';
 import { orderingArguments } from '../../protocols/store/store.ts';
@@ -21,8 +22,6 @@ import { Homed } from '../homes/homed.ts';
 import { type Home, type Homes, PerHome, widestOf } from '../homes/homes.ts';
 import { askEach, homesUnder, merged } from '../homes/listing.ts';
 import type { Extent, LoadSites } from '../selection/sites.ts';
-import { readTree, stopEverywhere } from './chains/across-homes.ts';
-import type { ChainOptions, RunTree, RunTreeOptions } from './chains.ts';
 import { isUnstorable } from './failures.ts';
 import type { Verb } from './flow/verb.ts';
 import { selectRuns } from './handles/select-runs.ts';
@@ -43,7 +42,7 @@ import type {
   Workflows,
 } from './workflows.ts';
 
-export class HomeWorkflows implements Workflows {
+export class HomeWorkflows implements Omit<Workflows, keyof FeatureWorkflows> {
   readonly root: MeshWorkflows;
   readonly patientSteps: PatientSteps;
   /** Returns the methods of a run that cross a link. Set once this mesh has one. */
@@ -209,14 +208,6 @@ export class HomeWorkflows implements Workflows {
     if (agent !== undefined) return homesUnder(this.#homes, `${agent}/`, { signal, timeoutMs });
     // A client's own runs have ids of the root, so its list does not depend on every home.
     return subject === undefined || owed ? this.#homes.all() : [this.#homes.root];
-  }
-
-  tree(id: string, options?: RunTreeOptions): Promise<RunTree> {
-    return readTree(this.#homes, (run) => this.get(run), id, options);
-  }
-
-  stopChain(origin: string, options?: ChainOptions): Promise<void> {
-    return stopEverywhere(this.#homes, origin, options);
   }
 
   async defined(options?: Parameters<Workflows['defined']>[0]): Promise<readonly string[]> {

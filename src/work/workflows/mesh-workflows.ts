@@ -8,6 +8,7 @@ import { during, type Work } from '../../base/reporting/telemetry.ts';
 import { currentChain, currentDependent } from '../../base/run-scope.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
+import type { FeatureWorkflows } from '../../features/api.ts';
 import {
   encodeInput,
   givenName,
@@ -18,7 +19,6 @@ import {
   subjectField,
 } from '../../protocols/store/store.ts';
 import { acrossHomes } from '../homes/listing.ts';
-import type { Chains } from './chains.ts';
 import type { Verbs } from './flow/verb.ts';
 import { coreVerbs } from './flow/verbs/core-verbs.ts';
 import { cleanUp } from './handles/cleanup.ts';
@@ -70,7 +70,7 @@ export const listArguments = v.object({
 /** A home's store, with what its node adds for runs. Without `verbs`, flows have only those of the core. */
 export type WorkflowStore = RunStore & ReaderStore & { readonly verbs?: Verbs };
 
-export class MeshWorkflows implements Omit<Workflows, 'select' | 'progress' | keyof Chains> {
+export class MeshWorkflows implements Omit<Workflows, 'select' | 'progress' | keyof FeatureWorkflows> {
   readonly #store: RunStore;
   readonly worker: WorkflowWorker;
   readonly waitKinds: readonly WaitKind[];

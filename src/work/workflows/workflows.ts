@@ -11,12 +11,12 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Where } from '../../base/selection/conditions.ts';
 import type { Thrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
+import type { FeatureWorkflows } from '../../features/api.ts';
 import type { ForSubject } from '../../protocols/store/options.ts';
 import type { BulkReport, RunChanges } from '../bulk/changes.ts';
 import type { AcrossHomes } from '../homes/listing-options.ts';
 import type { RunFields, RunPageOptions, Selection } from '../selection/selection.ts';
 import type { Approval } from './calls.ts';
-import type { Chains } from './chains.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import type { StepsOptions, WorkflowStep } from './step.ts';
 
@@ -40,7 +40,7 @@ import type { StepsOptions, WorkflowStep } from './step.ts';
  *
  * Every member can read journals, send any signal or command to a run, and take over runs by defining their workflow.
  */
-export interface Workflows extends Chains {
+export interface Workflows extends FeatureWorkflows {
   /**
    * Registers a workflow in this process. The process then executes its share of the runs, including those that another
    * process left unfinished. Call it at startup on every node that should run the workflow. Throws `INVALID_ARGUMENT`,

@@ -17,7 +17,6 @@ import { rootName } from '../../../work/homes/names.ts';
 import type { PlainContext } from '../../shared/kinds/context.ts';
 import type { HostedKind, KindConfig } from '../../shared/kinds/kind-options.ts';
 import type { HomeRecords } from '../../shared/states/home-records.ts';
-import { FirstCopies } from '../pauses/first-copies.ts';
 import type { AgentPlugin, KindJob } from '../plugins.ts';
 import { Indexer } from '../search/indexer.ts';
 import { FirstCall } from './first-call.ts';
@@ -80,7 +79,6 @@ export class Sleep {
   readonly #spreading: Spreading;
   readonly #failures: WakeFailures;
   readonly #storedIds: StoredIds;
-  readonly #firstCopies: FirstCopies;
   readonly #stopFollowingHomes: () => void;
   #stopChecking: (() => void) | undefined;
   #isDraining = false;
@@ -102,10 +100,9 @@ export class Sleep {
       this.lastErrors.note(failed.agent, '', failed.error);
       parts.onFailed(failed);
     };
-    this.#firstCopies = new FirstCopies(parts.homes);
     const records: HostParts['records'] = {
       take: async (id, kind, options) => {
-        await this.#firstCopies.whenDone(kind, parts.homes.known(id));
+        for (const { beforeWake } of parts.plugins) if (beforeWake) await beforeWake(kind, parts.homes.known(id));
         return parts.records.take(id, kind, options);
       },
     };
@@ -270,7 +267,6 @@ export class Sleep {
         for (const keeper of keepers.get(home) ?? []) keeper.stop();
         keepers.delete(home);
       } else if (!keepers.has(home)) {
-        this.#firstCopies.begin(kind, home);
         const parts = { ...this.#parts, home: home.name, client: home.store.client, records: records.at(home) };
         const orphans = new Orphans({ ...parts, self: this.#self, kinds: this.kinds, waker: this.waker }, kind);
         const isServing = (): boolean => this.#isServing(kind, home);

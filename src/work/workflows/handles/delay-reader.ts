@@ -1,6 +1,6 @@
 /** Finds the delays of the runs in one status or one page of a list. It asks nothing twice, and reads no journal. */
 
-import { agentBehind, agentOfRun, isMessageId } from '../../../base/access/owned-ids.ts';
+import { agentOfRun, isMessageId } from '../../../base/access/owned-ids.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import type { ReadOptions } from '../../../protocols/store/options.ts';
@@ -17,7 +17,6 @@ import { parseLabel, type Target } from '../journal/rows/waits.ts';
 import type { Delay as Delayed, OpenWait, WaitKind, WaitReader } from '../wait-kind.ts';
 import * as delays from './delays.ts';
 import { loadIfKept } from './journal-pages.ts';
-import { readPause } from './pauses.ts';
 
 /** What a node knows of sleeping agents without asking. */
 export interface AgentFacts {
@@ -33,12 +32,16 @@ export interface ReaderStore extends Store {
   readonly agents?: AgentFacts;
   readonly deadlocks?: Deadlocks;
   readonly waitKinds?: readonly WaitKind[];
+  readonly holdExplainers?: readonly ExplainHold[];
   readonly services?: { readonly homes: Homes };
   readonly storeOfRun?: (id: string, options: ReadOptions) => Promise<ReaderStore>;
 }
 
 type Delay = Delayed | undefined;
 type Found = { readonly head: Head; readonly outcome?: Uint8Array | undefined };
+
+/** Resolves with the delay of a `paused` or `waiting` run if a feature holds it back, and else with `otherwise`. */
+export type ExplainHold = (head: Head, otherwise: Delay, reader: WaitReader) => Promise<Delay>;
 
 /** A delay follows this many runs that wait for each other. They may form a cycle. */
 const maxDepth = 4;
@@ -77,28 +80,17 @@ export class DelayReader implements WaitReader {
   /** Resolves with undefined if the run makes progress, has ended, or has changed its state since it was read. */
   async of(head: Head, depth = 0): Promise<Delay> {
     if (head.endedAt !== undefined) return undefined;
-    if (head.state === 'paused') return this.#ofPaused(head);
+    if (head.state === 'paused') return this.#unlessHeld(head, delays.paused());
     if (head.state === 'stuck') return this.#ofStuck(head);
-    if (head.state === 'waiting') return this.#unlessPaused(head, await this.#ofWaiting(head, depth));
+    if (head.state === 'waiting') return this.#unlessHeld(head, await this.#ofWaiting(head, depth));
     // A host owns the call for a moment whenever it tries to wake the agent.
     return (head.node === undefined ? undefined : this.#ofAgent(head)) ?? this.#ofRunning(head, depth);
   }
 
-  async #ofPaused({ id }: Head): Promise<Delay> {
-    const { pause, isAlone } = await this.#pauseOf(id);
-    return isAlone ? delays.paused() : delays.held(pause);
-  }
-
-  /** A call that already lacked a host is held only when one comes. Until the pause ends, it needs none. */
-  async #unlessPaused({ id }: Head, delay: Delay): Promise<Delay> {
-    const agent = agentBehind(id);
-    if (agent === undefined || !delay?.needsRepair || delay.kind === 'queued') return delay;
-    const { pause } = await this.once(`pause of agent ${agent}`, () => this.#pauseOf(id));
-    return pause === undefined ? delay : delays.held(pause);
-  }
-
-  #pauseOf(id: string): ReturnType<typeof readPause> {
-    return this.once(`pause of run ${id}`, () => readPause(this.store, { of: 'run', id }, this.options));
+  async #unlessHeld(head: Head, otherwise: Delay): Promise<Delay> {
+    let delay = otherwise;
+    for (const explain of this.store.holdExplainers ?? []) delay = await explain(head, delay, this);
+    return delay;
   }
 
   async #ofStuck(head: Head): Promise<Delay> {

@@ -5,9 +5,7 @@ import { withReadableIds } from '../../../base/reporting/run-names.ts';
 import { explainThrown, reviveThrown, type Thrown } from '../../../base/thrown.ts';
 import { rootName } from '../../homes/names.ts';
 import type { Deadlock } from '../deadlocks/graph.ts';
-import type { StoredPause } from '../journal/pause-commands.ts';
 import type { Delay, WaitKind } from '../wait-kind.ts';
-import { targetInWords, unpauseCommand, whoAndWhy } from './pauses.ts';
 
 export const delay = (kind: Delay['kind'], message: string, more?: Partial<Delay>): Delay => ({
   kind,
@@ -27,17 +25,6 @@ const sentence = (text: string): string => (/[.!?]$/.test(text) ? text : `${text
 export const stuck = (message: string): Delay => delay('stuck', message, broken);
 
 export const paused = (): Delay => delay('paused', 'It is paused. Resume it, or cancel it.');
-
-/** Without a `pause`, that has just ended. */
-export function held(pause: StoredPause | undefined): Delay {
-  if (pause === undefined) return delay('agent', 'Its agent was unpaused, and the older runs go on first.');
-  const { target, changedAt } = pause;
-  const when = new Date(changedAt).toISOString();
-  return delay(
-    'paused',
-    `Its ${targetInWords(target)} was paused at ${when}${whoAndWhy(pause)}. It goes on after '${unpauseCommand(target)}'.`,
-  );
-}
 
 /** A wait without a `kind` is one that a later release has stored. */
 export const waiting = (kind: WaitKind | undefined, name: string): Delay =>

@@ -8,4 +8,4 @@ function refuse(): Promise<never> {
   );
 }
 
-export { refuse as readTree, refuse as stopEverywhere };
+export { refuse as readTree, refuse as stopChain };

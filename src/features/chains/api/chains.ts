@@ -1,6 +1,6 @@
 /** The public types of chains. A chain is a run with all that it has asked for, directly or through others. */
 
-import type { AcrossHomes } from '../homes/listing-options.ts';
+import type { AcrossHomes } from '../../../work/homes/listing-options.ts';
 
 export interface Chains {
   /**
@@ -28,7 +28,7 @@ export interface ChainOptions extends AcrossHomes {
 export interface RunTreeOptions extends ChainOptions {
   /** The most runs to show, besides the one that you have named. Default 200, and at most 5,000. */
   readonly limit?: number | undefined;
-  /** Leaves out the other runs, and all that would show that they exist. @internal */
+  /** Runs for which this returns false are left out, and no other run names them. @internal */
   readonly isVisible?: ((id: string) => boolean) | undefined;
 }
 
@@ -51,7 +51,7 @@ export interface RunInTree {
   /** Milliseconds since 1970. */
   readonly startedAt: number;
   readonly endedAt: number | undefined;
-  /** How far to indent the run. It is 0 if the tree has neither the run that has asked for it, nor its original. */
+  /** How far to indent the run. It is 0 if the tree has neither the run that has asked for it, nor the one that it reruns. */
   readonly level: number;
   /** The id of the run that has asked for this one. The tree lacks that run if it has expired or was left out. */
   readonly askedBy: string | undefined;

@@ -1,12 +1,12 @@
-/** Reads the pauses that one group has stored, and puts them into words. */
+/** Reads the pauses that one group has stored. */
 
 import type * as v from 'valibot';
 import type { ReadOptions } from '../../../protocols/store/options.ts';
 import { parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
-import { pauseOfSchema, pausesSchema, type StoredPause, sortOf } from '../journal/pause-commands.ts';
-import { journalRules } from '../journal/rules.ts';
+import { pauseOfSchema, pausesSchema, type StoredPause } from '../../../work/workflows/journal/pause-commands.ts';
+import { journalRules } from '../../../work/workflows/journal/rules.ts';
 
-/** Yields by target. The kinds include those whose pause has ended. */
+/** Yields pauses in the order of their targets. A kind keeps its row after it is unpaused, so check `isPaused`. */
 export async function* pausesIn(
   { client }: Store,
   wanted: { readonly of: 'kind' | 'agent'; readonly prefix?: string },
@@ -26,12 +26,3 @@ export async function readPause(
   if (!(await client.supports(journalRules.pauses, options))) return { isAlone: true };
   return parseReply(pauseOfSchema, unwrap(await client.query({ kind: 'journal.pauseOf', ...wanted }, options)));
 }
-
-export const targetInWords = (target: string): string => `${sortOf(target)} '${target}'`;
-
-export const whoAndWhy = ({ by, reason }: Pick<StoredPause, 'by' | 'reason'>): string =>
-  `${by ? ` by ${by}` : ''}${reason ? ` (${reason})` : ''}`;
-
-/** Users choose ids, and the command is pasted into a shell. So it has only a name that needs no quotes. */
-export const unpauseCommand = (target: string): string =>
-  `quorate agents unpause ${sortOf(target) === 'kind' ? 'kind' : 'id'}=${/^\w[\w./:@-]*$/.test(target) ? target : 'NAME'}`;

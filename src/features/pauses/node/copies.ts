@@ -1,20 +1,21 @@
 /**
  * Each home needs its own copy of a kind's pause, because no command spans two groups. The validators of a home compare
- * theirs with the root's, and give each side the later change. That mends an absence, a new home, and a restore of either.
+ * their copies with the root's, and the later change wins on both sides. So a home catches up after it was cut off,
+ * founded or restored, and so does a restored root.
  */
 
 import { reportUnless } from '../../../base/catching.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { isExpected, type Store, unwrap } from '../../../protocols/store/store.ts';
 import type { Home, Homes } from '../../../work/homes/homes.ts';
-import { pausesIn } from '../../../work/workflows/handles/pauses.ts';
 import { pausesTopic, type StoredPause } from '../../../work/workflows/journal/pause-commands.ts';
 import { journalRules } from '../../../work/workflows/journal/rules.ts';
+import { pausesIn } from './reading.ts';
 
-/** Makes up for a lost event, and for the upgrade of a group, which has none. Milliseconds. */
+/** Pauses are also compared this often, because events can be lost, and a group's upgrade sends none. Milliseconds. */
 const compareMs = 60_000;
 
-/** Resolves with false if the group is in a format without pauses. */
+/** Repeats another group's pause or unpause in this one. Resolves with false if its format has no pauses. */
 export async function copyPause({ client }: Store, pause: StoredPause, options: OrderingOptions): Promise<boolean> {
   const { isPaused, ...fields } = pause;
   if (!(await client.supports(journalRules.pauses, options))) return false;
@@ -22,12 +23,12 @@ export async function copyPause({ client }: Store, pause: StoredPause, options: 
   return true;
 }
 
-export function keepPausesInStep(homes: Homes, home: Home): { stop(): void } {
+export function syncPausesWithRoot(homes: Homes, home: Home): { stop(): void } {
   const { client, onError } = homes.root.store;
   const following = client.follow({
     topics: [pausesTopic('kind')],
     everyMs: compareMs,
-    read: (signal) => compare(homes, home, { signal }),
+    read: (signal) => exchangeChanges(homes, home, { signal }),
     onError: reportUnless(onError, 'copying the pauses of kinds', isExpected, 'NO_VALIDATORS'),
   });
   const unsubscribe = homes.onChange(() => following.read());
@@ -39,7 +40,7 @@ export function keepPausesInStep(homes: Homes, home: Home): { stop(): void } {
   };
 }
 
-async function compare(homes: Homes, home: Home, options: OrderingOptions): Promise<void> {
+async function exchangeChanges(homes: Homes, home: Home, options: OrderingOptions): Promise<void> {
   if (homes.isForgotten(home.name)) return;
   const read = async ({ store }: Home) => ({
     store,

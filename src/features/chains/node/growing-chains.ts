@@ -1,36 +1,39 @@
 /**
  * Finds the chains of calls that keep growing, from samples of the newest runs.
  *
- * Size says little, since a fan-out is large too. But a chain can only be deeper than it has different actions if these
- * ask for each other again. So a chain is named if it is far deeper than that, and has been getting deeper for minutes.
+ * A large chain may be a harmless fan-out. But a chain that is deeper than its number of different actions must be
+ * repeating some of them. So health warns of one that is far deeper than that, and has been getting deeper for minutes.
  */
 
-import { keepNewest } from '../../base/collections/maps.ts';
-import { type Finding, warn } from '../../base/reporting/finding.ts';
-import { printable } from '../../base/reporting/printable.ts';
-import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
-import { parseReply, type Store } from '../../protocols/store/store.ts';
-import { type DeepRun, deepRunsPage } from '../../work/workflows/journal/chain-queries.ts';
-import { accepted } from '../../work/workflows/journal/refusals.ts';
-import { asWord } from './storage.ts';
+import { keepNewest } from '../../../base/collections/maps.ts';
+import { type Finding, warn } from '../../../base/reporting/finding.ts';
+import { printable } from '../../../base/reporting/printable.ts';
+import { nameOfWorkflow } from '../../../base/reporting/run-names.ts';
+import { asWord } from '../../../node/health/storage.ts';
+import type { WorkWatch } from '../../../node/health/work-watch.ts';
+import { parseReply, type Store } from '../../../protocols/store/store.ts';
+import { type DeepRun, deepRunsPage } from '../../../work/workflows/journal/chain-queries.ts';
+import { accepted } from '../../../work/workflows/journal/refusals.ts';
 
-/** The least time from the first sight of a chain to its latest gain in depth. */
+/** Health warns of a chain only if it has still got deeper this long after it was first seen. */
 const growingMs = 120_000;
 /** By how much the depth must exceed the number of different actions and workflows. */
 const leastRepeats = 6;
-/** A talk of fewer runs is not named, however slow it is. */
+/** Health ignores a chain of fewer runs, such as a short, slow conversation between two agents. */
 const leastRuns = 50;
-/** A chain counts as ended when it has had no new run for this long, and for twice its longest pause. */
+/** A chain counts as ended when it has had no new run for this long, and for twice its longest gap between runs. */
 const quietMs = 30_000;
+/** A chain without a new run for this long is dropped from memory. */
 const forgetMs = 900_000;
 const maxChains = 2_000;
 
+/** What the samples have shown of one chain. */
 interface Growth {
   readonly firstSeenAt: number;
   readonly workflows: Set<string>;
   seenAt: number;
   deepenedAt: number;
-  longestPauseMs: number;
+  longestGapMs: number;
   depth: number;
   runs: number;
 }
@@ -39,9 +42,9 @@ const keepsGrowing = (chain: Growth, now: number): boolean =>
   chain.deepenedAt - chain.firstSeenAt >= growingMs &&
   chain.depth - chain.workflows.size >= leastRepeats &&
   Math.max(chain.runs, chain.depth) >= leastRuns &&
-  now - chain.seenAt <= Math.max(quietMs, 2 * chain.longestPauseMs);
+  now - chain.seenAt <= Math.max(quietMs, 2 * chain.longestGapMs);
 
-export class GrowingChains {
+export class GrowingChains implements WorkWatch {
   readonly #store: Pick<Store, 'client' | 'clock'>;
   /** By origin, the least recently seen first. */
   readonly #chains = new Map<string, Growth>();
@@ -69,13 +72,13 @@ export class GrowingChains {
       workflows: new Set(),
       seenAt: now,
       deepenedAt: now,
-      longestPauseMs: 0,
+      longestGapMs: 0,
       depth,
       runs: 0,
     };
     if (depth > chain.depth) chain.deepenedAt = now;
     chain.depth = Math.max(chain.depth, depth);
-    chain.longestPauseMs = Math.max(chain.longestPauseMs, now - chain.seenAt);
+    chain.longestGapMs = Math.max(chain.longestGapMs, now - chain.seenAt);
     chain.seenAt = now;
     chain.runs += 1;
     chain.workflows.add(workflow);

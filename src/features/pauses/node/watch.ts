@@ -5,11 +5,13 @@ import { duration } from '../../../base/reporting/duration.ts';
 import { type Finding, warn } from '../../../base/reporting/finding.ts';
 import { printable } from '../../../base/reporting/printable.ts';
 import { type Following, isExpected, type Store } from '../../../protocols/store/store.ts';
-import { pausesIn, targetInWords, unpauseCommand, whoAndWhy } from '../../../work/workflows/handles/pauses.ts';
 import { pausesTopic, type StoredPause } from '../../../work/workflows/journal/pause-commands.ts';
+import { pausesIn } from './reading.ts';
+import { targetInWords, unpauseCommand, whoAndWhy } from './wording.ts';
 
+/** Beyond this many pauses, the finding says 'at least'. */
 const maxCounted = 100;
-/** A gap in the events causes a read too, so polling is only a last resort. Milliseconds. */
+/** The pauses are read after each event, and whenever events were lost. This interval is a last resort. Milliseconds. */
 const readMs = 3_600_000;
 
 export class PauseWatch {

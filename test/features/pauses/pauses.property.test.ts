@@ -1,15 +1,15 @@
 /** Calls, messages and children of two agents, while they, their kind and single runs are paused and unpaused. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { StatesReducer } from '../../../../src/agents/shared/states/reducer.ts';
-import { encodeValue } from '../../../../src/base/encoding/codec.ts';
-import type { Value } from '../../../../src/base/value.ts';
-import { createJournal } from '../../../../src/features/journal.ts';
-import { ChannelsReducer } from '../../../../src/features/messages/channels/reducer.ts';
-import { pausesService } from '../../../../src/node/wiring/pauses.ts';
-import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
-import { runs } from '../../../simulation/seeds.ts';
-import { day, Journals, nodes, type Owned } from './journals.ts';
+import { StatesReducer } from '../../../src/agents/shared/states/reducer.ts';
+import { encodeValue } from '../../../src/base/encoding/codec.ts';
+import type { Value } from '../../../src/base/value.ts';
+import { createJournal } from '../../../src/features/journal.ts';
+import { ChannelsReducer } from '../../../src/features/messages/channels/reducer.ts';
+import { pausesService } from '../../../src/features/pauses/service.ts';
+import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
+import { runs } from '../../simulation/seeds.ts';
+import { day, Journals, nodes, type Owned } from '../../work/workflows/journal/journals.ts';
 
 const input = encodeValue(0);
 const agents = ['box/a', 'box/b'];

@@ -1,24 +1,23 @@
 /** `workflows tree`: who has asked whom in a chain of calls. */
 
-import { duration } from '../../base/reporting/duration.ts';
-import { printable } from '../../base/reporting/printable.ts';
-import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
-import type { Mesh } from '../../node/mesh.ts';
-import { option, timeout, wholeFrom } from '../field.ts';
-import { preview } from '../json.ts';
-import { needs, type Operation, operation } from '../operation.ts';
-import * as replies from '../replies.ts';
-import { quote } from '../shell/join-line.ts';
-import { paint, paintState, table } from '../text.ts';
-import { lacking, without } from './listing.ts';
-import { id } from './runs.ts';
-
-type Tree = Awaited<ReturnType<Mesh['workflows']['tree']>>;
+import { duration } from '../../../base/reporting/duration.ts';
+import { printable } from '../../../base/reporting/printable.ts';
+import { nameOfWorkflow } from '../../../base/reporting/run-names.ts';
+import type { CommandGroup } from '../../../control/command-group.ts';
+import { option, timeout, wholeFrom } from '../../../control/field.ts';
+import { preview } from '../../../control/json.ts';
+import { needs, operation } from '../../../control/operation.ts';
+import { lacking, without } from '../../../control/operations/listing.ts';
+import { id } from '../../../control/operations/runs.ts';
+import * as replies from '../../../control/replies.ts';
+import { quote } from '../../../control/shell/join-line.ts';
+import { paint, paintState, table } from '../../../control/text.ts';
+import type { RunInTree, RunTree } from '../api/chains.ts';
 
 /** Deeper runs show their level as a number, so that a long loop stays on the screen. */
 const maxIndent = 12;
 
-export const runTree: Operation = operation({
+const runTree = operation({
   name: 'workflows tree',
   access: { ...needs('manage', 'runs', 'id'), help: '`manage` on `runs` for `id`. The tree has only such runs' },
   reply: replies.runTree,
@@ -37,7 +36,9 @@ export const runTree: Operation = operation({
   text: describeTree,
 });
 
-function describeTree({ origin, runs, hasMore, isStopped }: Tree): string {
+export const chains: CommandGroup = { name: 'workflows', section: 'workflows', operations: [runTree] };
+
+function describeTree({ origin, runs, hasMore, isStopped }: RunTree): string {
   const since = Math.min(...runs.map(({ startedAt }) => startedAt));
   const rows = runs.map((run) => [
     indentOf(run.level) + nameOfWorkflow(run.workflow),
@@ -63,7 +64,7 @@ function indentOf(level: number): string {
   return level === 0 ? '' : `${'  '.repeat(level - 1)}└ `;
 }
 
-function detailsOf({ level, askedBy, rerunOf, error }: Tree['runs'][number]): string {
+function detailsOf({ level, askedBy, rerunOf, error }: RunInTree): string {
   const gap = level === 0 && askedBy && `asked by ${askedBy}, which has expired or is left out`;
   return printable([rerunOf && 'a rerun', gap, error && preview(error, 120)].filter(Boolean).join('; '));
 }

@@ -1,32 +1,31 @@
 /** `agents.pause`, `unpause` and `paused`. The journal enforces a pause (`work/workflows/journal/pauses`). */
 
 import * as v from 'valibot';
-import { homesInWords } from '../../base/absent-homes.ts';
-import { unlogged } from '../../base/access/attribution.ts';
-import { ignoring } from '../../base/catching.ts';
-import { checkCall, invalid, text } from '../../base/checks/arguments.ts';
-import { attributionOptions } from '../../base/checks/attribution.ts';
-import { didYouMean } from '../../base/checks/known-names.ts';
-import { isQuorateError, QuorateError } from '../../base/errors.ts';
-import type { AgentId } from '../../base/value.ts';
-import type { OrderingOptions } from '../../protocols/store/options.ts';
-import { orderingOptions, parseReply, unwrap } from '../../protocols/store/store.ts';
-import { acrossLink } from '../../work/homes/across-link.ts';
-import { type Home, widestOf } from '../../work/homes/homes.ts';
-import { merged } from '../../work/homes/listing.ts';
-import type { AcrossHomes } from '../../work/homes/listing-options.ts';
-import { kindAbove } from '../../work/host-lists.ts';
-import type { OperationsLog } from '../../work/operations-log/operations-log.ts';
-import { pausesIn, readPause, unpauseCommand } from '../../work/workflows/handles/pauses.ts';
-import { changeSchema, type StoredPause, sortOf } from '../../work/workflows/journal/pause-commands.ts';
-import type { AgentPause, PauseOptions, PauseOutcome, PauseTarget } from '../api/pauses.ts';
-import type { DurableAgents, DurableAgentsParts } from './durable-agents.ts';
-import { copyPause } from './pauses/copies.ts';
+import { kindsArguments } from '../../../agents/arguments.ts';
+import type { MeshAgents } from '../../../agents/mesh-agents.ts';
+import { homesInWords } from '../../../base/absent-homes.ts';
+import { unlogged } from '../../../base/access/attribution.ts';
+import { ignoring } from '../../../base/catching.ts';
+import { checkCall, invalid, text } from '../../../base/checks/arguments.ts';
+import { attributionOptions } from '../../../base/checks/attribution.ts';
+import { didYouMean } from '../../../base/checks/known-names.ts';
+import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import type { AgentId } from '../../../base/value.ts';
+import type { Needs } from '../../../node/service-parts.ts';
+import type { OrderingOptions } from '../../../protocols/store/options.ts';
+import { orderingOptions, parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
+import { acrossLink } from '../../../work/homes/across-link.ts';
+import { type Home, widestOf } from '../../../work/homes/homes.ts';
+import { merged } from '../../../work/homes/listing.ts';
+import type { AcrossHomes } from '../../../work/homes/listing-options.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
+import { changeSchema, type StoredPause, sortOf } from '../../../work/workflows/journal/pause-commands.ts';
+import type { AgentPause, PauseOptions, PauseOutcome, Pauses, PauseTarget } from '../api/pauses.ts';
+import { copyPause } from './copies.ts';
+import { pausesIn, readPause } from './reading.ts';
+import { unpauseCommand } from './wording.ts';
 
-interface Parts extends Pick<DurableAgentsParts, 'homes' | 'policies' | 'entries'> {
-  readonly durable: Pick<DurableAgents, 'kinds' | 'countByKind'>;
-  readonly operationsLog: OperationsLog;
-}
+export type PauseParts = Needs<'homes' | 'policies' | 'entries' | 'operationsLog'>;
 
 const changeArguments = v.object({ ...attributionOptions, ...orderingOptions });
 const targetSchema = v.union([
@@ -34,18 +33,22 @@ const targetSchema = v.union([
   v.strictObject({ id: v.pipe(text(256), v.regex(/^[^/]+\/./)) }),
 ]);
 
-/** A home that is slower catches up by itself, so it need not hold up the operator. Milliseconds. */
+/** How long a change waits for each other home to confirm. A slower one catches up by itself. Milliseconds. */
 const confirmMs = 750;
-/** Calls also time out under overload, so the question why is brief, and asked only for a few agents at once. */
+/** How long to ask whether a call has timed out because of a pause. The cause may be overload, so this is short. */
 const explainMs = 250;
+/** For the same reason, at most this many agents are asked about at once. */
 const maxExplained = 32;
 
 export class AgentPauses {
-  readonly #parts: Parts;
+  readonly #parts: PauseParts;
+  readonly #agents: Pick<MeshAgents, 'sleepingKinds' | 'kinds'>;
+  /** The open queries of `explain`, which all failed calls of one agent share. */
   readonly #explaining = new Map<AgentId, Promise<AgentPause | undefined>>();
 
-  constructor(parts: Parts) {
+  constructor(parts: PauseParts, agents: MeshAgents) {
     this.#parts = parts;
+    this.#agents = agents;
   }
 
   async change(verb: 'pause' | 'unpause', wanted: PauseTarget, given: PauseOptions = {}): Promise<PauseOutcome> {
@@ -67,18 +70,19 @@ export class AgentPauses {
       target === kind && pause.changedAt > 0 ? this.#copyToOthers(home, pause, options) : [],
       isLogged && operationsLog.record({ verb: `agents ${verb}`, target, by, reason }),
     ]);
-    if (target === kind) notes.push(...this.#notesOnReach(kind, absent));
-    else if (verb === 'unpause' && (await this.of(target, options)) !== undefined)
+    if (target === kind) notes.push(...this.#notesOnUnreached(kind, absent));
+    else if (verb === 'unpause' && (await this.#pauseOf(target, options)) !== undefined)
       notes.push(`The whole kind is paused, so the agent still waits for '${unpauseCommand(kind)}'.`);
     return { hasChanged, absent, notes };
   }
 
   /** Throws if a pause would stop nothing. Returns a note if it would not stop everything. */
   async #checkKind(kind: string, options: OrderingOptions): Promise<string[]> {
-    const { durable, homes } = this.#parts;
-    const hosts = durable.kinds.hosts.of(kind);
-    if (hosts.length === 0 && !durable.kinds.has(kind) && homes.linksOf(kind).length === 0) {
-      const known = (await durable.countByKind(options)).map((one) => one.kind);
+    const { homes } = this.#parts;
+    const kinds = this.#agents.sleepingKinds;
+    const hosts = kinds.hosts.of(kind);
+    if (hosts.length === 0 && !kinds.has(kind) && homes.linksOf(kind).length === 0) {
+      const known = (await this.#agents.kinds(options as PauseOptions)).map((one) => one.kind);
       const text = `No node hosts the kind '${kind}'${didYouMean(kind, known)}, and none of its agents is stored. 'quorate top' lists the kinds.`;
       if (!known.includes(kind)) throw new QuorateError('NOT_FOUND', text, { kind });
     }
@@ -90,6 +94,7 @@ export class AgentPauses {
     return hasPlainMethods ? [`Only the durable methods of '${kind}' are paused. Its plain methods still run.`] : [];
   }
 
+  /** Resolves with the home that stores the pause. With `settle`, an agent that has no home yet is given one. */
   async #homeOf(target: string, question: 'find' | 'settle', options: OrderingOptions): Promise<Home> {
     const { homes } = this.#parts;
     await homes.whenRouted(options);
@@ -109,7 +114,8 @@ export class AgentPauses {
     return others.filter((_, index) => !copied[index]).map(({ name }) => name);
   }
 
-  *#notesOnReach(kind: string, absent: readonly string[]): Generator<string, void> {
+  /** Yields a sentence for the homes, and one for the sites, that the change has not reached. */
+  *#notesOnUnreached(kind: string, absent: readonly string[]): Generator<string, void> {
     const { homes } = this.#parts;
     if (absent.length > 0)
       yield `Not confirmed by ${homesInWords(absent)}. A home goes on as before until it reaches the root and has finished its upgrade.`;
@@ -117,7 +123,11 @@ export class AgentPauses {
       yield `Linked sites go on as before. To reach them, select kind=${kind} site=true.`;
   }
 
-  async *list({ onAbsent, ...options }: OrderingOptions & AcrossHomes): AsyncGenerator<AgentPause, void> {
+  list(options: Parameters<Pauses['paused']>[0]): AsyncIterable<AgentPause> {
+    return this.#list(checkCall('paused', kindsArguments, options));
+  }
+
+  async *#list({ onAbsent, ...options }: OrderingOptions & AcrossHomes): AsyncGenerator<AgentPause, void> {
     const all = this.#parts.homes.all();
     const orderOf = ({ target }: StoredPause): string => `${sortOf(target) === 'kind' ? 0 : 1}${target}`;
     const pausesOf = async function* ({ store }: Home): AsyncGenerator<StoredPause, void> {
@@ -128,22 +138,20 @@ export class AgentPauses {
     for await (const pause of merged(all, pausesOf, orderOf, onAbsent)) {
       if (!pause.isPaused || pause.target === last) continue;
       last = pause.target;
-      yield published(pause);
+      yield toAgentPause(pause);
     }
   }
 
-  /** Resolves with the pause of an agent, or else with that of its kind. */
-  async of(id: AgentId, options: OrderingOptions): Promise<AgentPause | undefined> {
+  async #pauseOf(id: AgentId, options: OrderingOptions): Promise<AgentPause | undefined> {
     const { store } = await this.#parts.homes.find(id, options);
-    const { pause } = await readPause(store, { of: 'agent', id }, options);
-    return pause && published(pause);
+    return pauseOfAgent(store, id, options);
   }
 
-  /** Adds the pause to the error of a call that has timed out. Users may see that, so it says neither who nor why. */
+  /** Tells a call that has timed out that its agent is paused. End users may see the error, so it omits who and why. */
   async explain(id: AgentId, error: unknown): Promise<unknown> {
     if (!isQuorateError(error, 'UNKNOWN_OUTCOME') || error.data['reason'] !== 'deadline') return error;
     if (!this.#explaining.has(id) && this.#explaining.size < maxExplained) {
-      const asking = this.of(id, { timeoutMs: explainMs }).catch(ignoring(isQuorateError));
+      const asking = this.#pauseOf(id, { timeoutMs: explainMs }).catch(ignoring(isQuorateError));
       this.#explaining.set(
         id,
         asking.finally(() => this.#explaining.delete(id)),
@@ -155,7 +163,17 @@ export class AgentPauses {
   }
 }
 
-const published = ({ target, by = '', reason, changedAt }: StoredPause): AgentPause => ({
+/** Resolves with the pause of an agent, or else with that of its kind. */
+export async function pauseOfAgent(
+  store: Store,
+  id: AgentId,
+  options: OrderingOptions,
+): Promise<AgentPause | undefined> {
+  const { pause } = await readPause(store, { of: 'agent', id }, options);
+  return pause && toAgentPause(pause);
+}
+
+const toAgentPause = ({ target, by = '', reason, changedAt }: StoredPause): AgentPause => ({
   kind: kindAbove(target) || target,
   id: sortOf(target) === 'agent' ? target : undefined,
   by,

@@ -7,14 +7,14 @@ import { QuorateError } from '../../../base/errors.ts';
 import { storedRunId } from '../../../base/reporting/run-names.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { givenName, orderingOptions } from '../../../protocols/store/store.ts';
-import type { Home, Homes } from '../../homes/homes.ts';
-import { acrossHomes, askEach } from '../../homes/listing.ts';
-import type { ChainOptions, RunTree, RunTreeOptions } from '../chains.ts';
-import { noSuchRun } from '../handles/run-reader.ts';
-import { type ChainMember, chainPage } from '../journal/chain-queries.ts';
-import { accepted } from '../journal/refusals.ts';
-import type { WorkflowRun } from '../workflows.ts';
-import { arrange, type Wanted } from './tree.ts';
+import type { Home, Homes } from '../../../work/homes/homes.ts';
+import { acrossHomes, askEach } from '../../../work/homes/listing.ts';
+import { noSuchRun } from '../../../work/workflows/handles/run-reader.ts';
+import { type ChainMember, chainPage } from '../../../work/workflows/journal/chain-queries.ts';
+import { accepted } from '../../../work/workflows/journal/refusals.ts';
+import type { WorkflowRun } from '../../../work/workflows/workflows.ts';
+import type { ChainOptions, RunTree, RunTreeOptions } from '../api/chains.ts';
+import { arrangeAsTree, type TreeRequest } from './tree.ts';
 
 /**
  * Runs in the tree of a chain. The default is 200.
@@ -29,7 +29,7 @@ const treeArguments = v.object({
   isVisible: v.optional(functionOf<(id: string) => boolean>()),
 });
 
-export async function stopEverywhere(homes: Homes, id: string, options: ChainOptions | undefined): Promise<void> {
+export async function stopChain(homes: Homes, id: string, options: ChainOptions | undefined): Promise<void> {
   const { onAbsent, signal, timeoutMs } = checkCall('stopChain', stopArguments, options, { id });
   const command = { kind: 'journal.stopChain', origin: storedRunId(id) };
   const waiting = { signal, timeoutMs };
@@ -56,22 +56,22 @@ export async function readTree(
   const run = runOf(id);
   const status = await run.status({ largeValues: false, ...waiting }).catch(ignoring('NOT_FOUND'));
   const origin = status?.origin ?? run.id;
-  const wanted = { including: run.id, limit, isVisible };
-  // After a long sleep, a run in one chain is also the origin of another.
+  const request = { including: run.id, limit, isVisible };
+  // A long sleep begins a new chain, so a run can belong to one chain and be the origin of another. Both are read.
   const origins = [...new Set([origin, run.id])];
-  const read = (home: Home) => Promise.all(origins.map((one) => readPart(home, one, wanted, waiting)));
+  const read = (home: Home) => Promise.all(origins.map((one) => readInHome(home, one, request, waiting)));
   const parts = (await askEach(homes.all(), read, onAbsent)).flat();
   const members = parts.flatMap((part) => part.members);
   if (members.length === 0) throw new QuorateError('NOT_FOUND', noSuchRun(id), { id });
   const isStopped = parts.some((part) => part.isStopped);
-  return { origin: isVisible(origin) ? origin : undefined, ...arrange(members, wanted), isStopped };
+  return { origin: isVisible(origin) ? origin : undefined, ...arrangeAsTree(members, request), isStopped };
 }
 
 /** Reads the oldest visible runs of a chain in one home: all, or enough to show that the tree has more. */
-async function readPart(
+async function readInHome(
   { store }: Home,
   origin: string,
-  { including, limit, isVisible }: Wanted,
+  { including, limit, isVisible }: TreeRequest,
   waiting: OrderingOptions,
 ): Promise<{ readonly members: ChainMember[]; readonly isStopped: boolean }> {
   const members = new Map<string, ChainMember>();
@@ -80,7 +80,7 @@ async function readPart(
   for await (const page of store.client.pages(query, chainPage, ({ next }) => next, waiting)) {
     isStopped ||= page.isStopped;
     for (const run of page.runs) {
-      // The named run comes twice, and its later position is the one in the order of arrival.
+      // The first page begins with the run `including`, which comes again in its order of arrival. Keep that position.
       members.delete(run.id);
       if (isVisible(run.id)) members.set(run.id, run);
     }

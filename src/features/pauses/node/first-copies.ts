@@ -4,15 +4,15 @@
  * home must work while it is cut off.
  */
 
+import { patienceMs } from '../../../agents/shared/policy/policies.ts';
 import { reportUnless } from '../../../base/catching.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import { hasQuorum } from '../../../protocols/store/status.ts';
 import { isExpected } from '../../../protocols/store/store.ts';
 import type { Home, Homes } from '../../../work/homes/homes.ts';
-import { pausesIn } from '../../../work/workflows/handles/pauses.ts';
 import { journalRules } from '../../../work/workflows/journal/rules.ts';
-import { patienceMs } from '../../shared/policy/policies.ts';
 import { copyPause } from './copies.ts';
+import { pausesIn } from './reading.ts';
 
 const work = 'copying the pause of a kind';
 
@@ -24,8 +24,8 @@ export class FirstCopies {
     this.#homes = homes;
   }
 
-  /** Spares the first wake the round trips to the root. */
-  begin(kind: string, home: Home): void {
+  /** Copies ahead of the first wake, which then need not wait for the root. */
+  begin(kind: string, home: Home): undefined {
     this.whenDone(kind, home)?.catch(reportUnless(home.store.onError, work, isExpected));
   }
 
@@ -43,7 +43,7 @@ export class FirstCopies {
     return this.#copies.get(kind);
   }
 
-  /** The root is read second, so that a pause during the founding of the home is not missed. */
+  /** Waits until the home answers before it reads the root, so as not to miss a pause made while the home was founded. */
   async #copyOnceFounded(kind: string, { store }: Home): Promise<void> {
     if (!(await store.client.supports(journalRules.pauses))) return;
     const copy = async (): Promise<void> => {

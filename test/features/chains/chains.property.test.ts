@@ -1,8 +1,8 @@
 /** Counts and stops of chains, against a model. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { encodeValue } from '../../../../src/base/encoding/codec.ts';
-import { day, Journals } from './journals.ts';
+import { encodeValue } from '../../../src/base/encoding/codec.ts';
+import { day, Journals } from '../../work/workflows/journal/journals.ts';
 
 const origins = ['secret-ada', 'secret-bo', 'secret-cy'];
 const move = fc.record({

@@ -1,0 +1,17 @@
+/** The service of `workflows.tree` and `workflows.stopChain`, and of health's warning about a chain that keeps growing. */
+import { defineService } from '../../node/service.ts';
+import type { Needs } from '../../node/service-parts.ts';
+import type { Chains } from './api/chains.ts';
+import { readTree, stopChain } from './node/across-homes.ts';
+import { GrowingChains } from './node/growing-chains.ts';
+
+export const chainsService = defineService({
+  name: 'chains',
+  start(_, { homes, workflows }: Needs<'homes' | 'workflows'>) {
+    Object.assign(workflows, {
+      tree: (id, options) => readTree(homes, (run) => workflows.get(run), id, options),
+      stopChain: (origin, options) => stopChain(homes, origin, options),
+    } satisfies Chains);
+  },
+  watchWork: (store) => new GrowingChains(store),
+});
