@@ -113,7 +113,7 @@ const inFeature = '^src/features/[^/]+/';
 export const featureLists = '^src/features/[^/]+$';
 
 /** The features that others build on, from the bottom. Each may import only itself and those before it. */
-const stackedFeatures = ['messages', 'rounds', 'allocation'];
+const stackedFeatures = ['pauses', 'chains', 'messages', 'rounds', 'allocation'];
 
 const rulesOfFeatures = [
   ...stackedFeatures.map((name, at) =>

@@ -3,13 +3,13 @@
 import { ListingJournalReducer } from '../migrate/noted-waits.ts';
 import { chainsPart } from '../work/workflows/journal/chain-part.ts';
 import { cleanupsPart } from '../work/workflows/journal/cleanups.ts';
-import { pausesPart } from '../work/workflows/journal/pauses/part.ts';
 import type { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import { Declared } from '../work/workflows/journal/rows/change.ts';
 import { selectionsPart } from '../work/workflows/journal/selection/pages.ts';
 import { signedAnswersPart } from './links/validator/signed-answers.ts';
 import { calleesPart } from './messages/validator/callees.ts';
 import { messagesPart } from './messages/validator/part.ts';
+import { pausesPart } from './pauses/validator/part.ts';
 import { roundsPart } from './rounds/validator/part.ts';
 import { waitKinds } from './waits.ts';
 

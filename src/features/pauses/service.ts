@@ -10,8 +10,6 @@ import { validatorJobs } from '../../node/wiring/between-homes.ts';
 import { refuse } from '../../node/wiring/zone-only.ts';
 import type { GuardContext } from '../../protocols/store/declare.ts';
 import { kindAbove } from '../../work/host-lists.ts';
-import { type PauseCommand, sortOf } from '../../work/workflows/journal/pause-commands.ts';
-import { pauses } from '../../work/workflows/journal/pauses/rows.ts';
 import type { Pauses } from './api/pauses.ts';
 import { AgentPauses, type PauseParts, pauseOfAgent } from './node/agent-pauses.ts';
 import { syncPausesWithRoot } from './node/copies.ts';
@@ -19,6 +17,8 @@ import { FirstCopies } from './node/first-copies.ts';
 import { pausesIn } from './node/reading.ts';
 import { PauseWatch } from './node/watch.ts';
 import { explainPause } from './node/wording.ts';
+import { type PauseCommand, sortOf } from './validator/commands.ts';
+import { pauses } from './validator/rows.ts';
 
 const byTarget = ({ target }: PauseCommand, sender: GuardContext) => ofKind(kindAbove(target) || target, sender);
 

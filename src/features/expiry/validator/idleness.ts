@@ -6,9 +6,9 @@ import type { ChargedRows, RowReader } from '../../../protocols/store/declare.ts
 import { isBannedInLedger } from '../../../work/endings/bans.ts';
 import { isHeldOrOrphan } from '../../../work/holds.ts';
 import { kindAbove } from '../../../work/host-lists.ts';
-import { pauses } from '../../../work/workflows/journal/pauses/rows.ts';
 import { historyOf } from '../../../work/workflows/journal/rows/history.ts';
 import { isOwed } from '../../../work/workflows/journal/rows/run.ts';
+import { pauses } from '../../pauses/validator/rows.ts';
 import { isKept } from './keeps.ts';
 import type { CheckedRuns } from './stamps.ts';
 

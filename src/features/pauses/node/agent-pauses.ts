@@ -1,4 +1,4 @@
-/** `agents.pause`, `unpause` and `paused`. The journal enforces a pause (`work/workflows/journal/pauses`). */
+/** `agents.pause`, `unpause` and `paused`. The validators enforce a pause (`validator/part.ts`). */
 
 import * as v from 'valibot';
 import { kindsArguments } from '../../../agents/arguments.ts';
@@ -19,8 +19,8 @@ import { type Home, widestOf } from '../../../work/homes/homes.ts';
 import { merged } from '../../../work/homes/listing.ts';
 import type { AcrossHomes } from '../../../work/homes/listing-options.ts';
 import { kindAbove } from '../../../work/host-lists.ts';
-import { changeSchema, type StoredPause, sortOf } from '../../../work/workflows/journal/pause-commands.ts';
 import type { AgentPause, PauseOptions, PauseOutcome, Pauses, PauseTarget } from '../api/pauses.ts';
+import { changeSchema, type StoredPause, sortOf } from '../validator/commands.ts';
 import { copyPause } from './copies.ts';
 import { pausesIn, readPause } from './reading.ts';
 import { unpauseCommand } from './wording.ts';

@@ -8,8 +8,8 @@ import { reportUnless } from '../../../base/catching.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { isExpected, type Store, unwrap } from '../../../protocols/store/store.ts';
 import type { Home, Homes } from '../../../work/homes/homes.ts';
-import { pausesTopic, type StoredPause } from '../../../work/workflows/journal/pause-commands.ts';
-import { journalRules } from '../../../work/workflows/journal/rules.ts';
+import { pausesTopic, type StoredPause } from '../validator/commands.ts';
+import { pauseRules } from '../validator/rules.ts';
 import { pausesIn } from './reading.ts';
 
 /** Pauses are also compared this often, because events can be lost, and a group's upgrade sends none. Milliseconds. */
@@ -18,7 +18,7 @@ const compareMs = 60_000;
 /** Repeats another group's pause or unpause in this one. Resolves with false if its format has no pauses. */
 export async function copyPause({ client }: Store, pause: StoredPause, options: OrderingOptions): Promise<boolean> {
   const { isPaused, ...fields } = pause;
-  if (!(await client.supports(journalRules.pauses, options))) return false;
+  if (!(await client.supports(pauseRules.pauses, options))) return false;
   unwrap(await client.repeat({ kind: isPaused ? 'journal.pause' : 'journal.unpause', ...fields }, options));
   return true;
 }

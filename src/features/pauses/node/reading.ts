@@ -3,8 +3,8 @@
 import type * as v from 'valibot';
 import type { ReadOptions } from '../../../protocols/store/options.ts';
 import { parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
-import { pauseOfSchema, pausesSchema, type StoredPause } from '../../../work/workflows/journal/pause-commands.ts';
-import { journalRules } from '../../../work/workflows/journal/rules.ts';
+import { pauseOfSchema, pausesSchema, type StoredPause } from '../validator/commands.ts';
+import { pauseRules } from '../validator/rules.ts';
 
 /** Yields pauses in the order of their targets. A kind keeps its row after it is unpaused, so check `isPaused`. */
 export async function* pausesIn(
@@ -12,7 +12,7 @@ export async function* pausesIn(
   wanted: { readonly of: 'kind' | 'agent'; readonly prefix?: string },
   options?: ReadOptions,
 ): AsyncGenerator<StoredPause, void> {
-  if (!(await client.supports(journalRules.pauses, options))) return;
+  if (!(await client.supports(pauseRules.pauses, options))) return;
   const query = { kind: 'journal.pauses', ...wanted };
   for await (const { pauses } of client.pages(query, pausesSchema, ({ next }) => next, options)) yield* pauses;
 }
@@ -23,6 +23,6 @@ export async function readPause(
   wanted: { readonly of: 'agent' | 'run'; readonly id: string },
   options?: ReadOptions,
 ): Promise<v.InferOutput<typeof pauseOfSchema>> {
-  if (!(await client.supports(journalRules.pauses, options))) return { isAlone: true };
+  if (!(await client.supports(pauseRules.pauses, options))) return { isAlone: true };
   return parseReply(pauseOfSchema, unwrap(await client.query({ kind: 'journal.pauseOf', ...wanted }, options)));
 }

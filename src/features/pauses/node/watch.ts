@@ -5,7 +5,7 @@ import { duration } from '../../../base/reporting/duration.ts';
 import { type Finding, warn } from '../../../base/reporting/finding.ts';
 import { printable } from '../../../base/reporting/printable.ts';
 import { type Following, isExpected, type Store } from '../../../protocols/store/store.ts';
-import { pausesTopic, type StoredPause } from '../../../work/workflows/journal/pause-commands.ts';
+import { pausesTopic, type StoredPause } from '../validator/commands.ts';
 import { pausesIn } from './reading.ts';
 import { targetInWords, unpauseCommand, whoAndWhy } from './wording.ts';
 

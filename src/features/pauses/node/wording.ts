@@ -3,8 +3,8 @@
 import { agentBehind } from '../../../base/access/owned-ids.ts';
 import type { ExplainHold } from '../../../work/workflows/handles/delay-reader.ts';
 import { delay } from '../../../work/workflows/handles/delays.ts';
-import { type StoredPause, sortOf } from '../../../work/workflows/journal/pause-commands.ts';
 import type { Delay } from '../../../work/workflows/wait-kind.ts';
+import { type StoredPause, sortOf } from '../validator/commands.ts';
 import { readPause } from './reading.ts';
 
 export const targetInWords = (target: string): string => `${sortOf(target)} '${target}'`;

@@ -14,8 +14,6 @@ export const journalRules = defineRules({
   catalogs: 10,
   /** The backlogs of links and of senders are counted, and held to the free room. */
   fairBacklogs: 10,
-  /** A kind or an agent can be paused. */
-  pauses: 10,
   /** The end of a failed message can start its retry. */
   messageRetries: 10,
   /** A rerun copies the date at which its original began, if it reuses outcomes that may depend on that. */

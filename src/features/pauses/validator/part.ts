@@ -1,22 +1,22 @@
 /**
- * The pause of a kind or an agent is one row, so it costs the same for any number of runs. A run is *held* when it next
- * would get an owner, or appends (`hold.ts`). A sweep tells the owners of the others, which may only
- * be waiting to retry a step.
+ * What pauses add to the journal. The pause of a kind or an agent is one row, so it costs the same for any number of
+ * runs. A run is *held* when it next would get an owner, or appends (`hold.ts`). A run that waits to retry a step does
+ * neither, so a *sweep* also visits all runs that have an owner.
  *
  * Invariants:
  * - A run that a pause covers gets no owner, unless it is being undone.
  * - The target that holds a run is paused, or has a deadline that releases its runs.
  */
 
-import { type Answer, done, type Payer, type RowDeadline } from '../../../../protocols/store/declare.ts';
-import { type PauseCommand, pauseCommands, pauseQueries, pausesTopic, sortOf } from '../pause-commands.ts';
-import { type Change, type JournalPart, maxRunsAtOnce } from '../rows/change.ts';
-import { payerWith, type Run } from '../rows/run.ts';
-import { owned } from '../rows/tables.ts';
-import { journalRules } from '../rules.ts';
+import { type Answer, done, type Payer, type RowDeadline } from '../../../protocols/store/declare.ts';
+import { type Change, type JournalPart, maxRunsAtOnce } from '../../../work/workflows/journal/rows/change.ts';
+import { payerWith, type Run } from '../../../work/workflows/journal/rows/run.ts';
+import { owned } from '../../../work/workflows/journal/rows/tables.ts';
+import { type PauseCommand, pauseCommands, pauseQueries, pausesTopic, sortOf } from './commands.ts';
 import { agentPaused, onControl, releaseHeld } from './hold.ts';
 import { answerAboutPauses } from './queries.ts';
 import { held, heldBy, pauseSweep, pauses, releasePrefix, sweepPrefix } from './rows.ts';
+import { pauseRules } from './rules.ts';
 
 /**
  * Held runs that go on in each second after a pause has ended, in each home. The calls behind them follow as usual.
@@ -39,7 +39,7 @@ export const pausesPart: JournalPart<PauseCommand> = {
   },
   timers: { [sweepPrefix]: sweepSome, [releasePrefix]: releaseSome },
   onAgentDeleted({ rows, context }, agent) {
-    if (context.follows(journalRules.pauses) && rows.delete(pauses, ['agent', agent]))
+    if (context.follows(pauseRules.pauses) && rows.delete(pauses, ['agent', agent]))
       context.emit(pausesTopic('agent'), true);
   },
 };
@@ -50,8 +50,8 @@ function setPause(change: Change, command: PauseCommand, payer: Payer): Answer {
   const sort = sortOf(target);
   const isPaused = kind === 'journal.pause';
   const before = rows.get(pauses, [sort, target]) ?? { target, isPaused: false, changedAt: 0 };
-  const isNews = changedAt === undefined ? isPaused !== before.isPaused : changedAt > before.changedAt;
-  if (!isNews) return done({ hasChanged: false, pause: before });
+  const hasChanged = changedAt === undefined ? isPaused !== before.isPaused : changedAt > before.changedAt;
+  if (!hasChanged) return done({ hasChanged, pause: before });
 
   const pause = { target, isPaused, changedAt: changedAt ?? Math.max(date, before.changedAt + 1), ...attribution };
   // The end of a kind's pause is kept, so that a home which has missed it cannot bring the pause back.
@@ -60,17 +60,17 @@ function setPause(change: Change, command: PauseCommand, payer: Payer): Answer {
   context.emit(pausesTopic(sort), true);
   if (isPaused) beginSweep(change, payer);
   else releaseSome(change, target);
-  return done({ hasChanged: true, pause });
+  return done({ hasChanged, pause });
 }
 
-/** All pauses share one sweep. One that is under way goes round once more. */
+/** All pauses share one sweep. If it is under way, it may have passed runs of the new pause, so it repeats. */
 function beginSweep(change: Change, payer: Payer): void {
   const current = change.rows.get(pauseSweep, []);
   if (current === undefined) sweepSome(change);
   else change.rows.put(pauseSweep, [], { ...current, repeats: true }, payer);
 }
 
-/** Visits a portion of the runs that have an owner. Those are in some node's memory, and so are few among all. */
+/** Visits a portion of the runs that have an owner. They are few, because each is in some node's memory. */
 function sweepSome(change: Change): void {
   const { rows, runs, context, time } = change;
   const { after, repeats = false } = rows.get(pauseSweep, []) ?? {};

@@ -1,9 +1,9 @@
 /** What the validators store about paused kinds and agents. */
 
-import { type RowReader, table } from '../../../../protocols/store/declare.ts';
-import { kindAbove } from '../../../host-lists.ts';
-import type { StoredPause } from '../pause-commands.ts';
-import { runField } from '../rows/fields.ts';
+import { type RowReader, table } from '../../../protocols/store/declare.ts';
+import { kindAbove } from '../../../work/host-lists.ts';
+import { runField } from '../../../work/workflows/journal/rows/fields.ts';
+import type { StoredPause } from './commands.ts';
 
 export const pauses = table<[sort: 'kind' | 'agent', target: string], StoredPause>('journal.pause');
 /** The kind or agent whose pause holds a run. `Run.isPaused` is only for a pause of the run itself. */

@@ -1,10 +1,10 @@
-/** The requests about paused kinds and agents, and their answers. A *target* is a kind, or an id with its slash. */
+/** The requests about paused kinds and agents, and their answers. A *target* is a kind or an agent's id. */
 
 import * as v from 'valibot';
 import { name, since, whole } from '../../../protocols/store/declare.ts';
 
 const text = v.optional(v.pipe(v.string(), v.maxLength(1_000)));
-/** Set in the copy of another home's change. The higher one wins. */
+/** The date of a change that is copied from another home. The later of two changes wins. */
 const changedAt = v.optional(whole(1, 2 ** 48));
 
 export const pauseCommands = v.variant('kind', [
@@ -32,6 +32,7 @@ export const pausesSchema = v.object({ pauses: v.array(pauseSchema), next: v.opt
 /** `isAlone`: the run was paused by its own id. */
 export const pauseOfSchema = v.object({ pause: v.optional(pauseSchema), isAlone: v.boolean() });
 
+/** Only the id of an agent has a slash. */
 export const sortOf = (target: string): 'kind' | 'agent' => (target.includes('/') ? 'agent' : 'kind');
 
 /** Returns the topic that reports each change of a pause of this sort. */

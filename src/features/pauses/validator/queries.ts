@@ -1,9 +1,9 @@
 /** Answers the queries about pauses. */
 
-import type { Value } from '../../../../base/value.ts';
-import type { RowReader } from '../../../../protocols/store/declare.ts';
-import type { PauseQuery, StoredPause } from '../pause-commands.ts';
-import { agentOf, findRun } from '../rows/run.ts';
+import type { Value } from '../../../base/value.ts';
+import type { RowReader } from '../../../protocols/store/declare.ts';
+import { agentOf, findRun } from '../../../work/workflows/journal/rows/run.ts';
+import type { PauseQuery, StoredPause } from './commands.ts';
 import { pauseOf, pauses } from './rows.ts';
 
 const maxPageBytes = 48 * 1024;

@@ -1,20 +1,20 @@
 /** The hold of a run whose agent or kind is paused. */
 
-import { hasTimer } from '../../../../protocols/store/declare.ts';
-import { runTopic } from '../commands.ts';
-import { assign, tellOwner } from '../owners.ts';
-import { sortOf } from '../pause-commands.ts';
-import { refused } from '../refusals.ts';
-import type { Change, JournalPart } from '../rows/change.ts';
-import { add } from '../rows/entries.ts';
-import { agentOf, hasStopped, type Run } from '../rows/run.ts';
+import { hasTimer } from '../../../protocols/store/declare.ts';
+import { runTopic } from '../../../work/workflows/journal/commands.ts';
+import { assign, tellOwner } from '../../../work/workflows/journal/owners.ts';
+import { refused } from '../../../work/workflows/journal/refusals.ts';
+import type { Change, JournalPart } from '../../../work/workflows/journal/rows/change.ts';
+import { add } from '../../../work/workflows/journal/rows/entries.ts';
+import { agentOf, hasStopped, type Run } from '../../../work/workflows/journal/rows/run.ts';
+import { sortOf } from './commands.ts';
 import { held, heldBy, pauseOf, pauses, releasePrefix } from './rows.ts';
 
 export const agentPaused = {
   name: 'agentPaused',
   applies: (run) => heldBy.of(run) !== undefined,
   denies: 'owner',
-  // It finishes its step.
+  // The owner finishes the step that it has begun.
   keepsOwner: true,
   shownAs: 'paused',
   end: {
@@ -44,22 +44,25 @@ export function releaseHeld(change: Change, run: Run): void {
 }
 
 function setHeld(change: Change, run: Run, target: string | undefined): void {
-  const isNews = (heldBy.of(run) === undefined) !== (target === undefined);
+  const beginsOrEnds = (heldBy.of(run) === undefined) !== (target === undefined);
   heldBy.set(run, target);
-  if (!isNews || run.ended !== undefined) return;
+  if (!beginsOrEnds || run.ended !== undefined) return;
   run.isInLine = false;
   noteHold(change, run);
   if (run.owner !== undefined) tellOwner(change, run);
   change.context.emit(runTopic(run.id), true);
 }
 
-/** A cancellation ends the hold. A resume of the run itself must not tell its owner to go on. */
+/** A cancellation ends the hold. The `resume` entry of a held run is followed by a `pause`, so that its owner stays put. */
 export function onControl(change: Change, run: Run, what: string): void {
   if (what === 'cancel') heldBy.set(run, undefined);
   else if (heldBy.of(run) !== undefined) noteHold(change, run);
 }
 
-/** Owners of every release obey the last `pause` or `resume` in a journal. A run that has not begun needs neither. */
+/**
+ * Adds a `pause` or `resume` to the journal, because owners of every release obey the last such entry. None is added if
+ * the run has not begun, or is itself paused.
+ */
 function noteHold({ rows, date }: Change, run: Run): void {
   if (run.isPaused || run.length === 1) return;
   add(rows, run, {
