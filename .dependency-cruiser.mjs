@@ -72,7 +72,7 @@ const orders = {
     ['reporter.ts'],
     ['journal', 'workflows.ts'],
     ['mesh-flow.ts'],
-    ['agent-named.ts'],
+    ['agent-named.ts', 'status.ts'],
     ['agent-definition.ts', 'calls.ts', 'step.ts', 'patches.ts', 'hold-ups.ts'],
   ],
   agents: [['teams'], ['durable', 'supervised'], ['shared'], ['api']],

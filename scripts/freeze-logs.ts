@@ -17,7 +17,7 @@ const simulations = [
   'simulation/links/{enrolment,readings,reports,turns}',
   'simulation/rounds/{asking,reruns,screening}',
   'features/transfer/import',
-  'node/bulk/verbs',
+  'features/bulk/verbs',
 ];
 const store = 'test/protocols/store';
 

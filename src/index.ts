@@ -60,7 +60,6 @@ export type { AgentContext, AgentFactory, RunContext } from './agents/api/factor
 export type { AgentList, AgentLists } from './agents/api/lists.ts';
 export type { AgentKindOptions, HostOptions } from './agents/api/options.ts';
 export type { PlacementRules, PlacementStrategy } from './agents/api/placement.ts';
-export type { AgentPageOptions, AgentSelection, SelectedAgent } from './agents/api/selection.ts';
 export type { AnyApi, StartedAgent, StartOptions } from './agents/api/starting.ts';
 export type { AskAllOptions, Team, TeamOptions, TeamRole } from './agents/api/team.ts';
 export { defineAgent } from './agents/durable/definition/define-agent.ts';
@@ -125,6 +124,18 @@ export type {
   Award,
   UnawardedLot,
 } from './features/allocation/api/allocation.ts';
+export type {
+  AgentChanges,
+  BulkCallOptions,
+  BulkDeleteAgentsOptions,
+  BulkDeleteRunsOptions,
+  BulkGroup,
+  BulkOptions,
+  BulkReport,
+  BulkRerunOptions,
+  BulkVerb,
+  RunChanges,
+} from './features/bulk/api/changes.ts';
 export type { ChainOptions, Chains, RunInTree, RunTree, RunTreeOptions } from './features/chains/api/chains.ts';
 export type { Crew, CrewGrant, Crews } from './features/links/api/crews.ts';
 export type {
@@ -176,6 +187,17 @@ export type {
   SpoiledAnswer,
 } from './features/rounds/rules/rules.ts';
 export { schulze } from './features/rounds/rules/schulze.ts';
+export type { AgentPageOptions, AgentSelection, SelectedAgent } from './features/selections/api/agents.ts';
+export type { RunFields, RunPageOptions, RunSelection, SelectedRun } from './features/selections/api/runs.ts';
+export type {
+  ScanOptions,
+  Selection,
+  SelectionCount,
+  SelectionCountOptions,
+  SelectionGroup,
+  SelectionPage,
+  SelectionPageOptions,
+} from './features/selections/api/selection.ts';
 export type { HomeChannels, HomeGroup, HomeStatus, MeshHomes } from './node/health/mesh-homes.ts';
 export type { Mesh, MeshEvents } from './node/mesh.ts';
 export type { CoordinationOptions, MeshOptions, OpenTelemetryApi } from './node/options.ts';
@@ -392,18 +414,6 @@ export type {
   Variables,
   VariableWrite,
 } from './protocols/variables/variables.ts';
-export type {
-  AgentChanges,
-  BulkCallOptions,
-  BulkDeleteAgentsOptions,
-  BulkDeleteRunsOptions,
-  BulkGroup,
-  BulkOptions,
-  BulkReport,
-  BulkRerunOptions,
-  BulkVerb,
-  RunChanges,
-} from './work/bulk/changes.ts';
 export type { AcrossHomes } from './work/homes/listing-options.ts';
 export type { Kept, Outbox, OutboxOptions, Undelivered } from './work/outbox/outbox.ts';
 export type {
@@ -418,17 +428,6 @@ export type {
   ScheduleTiming,
 } from './work/schedules/schedules.ts';
 export { tickOf } from './work/schedules/tick-id.ts';
-export type {
-  RunFields,
-  RunPageOptions,
-  ScanOptions,
-  Selection,
-  SelectionCount,
-  SelectionCountOptions,
-  SelectionGroup,
-  SelectionPage,
-  SelectionPageOptions,
-} from './work/selection/selection.ts';
 export type {
   AgentStreams,
   AppendOptions,
@@ -463,9 +462,7 @@ export type {
   ListRunsOptions,
   RerunOptions,
   RunDelay,
-  RunSelection,
   RunStatusOptions,
-  SelectedRun,
   StartRunOptions,
   Workflow,
   WorkflowOptions,

@@ -9,7 +9,6 @@ import { checkCall } from '../base/checks/arguments.ts';
 import { QuorateError } from '../base/errors.ts';
 import { deploys, type InvitedMethods, invitations } from '../base/forwarding.ts';
 import type { Rng } from '../base/runtime/clock.ts';
-import type { Where } from '../base/selection/conditions.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
 import { checkAgentId, kindOfId } from '../crdt/registry/record.ts';
@@ -20,10 +19,8 @@ import type { KindLimits } from '../protocols/messaging/limits.ts';
 import type { AgentManager } from '../protocols/messaging/managed-agents.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { NamedValue } from '../protocols/replication/feed-journal.ts';
-import { agentChanges } from '../work/bulk/methods.ts';
 import { acrossLink, needsRoot } from '../work/homes/across-link.ts';
 import type { OperationsLog } from '../work/operations-log/operations-log.ts';
-import type { Extent } from '../work/selection/sites.ts';
 import { isAgentDefinition } from '../work/workflows/agent-definition.ts';
 import { agentNamed } from '../work/workflows/agent-named.ts';
 import type { HomeWorkflows } from '../work/workflows/home-workflows.ts';
@@ -47,7 +44,6 @@ import type {
 import type { AgentFactory } from './api/factory.ts';
 import type { AgentKindOptions, HostOptions } from './api/options.ts';
 import type { Placement, Rebalancing } from './api/placement.ts';
-import type { AgentSelection } from './api/selection.ts';
 import type { AnyApi, StartedAgent, StartOptions } from './api/starting.ts';
 import type { Team, TeamOptions } from './api/team.ts';
 import {
@@ -71,7 +67,7 @@ import { DurableAgents, type DurableAgentsParts } from './durable/durable-agents
 import { keyedRef, keyedTarget, type RefParts, withId } from './durable/keyed-ref.ts';
 import { KindWorkflows } from './durable/kind-workflows.ts';
 import type { AgentListings, LinkedAgents } from './durable/linked-agents.ts';
-import { selectAgents } from './durable/search/select-agents.ts';
+import type { AgentSearch } from './durable/search/agent-search.ts';
 import type { SleepingKinds } from './durable/sleep/kinds.ts';
 import { isClaimOfWake } from './durable/sleep/requests.ts';
 import { KindHosts } from './shared/hosts/kind-hosts.ts';
@@ -111,6 +107,7 @@ export class MeshAgents implements Omit<Agents, keyof FeatureAgents> {
   readonly sleepingKinds: SleepingKinds;
   /** Covers only this mesh, without the peers of its links. */
   readonly own: AgentListings;
+  readonly search: AgentSearch;
   readonly [deploys]: Deploys;
   readonly [invitations]: InvitedMethods<MeshFlow> = invitedMethods;
   readonly #parts: MeshAgentsParts;
@@ -161,6 +158,7 @@ export class MeshAgents implements Omit<Agents, keyof FeatureAgents> {
     };
     this.namedValues = () => supervised.namedValues();
     this.sleepingKinds = durable.kinds;
+    this.search = durable.search;
     this[deploys] = durable.deploys;
     this.manager = {
       limitsOf: (id) => this.#limitsOf(id),
@@ -311,17 +309,6 @@ export class MeshAgents implements Omit<Agents, keyof FeatureAgents> {
 
   find(criteria?: Criteria, options?: FindOptions): Promise<FoundAgents> {
     return (this.#refs.links ?? this.own).find(criteria, options);
-  }
-
-  select(where: Where): AgentSelection {
-    const { loadSites, loadBulkChanges } = this.#parts.workflows;
-    const selection = this.selectWithin({ loadSites }, where);
-    return { ...selection, ...agentChanges(loadBulkChanges, selection.where) };
-  }
-
-  selectWithin(extent: Extent, where: Where): ReturnType<typeof selectAgents> {
-    const { search, kinds } = this.#durable;
-    return selectAgents({ ...extent, homes: this.#parts.homes, search, kinds }, where);
   }
 
   async inspect(id: AgentId, options: InspectOptions = {}): Promise<AgentDetails | undefined> {

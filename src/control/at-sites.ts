@@ -38,8 +38,8 @@ export function atSites(declared: Operation): Operation {
       const options = { signal, timeoutMs: input['timeoutMs'] as number | undefined };
       // A site answers as to its own operator, with more than any grant covers.
       const operand = client === undefined ? operandOf(declared, input) : undefined;
-      const find: FindSite = Reflect.get(mesh.workflows, findSite);
-      const site = operand && (await find(operand, options));
+      const find: FindSite | undefined = Reflect.get(mesh.workflows, findSite);
+      const site = operand && (await find?.(operand, options));
       // Without consent, a hub can still cancel its calls.
       if (site === undefined || (acrossLinks && !site.hasConsented)) return declared.run(mesh, input, context);
       const answer = await site.run({ name, input, by, reason }, options).catch((error: unknown) => {

@@ -18,7 +18,6 @@ import { auctions } from './operations/auctions.ts';
 import { barrier } from './operations/barrier.ts';
 import { barriers } from './operations/barriers.ts';
 import { breakers } from './operations/breakers.ts';
-import { bulkOnAgents, bulkOnRuns } from './operations/bulk.ts';
 import { call, calls } from './operations/call.ts';
 import { claims } from './operations/claims.ts';
 import { doctor } from './operations/doctor.ts';
@@ -37,7 +36,6 @@ import { rateLimits } from './operations/rate-limits.ts';
 import { schedules } from './operations/schedules.ts';
 import { scoped } from './operations/scope.ts';
 import { search } from './operations/search.ts';
-import { selecting } from './operations/selecting.ts';
 import { serving } from './operations/serving.ts';
 import { status } from './operations/status.ts';
 import { storage } from './operations/storage.ts';
@@ -70,10 +68,8 @@ const declared: Readonly<Record<string, readonly Operation[]>> = {
     agents,
     agentsList,
     search,
-    ...selecting,
     ...keyedAgents,
     ...supervision,
-    ...bulkOnAgents,
     ...ofFeatures('agents'),
     call,
     ...calls,
@@ -96,7 +92,6 @@ const declared: Readonly<Record<string, readonly Operation[]>> = {
     ...[...atoms, barrier, ...barriers, ...proposals, ...votes, ...auctions].map(scoped),
     ...workflows,
     ...ofFeatures('workflows'),
-    ...bulkOnRuns,
     ...ofFeatures('work'),
     ...schedules,
     ...streams,

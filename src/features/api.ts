@@ -1,12 +1,14 @@
 /** What the features add to the public types of the core. */
+
 import type { AllocationFlow } from './allocation/api/allocation.ts';
+import type { BulkProgress } from './bulk/api/changes.ts';
 import type { Chains } from './chains/api/chains.ts';
 import type { MeshLinks } from './links/api/mesh-links.ts';
 import type { MessagesContext, MessagesFlow } from './messages/api/messages.ts';
 import type { PauseDetails, Pauses } from './pauses/api/pauses.ts';
 import type { Rounds, RoundsFlow } from './rounds/api/rounds.ts';
-
-export type { AgentPause, PauseTarget } from './pauses/api/pauses.ts';
+import type { SelectsAgents } from './selections/api/agents.ts';
+import type { SelectsRuns } from './selections/api/runs.ts';
 
 /** The verbs that features add to `MeshFlow`. */
 export interface FeatureFlow extends MessagesFlow, RoundsFlow, AllocationFlow {}
@@ -15,10 +17,10 @@ export interface FeatureFlow extends MessagesFlow, RoundsFlow, AllocationFlow {}
 export interface FeatureContext extends MessagesContext {}
 
 /** The methods that features add to `Workflows`. Their services assign them when they start. */
-export interface FeatureWorkflows extends Chains {}
+export interface FeatureWorkflows extends Chains, SelectsRuns, BulkProgress {}
 
 /** The methods that features add to `Agents`. Their services assign them when they start. */
-export interface FeatureAgents extends Pauses {}
+export interface FeatureAgents extends Pauses, SelectsAgents {}
 
 /** The fields that features add to `AgentDetails`, by `AgentPlugin.detailsOf`. */
 export interface FeatureAgentDetails extends PauseDetails {}

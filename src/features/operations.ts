@@ -1,6 +1,7 @@
 /** The operations of all features. */
 
 import type { CommandGroup } from '../control/command-group.ts';
+import { bulkChanges } from './bulk/control/operations.ts';
 import { chains } from './chains/control/operations.ts';
 import { crews } from './links/control/crews.ts';
 import { enrolment } from './links/control/enrolment.ts';
@@ -8,6 +9,7 @@ import { links } from './links/control/operations.ts';
 import { channels } from './messages/control/operations.ts';
 import { pauses } from './pauses/control/operations.ts';
 import { rounds } from './rounds/control/operations.ts';
+import { selections } from './selections/control/operations.ts';
 import { exporting } from './transfer/control/export.ts';
 import { imports } from './transfer/control/import.ts';
 
@@ -19,6 +21,8 @@ export const featureGroups: readonly CommandGroup[] = [
   rounds,
   exporting,
   imports,
-  pauses,
+  ...selections,
   chains,
+  ...bulkChanges,
+  pauses,
 ];

@@ -1,4 +1,6 @@
 /** The services of the features, by their place among the core's (`node/services.ts`). A new one usually goes `last`. */
+
+import { bulkService } from './bulk/service.ts';
 import { chainsService } from './chains/service.ts';
 import { expiryService } from './expiry/service.ts';
 import { hubDocumentsService, siteDocumentsService } from './links/documents/service.ts';
@@ -13,6 +15,7 @@ import {
 import { messagesService } from './messages/service.ts';
 import { pausesService } from './pauses/service.ts';
 import { roundsService } from './rounds/service.ts';
+import { selectionsService } from './selections/service.ts';
 import { exportsService } from './transfer/export/service.ts';
 import { importsService } from './transfer/import/service.ts';
 
@@ -21,6 +24,7 @@ export const featureServices = {
   beforeHomes: [linksService, siteDocumentsService],
   beforeVariables: [linkRoutesService, siteMirrorService, inheritanceService],
   afterVariables: [hubMirrorsService],
+  beforeWorkers: [selectionsService, bulkService],
   afterWorkers: [pausesService, chainsService, expiryService, messagesService],
   last: [roundsService, exportsService, importsService, hubDocumentsService, linkTrafficService],
 } as const;

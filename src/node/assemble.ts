@@ -22,6 +22,7 @@ export async function assemble<Custom>(
     agentRows: services.flatMap((service) => service.agentRows ?? []),
     holdExplainers: services.flatMap((service) => service.explainHold ?? []),
     workWatchesOf: (store) => services.flatMap((service) => service.watchWork?.(store) ?? []),
+    mentionErasers: services.flatMap((service) => service.eraseMentions ?? []),
   };
   // The loop adds the others. `PartsAfter` has checked that each is made before a service needs it.
   const parts = first as AllParts;

@@ -41,11 +41,12 @@ export interface Parts {
   readonly platform: Platform<unknown>;
   /** Returns the `homeFindings` of all services that have started. */
   readonly homeFindings: () => Finding[];
-  /** What all services declare as `subjectData`, `agentRows`, `explainHold` and `watchWork`. */
+  /** What all services declare as `subjectData`, `agentRows`, `explainHold`, `watchWork` and `eraseMentions`. */
   readonly subjectData: readonly SubjectData[];
   readonly agentRows: readonly AgentRows[];
   readonly holdExplainers: readonly ExplainHold[];
   readonly workWatchesOf: (store: Store) => WorkWatch[];
+  readonly mentionErasers: SubjectParts['mentionErasers'];
   readonly hlc: HybridClock;
   /** Typed without the application's metadata, because services use only the common fields of agents. */
   readonly registry: LocalRegistry;

@@ -15,7 +15,7 @@ import type { ExplainHold } from '../work/workflows/handles/delay-reader.ts';
 import type { WorkWatch } from './health/work-watch.ts';
 import type { Assembly } from './parts.ts';
 import type { Parts } from './service-parts.ts';
-import type { SubjectData } from './subjects/inventory.ts';
+import type { EraseMentions, SubjectData } from './subjects/inventory.ts';
 
 /** `Needed` are the parts that it takes from earlier services, and `Made` those that it adds. */
 export interface Service<Needed = Parts, Made = unknown> extends ValidatorSide {
@@ -42,6 +42,7 @@ export interface Service<Needed = Parts, Made = unknown> extends ValidatorSide {
   fills?(parts: NoInfer<Needed & Made>): Iterable<Fill>;
   /** What it stores for a subject, for `access.export` and `access.erase`. */
   readonly subjectData?: readonly SubjectData[];
+  readonly eraseMentions?: EraseMentions;
   /** Counts what it has stored and not yet sent, in data that a changed name or setting has left behind. */
   readonly unsent?: {
     /** Reads the agreed state of one group. */

@@ -6,7 +6,6 @@ import type { Needs } from './service-parts.ts';
 import { accessService } from './wiring/access.ts';
 import { agentsService } from './wiring/agents.ts';
 import { betweenHomesService } from './wiring/between-homes.ts';
-import { bulkService } from './wiring/bulk.ts';
 import { capsService } from './wiring/caps.ts';
 import { coordinationService } from './wiring/coordination.ts';
 import { documentsService } from './wiring/documents.ts';
@@ -55,7 +54,7 @@ const list = [
   outboxService,
   // All that restores its state from `platform.former` must have done so by now.
   keptFeedsService,
-  bulkService,
+  ...featureServices.beforeWorkers,
   workersService,
   betweenHomesService,
   ...featureServices.afterWorkers,
@@ -72,7 +71,7 @@ const list = [
 
 /** The parts that exist before any service starts. */
 export type FirstParts = Needs<
-  'platform' | 'homeFindings' | 'subjectData' | 'agentRows' | 'workWatchesOf' | 'holdExplainers'
+  'platform' | 'homeFindings' | 'subjectData' | 'mentionErasers' | 'agentRows' | 'workWatchesOf' | 'holdExplainers'
 >;
 export type AllParts = PartsAfter<typeof list, FirstParts>;
 

@@ -6,8 +6,8 @@ import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { serveControl } from '../../src/admin.ts';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
 import { period } from '../../src/control/field.ts';
-import { moment } from '../../src/control/selector.ts';
 import { storageWords } from '../../src/control/shell/join-line.ts';
+import { moment } from '../../src/features/selections/control/terms.ts';
 import { createMesh } from '../../src/index.ts';
 import { run } from './ran.ts';
 

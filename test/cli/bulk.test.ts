@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { serveControl } from '../../src/admin.ts';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
-import { describeReport } from '../../src/control/operations/bulk-text.ts';
+import { describeReport } from '../../src/features/bulk/control/report-text.ts';
 import { createMesh, defineAgent } from '../../src/index.ts';
 import { run, runUntil } from './ran.ts';
 import { runtimeFolder } from './runtime-folder.ts';

@@ -5,7 +5,6 @@
 
 import type { Attribution } from '../../base/access/attribution.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Where } from '../../base/selection/conditions.ts';
 import type { Thrown } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
@@ -17,7 +16,6 @@ import type { AgentDefinition } from '../../work/workflows/agent-definition.ts';
 import type { AgentContext, AgentFactory } from './factory.ts';
 import type { AgentKindOptions, HostOptions } from './options.ts';
 import type { Placement, Rebalancing } from './placement.ts';
-import type { AgentSelection } from './selection.ts';
 import type { AnyApi, StartedAgent, StartOptions } from './starting.ts';
 import type { Team, TeamOptions } from './team.ts';
 
@@ -259,14 +257,6 @@ export interface Agents extends FeatureAgents {
    * const { agents, next } = await mesh.agents.find({ capabilities: 'review', custom: { language: 'ts' } });
    */
   find(criteria?: Criteria, options?: FindOptions): Promise<FoundAgents>;
-  /**
-   * Selects agents by the fields of `find`, and by `key`, `prefix`, `home`, `savedAt` and `state.*`. It wakes none, and
-   * leaves out those of linked sites. Throws `INVALID_CRITERIA` for a term that is empty or mistyped.
-   *
-   * @example
-   * for await (const { id } of mesh.agents.select('kind=order state.cents<0')) console.log(id);
-   */
-  select(where: Where): AgentSelection;
   /** Reads what the validators keep of an agent, without waking it. Resolves with undefined if they have no record. */
   inspect(id: AgentId, options?: InspectOptions): Promise<AgentDetails | undefined>;
   /** Counts the agents of each kind with `idleMs`. It takes the same time for any number. */

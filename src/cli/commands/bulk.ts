@@ -7,17 +7,17 @@ import { isUnderWay } from '../../base/under-way.ts';
 import { argument, type Field, option } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import { checkInput, type Fields, type Input, type Operation } from '../../control/operation.ts';
-import { bulkOnAgents, bulkOnRuns } from '../../control/operations/bulk.ts';
+import { readable } from '../../control/shell/readable.ts';
+import { chooseNode } from '../../control/shell/running-node.ts';
+import { paint } from '../../control/text.ts';
+import type { BulkReport } from '../../features/bulk/api/changes.ts';
+import { bulkOnAgents, bulkOnRuns } from '../../features/bulk/control/operations.ts';
 import {
   describeControls,
   describeCounts,
   describeReport,
   outcomeOfReport,
-  type Report,
-} from '../../control/operations/bulk-text.ts';
-import { readable } from '../../control/shell/readable.ts';
-import { chooseNode } from '../../control/shell/running-node.ts';
-import { paint } from '../../control/text.ts';
+} from '../../features/bulk/control/report-text.ts';
 import type { Value } from '../../index.ts';
 import type { CliCommand, CommandContext } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
@@ -36,8 +36,8 @@ function withChange(error: unknown, id: string): unknown {
 async function runChange({ name }: Operation, input: Input<Fields>, context: CommandContext): Promise<number> {
   const { node, terminal, json, interrupted } = context;
   using client = (await chooseNode(node)).client;
-  const ask = async (operation: string, fields: Record<string, Value>): Promise<Report> =>
-    (await client.request(operation, fields, interrupted)) as unknown as Report;
+  const ask = async (operation: string, fields: Record<string, Value>): Promise<BulkReport> =>
+    (await client.request(operation, fields, interrupted)) as unknown as BulkReport;
   let report = await ask(name, { ...input, wait: false });
   const { id = '' } = report;
   let shown: string | undefined;

@@ -7,7 +7,7 @@ import { printableLines } from '../../base/reporting/printable.ts';
 import { argument, flag, oneOf, option, text } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import { given, type Input } from '../../control/operation.ts';
-import { moment } from '../../control/selector.ts';
+import { moment } from '../../features/selections/control/terms.ts';
 import { problemWithArchiveUrl } from '../../storage/archive-url.ts';
 import { type CommandContext, command } from '../command.ts';
 import { encryptionKeyFile, keyIn } from '../encryption-key.ts';

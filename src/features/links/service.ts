@@ -8,8 +8,10 @@ import { partOf } from '../../node/parts.ts';
 import { defineService } from '../../node/service.ts';
 import type { Needs } from '../../node/service-parts.ts';
 import { MapReducer } from '../../protocols/coordination/primitives/atoms/map-reducer.ts';
+import type { Bulk } from '../bulk/service.ts';
 import type { ChannelDrivers } from '../messages/node/drivers.ts';
 import type { HomeRounds } from '../rounds/records/home-rounds.ts';
+import type { Selections } from '../selections/service.ts';
 import { CouriersReducer } from './couriers/reducer.ts';
 import { MirroredMaps } from './mirrors/rows/reducer.ts';
 import type { SiteMirror } from './mirrors/site/site-mirror.ts';
@@ -114,6 +116,8 @@ type Crossing = Needs<
   | 'coordination'
   | 'variableEntries'
 > & {
+  readonly selections: Selections;
+  readonly bulk: Bulk;
   readonly links: NodeLinks;
   /** Aborts just before the links stop. */
   readonly unlinking: AbortController;
@@ -136,8 +140,11 @@ export const linkTrafficService = defineService({
       channels.useCarrier(mail.carrierOf);
     });
     const forCalls = { ...assembly, ...parts.subjects, registry, messaging, definitions, outbox, rounds, access };
+    const { selections, bulk, unlinking } = parts;
     const linked =
-      'hosts' in agents ? callAcrossLinks({ ...forCalls, links, agents, stopping: parts.unlinking.signal }) : access;
+      'hosts' in agents
+        ? callAcrossLinks({ ...forCalls, links, agents, selections, bulk, stopping: unlinking.signal })
+        : access;
     const vitals: Vitals = {
       survey: parts.survey,
       checkHealth: assembly.checkHealth,

@@ -8,7 +8,6 @@ import { notAHost, unwrap, useSchema } from '../../protocols/store/store.ts';
 import type { Scope } from '../../work/ended-work.ts';
 import { progressSchema } from '../../work/endings/commands.ts';
 import { redactEntries } from '../../work/operations-log/home-log.ts';
-import { eraseBulkChanges } from './bulk-changes.ts';
 import { cleanupsOf, eraseCleanup } from './cleanups.ts';
 import { type Found, groupsOf, Inventory, type InventoryOptions, type SubjectParts } from './inventory.ts';
 
@@ -65,7 +64,7 @@ export async function eraseWithAliases(inventory: Inventory): Promise<Erasure> {
   if (all.length > 1) await inPortions(all, (one) => cancelWork(one, 'all'));
   const erasures: Erasure[] = [];
   for (const one of all) erasures.push(await eraseFrom(one));
-  erasures.push(await eraseBulkChanges(inventory));
+  for (const erase of inventory.parts.mentionErasers) erasures.push(await erase(inventory));
   // Only the inventory that has used a kind takes its agents for the user's own, and the others call them shared.
   const { erased, kept } = sumOfErasures(erasures);
   const isLeft = async ({ type, name }: SubjectItem): Promise<boolean> =>

@@ -7,7 +7,7 @@ import { documentNames } from '../../agents/shared/documents/commands.ts';
 import type { AgentRows } from '../../agents/shared/states/agent-rows.ts';
 import { kindsSchema, recordsSchema } from '../../agents/shared/states/commands.ts';
 import { spellingsOf } from '../../base/access/owned-ids.ts';
-import type { SubjectDataOptions, SubjectItem } from '../../base/access/subjects.ts';
+import type { Erasure, SubjectDataOptions, SubjectItem } from '../../base/access/subjects.ts';
 import type { KnownLinks } from '../../base/links/links.ts';
 import { linkIn, subjectFrom } from '../../base/links/users.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
@@ -33,6 +33,7 @@ export interface SubjectParts {
   readonly documents: Pick<MeshDocuments, 'editedBy' | 'contentOf' | 'erase'>;
   readonly subjectData: readonly SubjectData[];
   readonly agentRows: readonly AgentRows[];
+  readonly mentionErasers: readonly EraseMentions[];
   readonly warn: (text: string) => void;
 }
 
@@ -51,6 +52,9 @@ export interface SubjectData {
   /** Resolves with false if the item cannot be deleted yet. Work is then tried again. */
   remove(inventory: Inventory, item: SubjectItem): Promise<boolean>;
 }
+
+/** Erases records that only name a user. They may name others too, so no export has them. */
+export type EraseMentions = (inventory: Inventory) => Promise<Erasure>;
 
 export interface Found {
   readonly item: SubjectItem;

@@ -9,7 +9,8 @@ import { defineService } from '../service.ts';
 import type { Needs } from '../service-parts.ts';
 
 type Needed = Needs<'platform' | 'coordination' | 'policies' | 'homes' | 'links' | 'definitions'> &
-  Needs<'agents' | 'workflows' | 'streams' | 'documents' | 'subjectData' | 'agentRows' | 'warn' | 'operationsLog'>;
+  Needs<'agents' | 'workflows' | 'streams' | 'documents' | 'warn' | 'operationsLog'> &
+  Needs<'subjectData' | 'mentionErasers' | 'agentRows'>;
 
 export const accessService = defineService({
   name: 'access',
@@ -20,8 +21,19 @@ export const accessService = defineService({
   start(assembly, parts: Needed) {
     const { options, lifecycle } = assembly;
     const { platform, coordination, policies, homes, links, definitions } = parts;
-    const { agents, workflows, streams, documents, subjectData, agentRows, warn } = parts;
-    const subjects = { homes, links, agents, workflows, streams, documents, subjectData, agentRows, warn };
+    const { agents, workflows, streams, documents, subjectData, mentionErasers, agentRows, warn } = parts;
+    const subjects = {
+      homes,
+      links,
+      agents,
+      workflows,
+      streams,
+      documents,
+      subjectData,
+      mentionErasers,
+      agentRows,
+      warn,
+    };
     const stopping = new AbortController();
     lifecycle.add('access', () => stopping.abort(stopped()));
     const access = accessOver({

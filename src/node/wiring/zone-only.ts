@@ -51,15 +51,12 @@ export const refuse = (name: keyof Agents) => (): never => {
 /** Returns an `agents` that rejects all operations. Placement needs the state of the whole mesh. */
 export function noAgents(): Omit<MeshParts<unknown>['agents'], keyof FeatureAgents> & {
   close(): Promise<void>;
-  selectWithin(): never;
   stuck(): undefined;
   namedValues(): [];
 } {
   return {
     host: refuse('host'),
     define: refuse('define'),
-    select: refuse('select'),
-    selectWithin: refuse('select'),
     start: async () => refuse('start')(),
     stop: async () => refuse('stop')(),
     delete: async () => refuse('delete')(),

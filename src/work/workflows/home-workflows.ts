@@ -5,26 +5,17 @@ import { type CleanupOptions, type CleanupReport, cleanup } from '../../base/cle
 import { takeFirst } from '../../base/collections/take-first.ts';
 import { copyToStore } from '../../base/encoding/codec.ts';
 import { isQuorateError } from '../../base/errors.ts';
-import { type FindSite, findSite } from '../../base/links/operations.ts';
 import type { Fill } from '../../base/reporting/caps.ts';
 import { storedRunId } from '../../base/reporting/run-names.ts';
-import type { Where } from '../../base/selection/conditions.ts';
 import { servedCalls } from '../../base/served-calls.ts';
 import type { Value } from '../../base/value.ts';
 import type { FeatureWorkflows } from '../../features/api.ts';
-import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { Store } from '../../protocols/store/store.ts';
-import { orderingArguments } from '../../protocols/store/store.ts';
-import type { BulkReport } from '../bulk/changes.ts';
-import { type LoadBulkChanges, noBulkChanges, runChanges } from '../bulk/methods.ts';
-import type { Sites } from '../bulk/sites.ts';
 import { Homed } from '../homes/homed.ts';
 import { type Home, type Homes, PerHome, widestOf } from '../homes/homes.ts';
 import { askEach, homesUnder, merged } from '../homes/listing.ts';
-import type { Extent, LoadSites } from '../selection/sites.ts';
 import { isUnstorable } from './failures.ts';
 import type { Verb } from './flow/verb.ts';
-import { selectRuns } from './handles/select-runs.ts';
 import { bulkId, bulkWorkflow } from './journal/commands.ts';
 import { standInWorkflow } from './journal/stand-in-commands.ts';
 import type { MeshFlow } from './mesh-flow.ts';
@@ -33,7 +24,6 @@ import { noRoomFor, PatientSteps, stuckMessageIn } from './patient-steps.ts';
 import { inRun } from './run/tenure.ts';
 import type {
   ListRunsOptions,
-  RunSelection,
   StartRunOptions,
   Workflow,
   WorkflowOptions,
@@ -47,10 +37,6 @@ export class HomeWorkflows implements Omit<Workflows, keyof FeatureWorkflows> {
   readonly patientSteps: PatientSteps;
   /** Returns the methods of a run that cross a link. Set once this mesh has one. */
   linkedRun: ((peer: string, id: string) => Partial<WorkflowRun>) | undefined;
-  /** The service of bulk changes replaces this. */
-  loadBulkChanges: LoadBulkChanges = noBulkChanges;
-  /** The service of links replaces this. */
-  loadSites: LoadSites<Sites> = async () => undefined;
   readonly #homes: Homes;
   readonly #all: PerHome<MeshWorkflows>;
 
@@ -172,28 +158,6 @@ export class HomeWorkflows implements Omit<Workflows, keyof FeatureWorkflows> {
     const newestFirst = merged(homes, runsOf, ({ startedAt }) => -startedAt, onAbsent);
     return takeFirst(newestFirst, wanted.limit);
   }
-
-  select(where: Where): RunSelection {
-    const selection = this.selectWithin({ loadSites: this.loadSites }, where);
-    return { ...selection, ...runChanges(this.loadBulkChanges, selection.where) };
-  }
-
-  selectWithin(extent: Extent, where: Where): ReturnType<typeof selectRuns> {
-    return selectRuns({ ...extent, homes: this.#homes, readerAt: (home) => this.at(home).reader }, where);
-  }
-
-  async progress(id: string, options?: OrderingOptions): Promise<BulkReport> {
-    return (await this.loadBulkChanges()).progress(id, checkCall('progress', orderingArguments, options));
-  }
-
-  readonly [findSite]: FindSite = async (operand, options) => {
-    const [name = ''] = operand.names;
-    const homes = this.#homes;
-    const home = operand.sort === 'home' ? homes.all().find((one) => one.name === name) : homes.known(name);
-    // The further homes of this mesh must not wait for the root, which has the list of sites.
-    if (home?.name && home.link === undefined) return undefined;
-    return (await this.loadSites(options))?.siteOf(operand);
-  };
 
   readonly [cleanup] = async (options: CleanupOptions): Promise<CleanupReport> => {
     const { workflow, signal, timeoutMs } = options;

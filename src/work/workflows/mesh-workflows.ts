@@ -70,7 +70,7 @@ export const listArguments = v.object({
 /** A home's store, with what its node adds for runs. Without `verbs`, flows have only those of the core. */
 export type WorkflowStore = RunStore & ReaderStore & { readonly verbs?: Verbs };
 
-export class MeshWorkflows implements Omit<Workflows, 'select' | 'progress' | keyof FeatureWorkflows> {
+export class MeshWorkflows implements Omit<Workflows, keyof FeatureWorkflows> {
   readonly #store: RunStore;
   readonly worker: WorkflowWorker;
   readonly waitKinds: readonly WaitKind[];

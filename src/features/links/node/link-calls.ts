@@ -1,10 +1,12 @@
 /** Loads the code for calls across links once this mesh has one. */
 
 import type { Access } from '../../../base/access/access-control.ts';
-import type { Sites } from '../../../work/bulk/sites.ts';
+import { type FindSite, findSite } from '../../../base/links/operations.ts';
+import type { LoadSites } from '../../selections/node/sites.ts';
 import type { LinkContext } from '../wire/links.ts';
 import type { LinkCallsParts, LinkedAccess } from './calls/connect.ts';
 import { lazyCode } from './lazy-code.ts';
+import type { HubSites } from './operating/at-hub.ts';
 import type { OperatingParts } from './operating/parts.ts';
 
 /** Returns `mesh.access`, which then reaches the peers too. */
@@ -14,12 +16,12 @@ export function callAcrossLinks(
   const { links, homes, access } = parts;
   const { gate } = access;
   let linked: LinkedAccess | undefined;
-  let sites: Sites | undefined;
+  let sites: HubSites | undefined;
   links.whenUsed(async () => {
     linked = (await lazyCode.calls()).connectCalls(parts);
     if (links.site !== undefined) await serveOperators({ ...parts, peers: linked.peers });
   });
-  parts.workflows.loadSites = async (options) => {
+  const loadSites: LoadSites<HubSites> = async (options) => {
     if (links.site !== undefined) return undefined;
     await homes.whenRouted(options);
     if (linked === undefined) return undefined;
@@ -27,6 +29,16 @@ export function callAcrossLinks(
     sites ??= sitesOf({ ...parts, peers: linked.peers });
     return sites;
   };
+  const siteOf: FindSite = async (operand, options) => {
+    const [name = ''] = operand.names;
+    const home = operand.sort === 'home' ? homes.all().find((one) => one.name === name) : homes.known(name);
+    // The further homes of this mesh must not wait for the root, which has the list of sites.
+    if (home?.name && home.link === undefined) return undefined;
+    return (await loadSites(options))?.siteOf(operand);
+  };
+  parts.selections.loadSites = loadSites;
+  parts.bulk.loadSites = loadSites;
+  Object.assign(parts.workflows, { [findSite]: siteOf });
   const users = (): Promise<Access | LinkedAccess> => links.ready().then(() => linked ?? access);
   return {
     ...access,

@@ -1,7 +1,5 @@
 /** Selects agents in restored homes. Those have no registry and no hosts, so all their agents count as asleep. */
 
-import { requirePath } from '../../../agents/durable/search/select-agents.ts';
-import { storedFieldsOf } from '../../../agents/durable/search/stored-fields.ts';
 import { decodeDescription } from '../../../agents/shared/kinds/metadata.ts';
 import { candidatesSchema, kindsSchema } from '../../../agents/shared/states/commands.ts';
 import { decodeMetadata, defaultZone } from '../../../agents/shared/states/terms.ts';
@@ -9,6 +7,8 @@ import { agentFilter, prefixOf } from '../../../base/selection/agent-filter.ts';
 import { type Condition, checkExcluded, valuesOf } from '../../../base/selection/conditions.ts';
 import { invalidCriteria } from '../../../base/selection/criteria.ts';
 import { completeFields } from '../../../crdt/registry/record-fields.ts';
+import { requirePath } from '../../selections/node/scanners/agents.ts';
+import { storedFieldsOf } from '../../selections/node/scanners/stored-fields.ts';
 import { maxAgents } from '../validator/export-queries.ts';
 import type { SelectedIds, SourceHome } from './source.ts';
 

@@ -4,7 +4,7 @@ import { maxSelected, valuesOf, whereOf } from '../../../base/selection/conditio
 import { groupsOf } from '../../../node/subjects/inventory.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import type { Home } from '../../../work/homes/homes.ts';
-import { Pace } from '../../../work/selection/scan.ts';
+import { Pace } from '../../selections/node/pace.ts';
 import type { ExportParts } from './service.ts';
 import { omitted, type SelectedIds, type Source, type SourceHome } from './source.ts';
 
@@ -15,7 +15,7 @@ export const acrossLinks = ({ homes }: ExportParts): Source['omitted'] =>
   homes.linksOf().length === 0 ? [] : [omitted('what is kept across links. Export it on the other side')];
 
 export function liveSource(parts: ExportParts, options: OrderingOptions): Source {
-  const { agents, homes, clock } = parts;
+  const { selections, homes, clock } = parts;
   // All lines get the time of the start, so that an import notices an erasure that came during the export.
   const at = new Date(clock.wallNow());
   const pace = new Pace(options.signal);
@@ -38,7 +38,7 @@ export function liveSource(parts: ExportParts, options: OrderingOptions): Source
       // A search would miss a supervised agent that has stopped, and a kind that has never had a host.
       const ids = conditions.length === 1 ? valuesOf(conditions, 'id') : undefined;
       if (ids !== undefined) return named([...new Set(ids.map(String))]);
-      const selection = agents.selectWithin({}, whereOf(conditions));
+      const selection = selections.agents({}, whereOf(conditions));
       async function* from(start: string): AsyncGenerator<SelectedIds, void> {
         for (let after: string | undefined = start; after !== undefined; ) {
           const { items, next } = await selection.page({ ...options, after, onAbsent, limit: maxSelected });

@@ -7,6 +7,7 @@ let operations: typeof import('../../../../src/control/operations.ts');
 
 /** The functions that load code on demand: today's, and those of 0.4.0. */
 const loaders = [
+  ['src/features/bulk/service.ts', 'loadBulkChanges'],
   ['src/node/wiring/bulk.ts', 'loadBulkChanges'],
   ['src/features/links/node/lazy-code.ts', 'loadLinks'],
   ['src/node/links/load-side.ts', 'loadLinks'],

@@ -1,10 +1,10 @@
 /** The sites of a hub, as its selections, bulk changes and commands reach them. */
 import { QuorateError } from '../../../../base/errors.ts';
 import { leftOutInWords } from '../../../../base/links/left-out.ts';
-import type { Operand } from '../../../../base/links/operations.ts';
+import type { Operand, OperatedSite } from '../../../../base/links/operations.ts';
 import { whereOf } from '../../../../base/selection/conditions.ts';
 import { ofRuns } from '../../../../base/selection/vocabularies.ts';
-import type { Sites } from '../../../../work/bulk/sites.ts';
+import type { Sites } from '../../../bulk/node/sites.ts';
 import { errorFromPeer } from '../calls/errors.ts';
 import { ChangeStep } from './change-step.ts';
 import { covers } from './consent.ts';
@@ -13,14 +13,18 @@ import { reachOf, withoutConsent } from './reach.ts';
 import { FleetReader } from './reader.ts';
 import { giveCommand } from './requests.ts';
 
-export function sitesOf(parts: OperatingParts): Sites {
+export interface HubSites extends Sites {
+  siteOf(operand: Operand): OperatedSite | undefined;
+}
+
+export function sitesOf(parts: OperatingParts): HubSites {
   const sentTurns = new Map<string, Promise<unknown>>();
   return {
     reachOf: (...asked) => reachOf(parts, ...asked),
     async readerOf(vocabulary, conditions, options) {
       const of = vocabulary === ofRuns ? 'workflows' : 'agents';
       const reach = await reachOf(parts, conditions, options);
-      const own = reach.own && parts[of].selectWithin({}, whereOf(reach.own));
+      const own = reach.own && parts.selections[of]({}, whereOf(reach.own));
       if (own !== undefined && reach.sites === undefined) return own;
       return new FleetReader(parts, {
         of,
@@ -35,7 +39,7 @@ export function sitesOf(parts: OperatingParts): Sites {
   };
 }
 
-function siteOf({ homes, links, peers }: OperatingParts, operand: Operand): ReturnType<Sites['siteOf']> {
+function siteOf({ homes, links, peers }: OperatingParts, operand: Operand): OperatedSite | undefined {
   const { sort, names } = operand;
   const [site, ...others] = new Set(names.map((name) => (sort === 'home' ? name : homes.linkOf(name))));
   if (site === undefined || others.length > 0 || !homes.isLinked(site)) return undefined;

@@ -6,12 +6,12 @@ import type { Operand } from '../../../../base/links/operations.ts';
 import { subjectFrom } from '../../../../base/links/users.ts';
 import { invalidCriteria } from '../../../../base/selection/criteria.ts';
 import { describeThrown } from '../../../../base/thrown.ts';
-import { verbs } from '../../../../node/bulk/verbs.ts';
-import type { BulkVerb } from '../../../../work/bulk/changes.ts';
-import type { SelectionCount, SelectionPage } from '../../../../work/selection/selection.ts';
-import type { Scope } from '../../../../work/selection/sites.ts';
 import { answersPrefix } from '../../../../work/workflows/journal/rows/asked.ts';
 import type { WorkflowStatus } from '../../../../work/workflows/workflows.ts';
+import type { BulkVerb } from '../../../bulk/api/changes.ts';
+import { verbs } from '../../../bulk/node/verbs/verbs.ts';
+import type { SelectionCount, SelectionPage } from '../../../selections/api/selection.ts';
+import type { Scope } from '../../../selections/node/sites.ts';
 import type { LinkGrant } from '../../api/mesh-links.ts';
 import type { LinkContext } from '../../wire/links.ts';
 import { errorForPeer } from '../calls/errors.ts';
@@ -39,7 +39,7 @@ export class OperatorRequest {
   }
 
   async page({ of, where, after, limit, options }: InputOf<typeof readPage>): Promise<SelectionPage<object>> {
-    const selection = this.#parts[of].selectWithin({ scope: this.#scope() }, where);
+    const selection = this.#parts.selections[of]({ scope: this.#scope() }, where);
     const items: object[] = [];
     let next = after;
     do {
@@ -52,7 +52,7 @@ export class OperatorRequest {
   }
 
   count({ of, where, after, limit, options }: InputOf<typeof readPage>): Promise<SelectionCount> {
-    const selection = this.#parts[of].selectWithin({ scope: this.#scope() }, where);
+    const selection = this.#parts.selections[of]({ scope: this.#scope() }, where);
     return selection.count({ ...options, after, limit, signal: this.#context.signal }).catch(this.#withoutHints);
   }
 
@@ -67,7 +67,7 @@ export class OperatorRequest {
     pace,
     ...asked
   }: InputOf<typeof giveTurn>): Promise<object> {
-    const { workflows, access, links } = this.#parts;
+    const { bulk, access, links } = this.#parts;
     const { peer, signal } = this.#context;
     if (!Object.hasOwn(verbs, verb)) throw new QuorateError('WRONG_VERSION', `This release has no verb '${verb}'.`);
     const { requestsPerSecond, storedBytes, openWork } = peer.principal.limits;
@@ -84,8 +84,8 @@ export class OperatorRequest {
       reason,
     };
     const turn = { id, after, pace, signal, scope: this.#scope(user) };
-    const changes = await workflows.loadBulkChanges();
-    return changes.takeTurn({ verb: verb as BulkVerb, where, options }, turn).catch(this.#withoutHints);
+    const changes = await bulk.load();
+    return changes.changeForHub({ verb: verb as BulkVerb, where, options }, turn).catch(this.#withoutHints);
   }
 
   async command({ name, input, by, reason }: InputOf<typeof giveCommand>): Promise<ReplyOf<typeof giveCommand>> {

@@ -4,6 +4,8 @@ import type { Gate } from '../../../../base/access/access.ts';
 import type { RunForPeer } from '../../../../base/links/operations.ts';
 import type { Homes } from '../../../../work/homes/homes.ts';
 import type { HomeWorkflows } from '../../../../work/workflows/home-workflows.ts';
+import type { Bulk } from '../../../bulk/service.ts';
+import type { Selections } from '../../../selections/service.ts';
 import type { MeshLinks } from '../../api/mesh-links.ts';
 import type { Links } from '../../wire/links.ts';
 import type { Peers } from '../calls/peers.ts';
@@ -15,6 +17,8 @@ export interface OperatingParts {
   readonly homes: Homes;
   readonly agents: MeshAgents;
   readonly workflows: HomeWorkflows;
+  readonly selections: Selections;
+  readonly bulk: Bulk;
   readonly definitions: Definitions;
   readonly access: { readonly gate: Gate };
   readonly operations: () => Promise<RunForPeer>;

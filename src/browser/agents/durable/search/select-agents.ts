@@ -1,1 +1,0 @@
-export { selectRuns as selectAgents } from '../../../work/workflows/handles/select-runs.ts';

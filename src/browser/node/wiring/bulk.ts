@@ -1,2 +1,0 @@
-/** A page makes no bulk changes. */
-export const bulkService = { name: 'bulk changes' };

@@ -1,9 +1,0 @@
-/** Selections are for operators, so a page leaves their code out. */
-import { QuorateError } from '../../../../base/errors.ts';
-
-export function selectRuns(): never {
-  throw new QuorateError(
-    'NOT_PERMITTED',
-    'A node in a web page has no select. Use list or find, or select on a server.',
-  );
-}

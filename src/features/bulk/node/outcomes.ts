@@ -1,0 +1,34 @@
+/** Counts what has become of the items of a bulk change. Pure, and bounded however many items and reasons there are. */
+import type { BulkGroup, BulkReport } from '../api/changes.ts';
+
+export type Outcome = Pick<BulkGroup, 'outcome' | 'reason'>;
+
+export const done = (reason = ''): Outcome => ({ outcome: 'done', reason });
+export const skipped = (reason: string): Outcome => ({ outcome: 'skipped', reason });
+export const failed = (reason: string): Outcome => ({ outcome: 'failed', reason });
+
+const maxReasons = 10;
+const maxReasonLength = 300;
+const maxExamples = 3;
+
+/** Returns the groups with one item more. */
+export const withItem = (groups: readonly BulkGroup[], id: string, outcome: Outcome): BulkGroup[] =>
+  withGroup(groups, { ...outcome, count: 1, examples: [id] });
+
+export function withGroup(groups: readonly BulkGroup[], added: BulkGroup): BulkGroup[] {
+  const { outcome, reason: given, count } = added;
+  const alike = groups.filter((group) => group.outcome === outcome);
+  const short = given.slice(0, maxReasonLength).toWellFormed();
+  const hasPlace = alike.length < maxReasons || alike.some((group) => group.reason === short);
+  const reason = hasPlace ? short : 'other reasons';
+  const known = alike.find((group) => group.reason === reason);
+  const examples = [...(known?.examples ?? []), ...added.examples].slice(0, maxExamples);
+  if (known === undefined) return [...groups, { outcome, reason, count, examples }];
+  return groups.with(groups.indexOf(known), { ...known, count: known.count + count, examples });
+}
+
+export function totalsOf(groups: readonly BulkGroup[]): Pick<BulkReport, BulkGroup['outcome'] | 'groups'> {
+  const totals = { done: 0, skipped: 0, failed: 0 };
+  for (const { outcome, count } of groups) totals[outcome] += count;
+  return { ...totals, groups };
+}

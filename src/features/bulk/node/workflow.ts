@@ -1,0 +1,94 @@
+/**
+ * The code of the workflow `quorate.bulk`. One step reads a page of the selection and changes it, so no item is changed
+ * on the strength of an old reading, however long the run was paused. Its result is the whole progress so far.
+ *
+ * Open runs replay this code after an upgrade, so its steps keep their names and their order.
+ */
+import { ignoring } from '../../../base/catching.ts';
+import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import { outsideOfRuns } from '../../../base/run-scope.ts';
+import { Deadline, firstOf } from '../../../base/runtime/waiting.ts';
+import { NonRetryableError } from '../../../base/thrown.ts';
+import { widestOf } from '../../../work/homes/homes.ts';
+import type { MeshFlow } from '../../../work/workflows/mesh-flow.ts';
+import { Batch, type BatchParts } from './batch.ts';
+import { readBulkFacts } from './facts.ts';
+import type { Progress } from './order.ts';
+import { type BulkInput, idOf } from './run-id.ts';
+import type { BulkParts } from './verbs/verb.ts';
+import { selectionOf } from './verbs/verbs.ts';
+
+/** The run continues as new after this many steps, which bounds its journal. */
+const maxSteps = 50;
+const maxBatch = 500;
+const retries = 10;
+/** The attempts of a step that wait for an absent home. Later ones go on without it. */
+const patientAttempts = 3;
+const countMs = 2_000;
+
+export async function runBulkChange(parts: BulkParts, flow: MeshFlow, input: BulkInput): Promise<Progress> {
+  const { order } = input;
+  const { id } = flow;
+  const { client } = widestOf(parts.homes).store;
+  const step = (name: string, work: (parts: BatchParts, attempt: number) => Promise<Progress>): Promise<Progress> =>
+    flow.step(
+      name,
+      // Within a run, the items would join its chain, and escape overload control and limits. They must count as new work.
+      ({ signal, attempt }) =>
+        outsideOfRuns(async () => {
+          const { starter } = await readBulkFacts(client, id, { signal });
+          if (starter === undefined || idOf(order) !== id)
+            throw new NonRetryableError('No selection has ordered this change, so it changes nothing.');
+          return work({ ...parts, order, id, starter, signal }, attempt);
+        }),
+      { retries },
+    );
+  let progress = input.progress;
+  if (!input.hasContinued) progress = await step('begin', (given) => begin(given, progress));
+  for (let steps = 0; progress.after !== undefined || progress.sites !== undefined; steps++) {
+    if (steps === maxSteps) return flow.continueAsNew({ order, progress, hasContinued: true });
+    progress = await step('change', (given, attempt) =>
+      progress.after === undefined ? advanceSites(given, progress) : advance(given, progress, attempt),
+    );
+  }
+  return progress;
+}
+
+export function logChange({ id, order, operationsLog }: BatchParts): Promise<void> {
+  const { verb, terms, by, reason } = order;
+  return operationsLog.record({ id: order.nonce, verb, target: `${terms} as ${id}`, by, reason });
+}
+
+/** Writes the entry of the operations log, and counts the items if that is quick. */
+async function begin(parts: BatchParts, before: Progress): Promise<Progress> {
+  const { order, signal, homes } = parts;
+  await logChange(parts);
+  if (order.sites !== undefined) return before;
+  const late = (): Error => new QuorateError('TIMED_OUT', 'The count would delay the change.');
+  using deadline = new Deadline(widestOf(homes).store.clock, countMs, late);
+  const counted = selectionOf(parts).count({ after: before.after, signal: firstOf(signal, deadline.signal) });
+  const total = (await counted.catch(ignoring('TIMED_OUT', 'NO_QUORUM')))?.total;
+  return { ...before, total };
+}
+
+async function advanceSites({ loadSites, order, id, signal }: BatchParts, before: Progress): Promise<Progress> {
+  const sites = await loadSites({ signal });
+  if (sites !== undefined) return sites.advance(order, before, id, signal);
+  throw new QuorateError('NOT_DELIVERED', 'This change is for linked sites, and no node accepts links. Start one.');
+}
+
+export async function advance(parts: BatchParts, before: Progress, attempt: number): Promise<Progress> {
+  const { signal } = parts;
+  const absent = new Set(before.absent);
+  const isPatient = absent.size === 0 && attempt <= patientAttempts;
+  const { items, next } = await selectionOf(parts).page({
+    after: before.after,
+    limit: Math.min(maxBatch, Math.ceil(before.perSecond)),
+    signal,
+    onAbsent: isPatient ? undefined : (home) => void absent.add(home),
+  });
+  const changed = await new Batch(parts, before).change(items);
+  // A cancelled change still reports its last items. Any other abort must not move the cursor past the rest.
+  if (!isQuorateError(signal.reason, 'WORKFLOW_FAILED')) signal.throwIfAborted();
+  return { ...before, ...changed, after: next, absent: [...absent] };
+}

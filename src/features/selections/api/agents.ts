@@ -1,0 +1,37 @@
+/** The public types of `agents.select`. */
+
+import type { Where } from '../../../base/selection/conditions.ts';
+import type { Value } from '../../../base/value.ts';
+import type { FoundAgent } from '../../../crdt/registry/search.ts';
+import type { AgentChanges } from '../../bulk/api/changes.ts';
+import type { Selection, SelectionPageOptions } from './selection.ts';
+
+export interface SelectsAgents {
+  /**
+   * Selects agents by the fields of `find`, and by `key`, `prefix`, `home`, `savedAt` and `state.*`. It wakes none, and
+   * leaves out those of linked sites. Throws `INVALID_CRITERIA` for a term that is empty or mistyped.
+   *
+   * @example
+   * for await (const { id } of mesh.agents.select('kind=order state.cents<0')) console.log(id);
+   */
+  select(where: Where): AgentSelection;
+}
+
+/** Its agents come in the order of their ids. */
+export interface AgentSelection extends Selection<SelectedAgent, AgentPageOptions>, AgentChanges {}
+
+export interface SelectedAgent extends FoundAgent {
+  /** The part of the id behind `KIND/`. */
+  readonly key: string | undefined;
+  /** That of the root is ''. */
+  readonly home: string;
+  /** When its state was last stored, in milliseconds since 1970. */
+  readonly savedAt: number | undefined;
+  /** The values of the page's `fields`, by path. */
+  readonly fields?: { readonly [path: string]: Value };
+}
+
+export interface AgentPageOptions extends SelectionPageOptions {
+  /** Further fields to read, such as `state.cents` or all of `state`. Default: none. */
+  readonly fields?: readonly string[] | undefined;
+}

@@ -1,0 +1,72 @@
+/** The public types that all selections share. */
+
+import type { SiteLeftOut } from '../../../base/links/left-out.ts';
+import type { Where } from '../../../base/selection/conditions.ts';
+import type { Value } from '../../../base/value.ts';
+
+export interface ScanOptions {
+  /**
+   * Lets the scan go on without the homes that do not answer, and is called with the name of each. For a linked site, it
+   * also gets the reason. Without it, the scan rejects with `NO_QUORUM`, and has their names in `data.absent`.
+   */
+  readonly onAbsent?: ((home: string, why?: SiteLeftOut) => void) | undefined;
+  /** Goes on behind a cursor: the result of `start`, or the `next` of a page. */
+  readonly after?: string | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** How long each read from the validators may take, in milliseconds. Default: that of `coordination`. */
+  readonly timeoutMs?: number | undefined;
+}
+
+export interface SelectionPageOptions extends ScanOptions {
+  /** The most items in the page, up to 1,000. Default 100. */
+  readonly limit?: number | undefined;
+}
+
+export interface SelectionPage<Item> {
+  readonly items: readonly Item[];
+  /** Set if more may match: pass it as `after`. A long scan ends a page early, so even an empty one may have it. */
+  readonly next: string | undefined;
+}
+
+export interface SelectionCountOptions extends ScanOptions {
+  /** The fields whose values make the groups. Default: no groups. */
+  readonly by?: readonly string[] | undefined;
+  /** The most groups in the result, up to 1,000. Default 100. */
+  readonly limit?: number | undefined;
+}
+
+export interface SelectionGroup {
+  /** The value of each field of `by`, or null where it has none. */
+  readonly values: { readonly [field: string]: Value };
+  readonly count: number;
+  /** The id of one member. Of runs, it is the one that has changed last. */
+  readonly example: string;
+  /** For runs: when that one has changed. */
+  readonly latestAt: number | undefined;
+}
+
+export interface SelectionCount {
+  readonly total: number;
+  /** The largest first. */
+  readonly groups: readonly SelectionGroup[];
+  /** With `by`: how many of `total` are counted in none of `groups`. */
+  readonly others: number;
+  /** False if there were too many groups to hold. A group may then have more members among `others`. */
+  readonly isExact: boolean;
+}
+
+/**
+ * The runs or agents that match some conditions. It holds no items: each use reads them anew, in small pages. Its
+ * methods reject with `NO_QUORUM` if a home does not answer, and with `INVALID_CRITERIA` for a name that looks mistyped.
+ */
+export interface Selection<Item, PageOptions = SelectionPageOptions> extends AsyncIterable<Item> {
+  /** The conditions as plain data, with fixed times. They mean the same later, and on any node. */
+  readonly where: Where;
+  /**
+   * Resolves with a cursor before the first item. Runs that begin later are in no page or count that follows from it. At
+   * a linked site, that holds from its first page on.
+   */
+  start(options?: Omit<ScanOptions, 'after'>): Promise<string>;
+  page(options?: PageOptions): Promise<SelectionPage<Item>>;
+  count(options?: SelectionCountOptions): Promise<SelectionCount>;
+}
