@@ -4,22 +4,15 @@
  * lets one through is no proof of anything. Exit code 1 when a bug survives or no longer fits the source. `--dry-run`
  * checks only that they fit.
  */
-import { spawnSync } from 'node:child_process';
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { parseArgs, stripVTControlCharacters } from 'node:util';
+import { parseArgs } from 'node:util';
+import { choosingOptions, type Mutation, plantEach, vitest } from './planting.ts';
 
-interface Mutation {
-  readonly name: string;
-  readonly file: string;
-  readonly find: string;
-  readonly replace: string;
+interface PbftMutation extends Mutation {
   /** The adversary that the simulation meets it with; all kinds, and none, where not given. */
   readonly against?: string;
 }
 
-const mutations: readonly Mutation[] = [
+const mutations: readonly PbftMutation[] = [
   {
     name: 'quorum off by one',
     file: 'group.ts',
@@ -461,67 +454,24 @@ const mutations: readonly Mutation[] = [
 
 const { values } = parseArgs({
   options: {
-    only: { type: 'string' },
+    ...choosingOptions,
     seconds: { type: 'string', default: '20' },
     both: { type: 'boolean', default: false },
-    'dry-run': { type: 'boolean', default: false },
   },
 });
-const root = join(import.meta.dirname, '..');
-const chosen = mutations.filter(({ name }) => name.includes(values.only ?? ''));
-const sourceOf = ({ file }: Mutation, checkout: string): string => join(checkout, 'src/protocols/pbft', file);
-const stale = chosen.filter((one) => readFileSync(sourceOf(one, root), 'utf8').split(one.find).length !== 2);
-for (const { name, file } of stale)
-  console.log(`STALE     ${name}: ${file} does not have the text to change exactly once`);
-console.log(`${chosen.length - stale.length} of ${chosen.length} bugs fit the source.`);
-if (stale.length > 0 || chosen.length === 0) process.exit(1);
-if (values['dry-run']) process.exit(0);
+const simulation = ['scripts/soak-pbft.ts', '--seeds', '100000', '--seconds', values.seconds, '--brief'];
+const scenarios = [...vitest, '--bail=1', 'test/protocols/pbft'];
 
-const copy = mkdtempSync(join(tmpdir(), 'quorate-mutations-'));
-for (const path of ['src', 'test', 'scripts', 'package.json', 'tsconfig.json', 'vitest.config.ts']) {
-  cpSync(join(root, path), join(copy, path), { recursive: true });
-}
-symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'));
-
-/** How a suite took it: undefined when it noticed nothing. */
-function run(args: readonly string[]): string | undefined {
-  const child = spawnSync(process.execPath, args, { cwd: copy, encoding: 'utf8', timeout: 180_000 });
-  if (child.status === 0) return undefined;
-  const output = stripVTControlCharacters(`${child.stdout}${child.stderr}`);
-  const line = output.split('\n').find((one) => /^seed \d+:|✗|×|FAIL/.test(one.trim()));
-  return (line ?? (child.error === undefined ? 'failed' : 'never ended')).trim().slice(0, 110);
-}
-
-const vitest = join('node_modules', 'vitest', 'vitest.mjs');
-const suites = {
-  simulation: ['scripts/soak-pbft.ts', '--seeds', '100000', '--seconds', values.seconds, '--brief'],
-  scenarios: [vitest, 'run', '--bail=1', 'test/protocols/pbft'],
-};
-let survivors = 0;
-try {
-  // A suite that fails anyway would seem to catch every bug.
-  const broken = run(suites.simulation) ?? run([...suites.simulation, '--only', 'former']) ?? run(suites.scenarios);
-  if (broken !== undefined) throw new Error(`The suites fail without a planted bug: ${broken}`);
-  for (const mutation of chosen) {
-    const path = sourceOf(mutation, copy);
-    const original = readFileSync(path, 'utf8');
-    writeFileSync(
-      path,
-      original.replace(mutation.find, () => mutation.replace),
-    );
-    const against = mutation.against === undefined ? [] : ['--only', mutation.against];
-    const bySimulation = run([...suites.simulation, ...against]);
-    const byScenarios = bySimulation === undefined || values.both ? run(suites.scenarios) : undefined;
-    writeFileSync(path, original);
-    const caught = bySimulation ?? byScenarios;
-    if (caught === undefined) survivors++;
+plantEach(mutations, {
+  ...values,
+  folder: 'src/protocols/pbft',
+  suites: [simulation, [...simulation, '--only', 'former'], scenarios],
+  catch({ against }, failureOf) {
+    const bySimulation = failureOf([...simulation, ...(against === undefined ? [] : ['--only', against])]);
+    const byScenarios = bySimulation === undefined || values.both ? failureOf(scenarios) : undefined;
+    const output = bySimulation ?? byScenarios;
+    if (output === undefined) return undefined;
     const who = [bySimulation && 'simulation', byScenarios && 'scenarios'].filter(Boolean).join('+');
-    console.log(
-      `${caught === undefined ? 'SURVIVED ' : 'caught   '} ${mutation.name}${caught === undefined ? '' : ` (${who}): ${caught}`}`,
-    );
-  }
-} finally {
-  rmSync(copy, { recursive: true, force: true });
-}
-console.log(survivors === 0 ? 'Every planted bug was caught.' : `${survivors} not caught.`);
-process.exit(survivors === 0 ? 0 : 1);
+    return `(${who}) ${output.split('\n').find((line) => /^seed \d+:|✗|×|FAIL|never ended/.test(line.trim())) ?? 'failed'}`;
+  },
+});

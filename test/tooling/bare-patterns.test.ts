@@ -16,7 +16,7 @@ const accepted = [
   'expect(a).toMatch(/full/);',
 ];
 
-it('the quick tier refuses each bare regular expression in toMatchObject, and nothing else', () => {
+it('the slow tier refuses each bare regular expression in toMatchObject, and nothing else', () => {
   expect(refusedBy('slow', 'matchers', 'test', [...refused, ...accepted])).toEqual(refused);
 });
 

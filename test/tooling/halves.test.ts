@@ -82,6 +82,6 @@ const accepted = [
   "describe.each(seeds(20, [361]))('%i', () => { it.each(half(homes))('%s', run); });",
 ];
 
-it('the quick tier refuses a half or a known seed within a half, and nothing else', () => {
+it('the slow tier refuses a half or a known seed within a half, and nothing else', () => {
   expect(refusedBy('slow', 'matchers', 'test', [...refused, ...accepted])).toEqual(refused);
 });

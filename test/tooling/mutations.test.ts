@@ -2,8 +2,8 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 
-it('every bug that the mutation check plants fits the source', () => {
-  const script = join(import.meta.dirname, '../../scripts/mutations-pbft.ts');
+it.each(['pbft', 'holds'])('every bug that is planted in %s fits the source', (name) => {
+  const script = join(import.meta.dirname, `../../scripts/mutations-${name}.ts`);
   const { status, stdout } = spawnSync(process.execPath, [script, '--dry-run'], { encoding: 'utf8' });
   expect(status, stdout).toBe(0);
 });
