@@ -11,15 +11,12 @@ import { namesOf } from '../releases/surface/names.ts';
 import { parseTypes, readSurface } from '../releases/surface/records.ts';
 import { typesOf } from '../releases/surface/types.ts';
 
-/** One object that is both a promise and iterable. The comparison knows only alternatives; see deprecated.test.ts. */
-const entries = '@StrongMap .entries ()';
 /** These are optional and `any`, which the record cannot express: one program may omit them, and another may call them. */
 const ofFlows = ['@Flow .replay', '@Flow .patched'];
 
 /** The differences that stay. CHANGELOG.md or docs/contributing/compatibility.md names each that shows. */
 const accepted: Readonly<Record<string, readonly string[]>> = {
   d54ad5b0: [
-    entries,
     // A strategy returns one of the records that it was given.
     '@AgentRecord .methods',
     // Undefined only for a limit without a rate, which that release did not have.
@@ -33,7 +30,6 @@ const accepted: Readonly<Record<string, readonly string[]>> = {
     'quorate/conformance type:ProposalNode',
     'quorate/conformance type:ProposalSubject',
   ],
-  bfe389bf: [entries],
   ca58568b: ofFlows,
   '40d65591': [
     ...ofFlows,
@@ -94,6 +90,7 @@ describe('the comparison', () => {
     '@Handle = object',
     '@Handle .read = function',
     '@Handle .read () = number',
+    '@Handle .error = Error',
   ];
   const breaksAfter = (...changes: string[]) => {
     const lines = parseTypes([...released, ...changes.filter((line) => line.includes(' = '))]);
@@ -110,12 +107,14 @@ describe('the comparison', () => {
     ['@Options .name = string', '@Options .name: is now required'],
     ['quorate open (1) = string', 'quorate open (1): is now required'],
     ['@Handle .read () = number | undefined', '@Handle .read (): may now be undefined'],
+    ['@Handle .error = object | extends:Date', '@Handle .error: may now be object'],
   ])('reports a change of %s', (change, report) => expect(breaksAfter(change)).toEqual([report]));
 
   test.each([
     '@Options .mode = string | undefined',
     '@Options .name = string | undefined',
     '@Handle .write = function',
+    '@Handle .error = object | extends:Error',
     'quorate more = function',
   ])('allows %s', (change) => expect(breaksAfter(change)).toEqual([]));
 });

@@ -42,7 +42,10 @@ function* differences(before: Place, now: Place, flow: Flow): Generator<string> 
     if ((flow === 'gives' || isLiteral(atom)) && !covers(now.atoms, atom)) yield `lacks ${atom}`;
   }
   if (flow !== 'gets' || before.atoms.has('void')) return;
+  // A type of ours may take the place of another package's type that it extends.
+  const isSubtype = [...before.atoms].some((atom) => now.atoms.has(`extends:${atom}`));
   for (const atom of now.atoms) {
+    if (atom.startsWith('extends:') || (atom === 'object' && isSubtype)) continue;
     if (!isLiteral(atom) && !covers(before.atoms, atom)) yield `may now be ${atom}`;
   }
 }

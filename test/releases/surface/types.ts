@@ -84,8 +84,12 @@ class Describer {
       for (const item of given) this.#type(`${path} <0>`, item);
     } else if (symbol === undefined || (!type.isTypeReference() && !type.isClassOrInterface())) this.#parts(path, type);
     else if (isForeign(symbol)) this.#reference(path, symbol.name, given);
-    else if (symbol.id === declaring?.id) this.#parts(path, type);
-    else this.#reference(path, this.#named(symbol), given);
+    else if (symbol.id === declaring?.id) {
+      this.#parts(path, type);
+      for (const base of type.isClassOrInterface() ? (type.getBaseTypes() ?? []) : []) {
+        if (isForeign(base.getSymbol())) this.#add(path, `extends:${base.getSymbol()?.name}`);
+      }
+    } else this.#reference(path, this.#named(symbol), given);
   }
 
   #reference(path: string, name: string, given: readonly Type[]): void {

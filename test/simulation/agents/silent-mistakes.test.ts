@@ -108,13 +108,13 @@ describe('a call to an agent outside of a step', () => {
     ]);
   });
 
-  it('is sent from the settings of a chat, which released programs rely on', async () => {
+  it('is sent from the settings of a chat, without a warning', async () => {
     const mesh = await start();
     const ada = mesh.agents.host(counter).get('a');
     const model = scripted(() => says('Hello.'));
     const chats = chatAgent(mesh, 'chat', async () => ({ model, instructions: `Credits: ${await ada.read()}` }));
     expect(await (await chats.send('a', 'Hi')).result()).toMatchObject({ type: 'finish' });
-    expect(logged).toEqual([expect.stringContaining("'chat.send' calls 'read'")]);
+    expect(logged).toEqual([]);
   });
 });
 

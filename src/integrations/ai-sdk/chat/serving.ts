@@ -48,6 +48,8 @@ export function chatsOf(mesh: Mesh, definition: AgentDefinition<ChatApi>): Chats
 
 const chatIn = ({ agents }: Mesh, definition: AgentDefinition<ChatApi>, key: string) => agents.get(definition, key);
 type Chat = ReturnType<typeof chatIn>;
+/** The public type of a chat leaves this action out. */
+const serverActionOf = (chat: Chat): Chat['turn'] => Reflect.get(chat, serverAction);
 
 export function served(mesh: Mesh, definition: AgentDefinition<ChatApi>, chatOf: (key: string) => Chat): Chats {
   const { maxMessageBytes, overlap } = configOf(definition);
@@ -152,7 +154,7 @@ export function served(mesh: Mesh, definition: AgentDefinition<ChatApi>, chatOf:
     async add(key, text, given) {
       const { subject, idempotencyKey = randomUUID() } = checkCall('add', addArguments, given, { text });
       const id = idFrom(`add ${subject} ${idempotencyKey}`);
-      await storeTurn(chatOf(key)[serverAction], { id, kind: 'add', message: serverMessage(id, text), subject });
+      await storeTurn(serverActionOf(chatOf(key)), { id, kind: 'add', message: serverMessage(id, text), subject });
     },
     async approve(key, id, decision, given) {
       const { approved, reason } =

@@ -44,13 +44,13 @@ export function movedDown(answer: StoredMessage, at: number, count: number): Sto
  * An answer of a chat, as JSON. Beyond that, the history lacks the outputs of its oldest tool calls.
  * @limit Clients and HTTP
  */
-const maxAnswerBytes = 59 << 20; // One save stores it together with its question, which may have 4 MiB.
+const maxStoredAnswerBytes = 59 << 20; // One save stores it together with its question, which may have 4 MiB.
 const notKept = 'The call has succeeded, but its output is not kept, because the answer is too large.';
 
 const bytesOf = (value: unknown): number => Buffer.byteLength(JSON.stringify(value) ?? '');
 
 /** Returns an answer that can be stored. A save that is too large would lose the whole turn. */
-export function fitted(answer: UIMessage, mostBytes = maxAnswerBytes): UIMessage {
+export function fitted(answer: UIMessage, mostBytes = maxStoredAnswerBytes): UIMessage {
   let excess = answer.parts.reduce((sum, part) => sum + bytesOf(part), 0) - mostBytes;
   if (excess <= 0) return answer;
   const parts = answer.parts.map((part) => {

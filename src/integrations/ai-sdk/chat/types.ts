@@ -10,7 +10,7 @@ import type {
 } from '../../../index.ts';
 import type { ToolStepOptions } from '../tool-steps.ts';
 import type { Ending, PageMethods } from './following.ts';
-import type { serverAction, Turn } from './opening.ts';
+import type { Turn } from './opening.ts';
 import type { ChatMessage } from './stored-message.ts';
 import type { ChatDecision, SubAgentStatus } from './sub-agent-status.ts';
 
@@ -149,7 +149,7 @@ export interface ChatSettingsContext<State, Local = unknown>
 
 type Awaitable<T> = T | PromiseLike<T>;
 // biome-ignore lint/suspicious/noConfusingVoidType: a hook that never refuses has no return statement.
-type Verdict = Awaitable<{ readonly refused: string } | undefined | void>;
+type Verdict = { readonly refused: string } | undefined | void;
 
 /** What a chat has besides the options of `defineAgent`. */
 export interface ChatCode<State, Local, Tools extends ToolSet = ToolSet> {
@@ -162,7 +162,7 @@ export interface ChatCode<State, Local, Tools extends ToolSet = ToolSet> {
    * Runs first, as a part of the turn's action. If it returns `{ refused }`, the user reads that text, and the model never
    * gets the question. If it throws, the turn fails. Stop aborts its steps, and cancels the actions that it calls.
    */
-  readonly beforeTurn?: (context: ActionContext<State, Local>, turn: ChatTurn) => Verdict;
+  readonly beforeTurn?: (context: ActionContext<State, Local>, turn: ChatTurn) => Awaitable<Verdict>;
   /**
    * Runs before each model call, and before the `prepareStep` of the settings. If it returns `{ refused }` or throws, the
    * turn ends as with `beforeTurn`, and keeps its steps so far.
@@ -172,7 +172,7 @@ export interface ChatCode<State, Local, Tools extends ToolSet = ToolSet> {
    * new call rejects, and its summary and refusal are ignored. So a deploy may change the hook freely. Its `flow` has
    * `step`, `call`, `send`, `sleep`, `event`, `approve`, `child`, `all`, `map` and `variable`. The others throw.
    */
-  readonly beforeStep?: (context: ActionContext<State, Local>, step: ChatStep<NoInfer<Tools>>) => Verdict;
+  readonly beforeStep?: (context: ActionContext<State, Local>, step: ChatStep<NoInfer<Tools>>) => Awaitable<Verdict>;
   /**
    * Runs last, however the turn has ended. Its changes are stored together with the answer, so they count once. If it
    * throws, that is logged, and the turn and the changes so far are kept. The page's status is `streaming` until it
@@ -185,7 +185,6 @@ export interface ChatCode<State, Local, Tools extends ToolSet = ToolSet> {
 export interface ChatApi extends PageMethods {
   readonly send: DurableMethod<string, Ending>;
   readonly turn: DurableMethod<Turn, Ending>;
-  readonly [serverAction]: DurableMethod<Turn, Ending>;
 }
 
 export interface ChatAgent extends Chats, AsyncDisposable {}
