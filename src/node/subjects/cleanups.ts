@@ -3,8 +3,8 @@
 import * as v from 'valibot';
 import { parseReply, unwrap } from '../../protocols/store/store.ts';
 import { isCleanup } from '../../work/workflows/journal/commands.ts';
+import { namesSchema } from '../../work/workflows/journal/replies.ts';
 import { journalRules } from '../../work/workflows/journal/rules.ts';
-import { namesSchema } from '../../work/workflows/journal/selection/queries.ts';
 import type { Inventory } from './inventory.ts';
 
 export async function* cleanupsOf(inventory: Inventory): AsyncGenerator<string, void> {

@@ -15,7 +15,7 @@ import { guardsOf, unguarded } from '../../agents/shared/guard/guard.ts';
 import { homeSchemes, listings } from '../../agents/shared/homes/rows.ts';
 import { refused } from '../../agents/shared/policy/host-commands.ts';
 import { warnOnce } from '../../base/reporting/warn-once.ts';
-import { createJournal } from '../../features/journal.ts';
+import { createJournal, declared } from '../../features/journal.ts';
 import { verbs } from '../../features/verbs.ts';
 import { waitKinds } from '../../features/waits.ts';
 import { ofEndedStart, ofEndedWork } from '../../work/endings/refusal.ts';
@@ -107,6 +107,7 @@ export const workflowsService = defineService({
       restsWhenIdle: options.mode === 'hybrid',
       deadlocks,
       waitKinds,
+      reserved: declared.reserved,
       holdExplainers,
       storeOfRun: async (id, within) => runStoreOf(await homes.find(id, within)),
     });

@@ -16,7 +16,6 @@ import { type Home, type Homes, PerHome, widestOf } from '../homes/homes.ts';
 import { askEach, homesUnder, merged } from '../homes/listing.ts';
 import { isUnstorable } from './failures.ts';
 import type { Verb } from './flow/verb.ts';
-import { bulkId, bulkWorkflow } from './journal/commands.ts';
 import { standInWorkflow } from './journal/stand-in-commands.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import { listArguments, MeshWorkflows, startArguments } from './mesh-workflows.ts';
@@ -115,7 +114,7 @@ export class HomeWorkflows implements Omit<Workflows, keyof FeatureWorkflows> {
   }
 
   #handleOf<Result>(id: string): WorkflowRun<Result> {
-    if (bulkId.test(id)) return this.at(widestOf(this.#homes)).get(id);
+    if (this.root.worker.store.reserved?.ids.test(id)) return this.at(widestOf(this.#homes)).get(id);
     const ofRoot = this.root.get<Result>(id);
     // Only an id below a kind can have another home.
     if (!id.includes('/')) return ofRoot;
@@ -175,7 +174,7 @@ export class HomeWorkflows implements Omit<Workflows, keyof FeatureWorkflows> {
   }
 
   async defined(options?: Parameters<Workflows['defined']>[0]): Promise<readonly string[]> {
-    return this.root.defined(options, [standInWorkflow, bulkWorkflow]);
+    return this.root.defined(options, [standInWorkflow, this.root.worker.store.reserved?.name]);
   }
 
   /** Lets running steps finish, and hands the runs over to other nodes. */

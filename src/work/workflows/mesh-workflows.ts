@@ -203,7 +203,7 @@ export class MeshWorkflows implements Omit<Workflows, keyof FeatureWorkflows> {
 
   async defined(
     options?: Parameters<Workflows['defined']>[0],
-    hidden: readonly string[] = [],
+    hidden: readonly (string | undefined)[] = [],
   ): Promise<readonly string[]> {
     checkCall('defined', v.object({ ...orderingOptions, limit: v.optional(wholeFrom(1, 100_000)) }), options);
     const { limit, ...waiting } = options ?? {};

@@ -289,7 +289,7 @@ describe('refusals', () => {
   const ada = { subject: 'ada' };
   const limit = ({ workflows }: Mesh, limits: object) => {
     const command = { kind: 'subjects.limit', of: 'ada', ...limits };
-    return (workflows as HomeWorkflows).root.worker.store.client.submit(command);
+    return (workflows as typeof workflows & HomeWorkflows).root.worker.store.client.submit(command);
   };
 
   it('a limit refuses only the call that goes beyond it', async () => {

@@ -8,12 +8,12 @@ import { isRetryable, parseReply, type StateReader, type Store } from '../../../
 import { reportAbsent } from '../../../work/homes/listing.ts';
 import { homeOption, rootName } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-lists.ts';
-import { bulkWorkflow } from '../../../work/workflows/journal/commands.ts';
 import { foundSchema, listSchema } from '../../../work/workflows/journal/replies.ts';
 import { type MessageOf, message as messageSchema } from '../../../work/workflows/journal/rows/message.ts';
 import { standInWorkflow } from '../../../work/workflows/journal/stand-in-commands.ts';
 import { ignoresPatch } from '../../../work/workflows/patches.ts';
 import { defaultStallMs } from '../../../work/workflows/run/execution.ts';
+import type { RunStore } from '../../../work/workflows/run/tenure.ts';
 import {
   dryStallMs,
   openRuns,
@@ -29,7 +29,7 @@ import type { AgentReplayer } from './agent-replayer.ts';
 import type { DeployCheckOptions, DeployProblem, DeployReport } from './report.ts';
 
 export interface CheckParts {
-  readonly store: Store;
+  readonly store: RunStore;
   readonly agents: AgentReplayer;
   readonly workflows: Replayer;
   /** Opens a state in the client that has its code. Without this function, the check leaves such code out. */
@@ -103,8 +103,8 @@ export async function check(
     await forEach(openRuns(reading.client, only), failed, signal, async (run) => {
       const { id, workflow: name } = run;
       unlisted.delete(id);
-      // The code of a stand-in or a bulk change is the library's, and no deploy changes it.
-      if (name === standInWorkflow || name === bulkWorkflow) return;
+      // The code of a stand-in or the reserved workflow is the library's, and no deploy changes it.
+      if (name === standInWorkflow || name === store.reserved?.name) return;
       const code = [agents, workflows].find((one) => one.defines(run) && (openInClient || !one.isForwarded(run)));
       // A rerun has the outcomes of its original before any node has begun it.
       const hasBegun = run.hasBegun || run.settled > 0;

@@ -22,12 +22,12 @@ import {
   unwrap,
 } from '../../../protocols/store/store.ts';
 import { widestOf } from '../../../work/homes/homes.ts';
-import { bulkWorkflow } from '../../../work/workflows/journal/commands.ts';
-import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import type { MeshFlow } from '../../../work/workflows/mesh-flow.ts';
 import { inRun } from '../../../work/workflows/run/tenure.ts';
 import { mayNameSites } from '../../selections/node/sites.ts';
 import type { BulkOptions, BulkReport } from '../api/changes.ts';
+import { bulkWorkflow } from '../validator/part.ts';
+import { bulkRules } from '../validator/rules.ts';
 import { changeForHub } from './change-for-hub.ts';
 import type { BulkRequest } from './methods.ts';
 import { changePauses, namedTargetsOf } from './named-pauses.ts';
@@ -142,7 +142,7 @@ export class NodeBulkChanges {
     const id = idOf(order);
     const input = encodeInput('A bulk change', { order, progress });
     // This node serves first, because it may be among the `hosts` of a kind where the validators are not.
-    if (await client.supports(journalRules.bulkChanges, { signal })) this.serve();
+    if (await client.supports(bulkRules.bulkChanges, { signal })) this.serve();
     const fields = { id, workflow: bulkWorkflow, input, generated: true, bulk: true, ...subjectField(order.subject) };
     unwrap(await client.repeat({ kind: 'journal.start', ...fields }, { signal }));
     return id;
@@ -166,7 +166,7 @@ export class NodeBulkChanges {
     const { workflows, homes, hosts } = this.#parts;
     if (hosts === undefined) return;
     const { worker } = workflows.at(widestOf(homes));
-    this.#stopServing ??= worker.serveBulk((flow, input: BulkInput) => this.#execute(flow, input));
+    this.#stopServing ??= worker.serveReserved(bulkWorkflow, (flow, input: BulkInput) => this.#execute(flow, input));
     this.#linger();
   }
 

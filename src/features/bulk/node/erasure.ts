@@ -4,7 +4,7 @@ import type { Erasure } from '../../../base/access/subjects.ts';
 import { ignoring } from '../../../base/catching.ts';
 import type { Inventory } from '../../../node/subjects/inventory.ts';
 import { hasName } from '../../../work/operations-log/names.ts';
-import { bulkWorkflow } from '../../../work/workflows/journal/commands.ts';
+import { bulkWorkflow } from '../validator/part.ts';
 
 function mentions(value: unknown, name: string): boolean {
   if (typeof value === 'string') return hasName(value, name);

@@ -2,9 +2,9 @@
 import { QuorateError } from '../../../base/errors.ts';
 import { explainThrown } from '../../../base/thrown.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
-import { bulkWorkflow } from '../../../work/workflows/journal/commands.ts';
 import type { WorkflowEvent, WorkflowRun } from '../../../work/workflows/workflows.ts';
 import type { BulkReport } from '../api/changes.ts';
+import { bulkWorkflow } from '../validator/part.ts';
 import type { Order, Progress } from './order.ts';
 import { totalsOf } from './outcomes.ts';
 import type { BulkInput } from './run-id.ts';

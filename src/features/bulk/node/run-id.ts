@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto';
 import { clientRunIdOf } from '../../../base/access/owned-ids.ts';
 import { encodeValue } from '../../../base/encoding/codec.ts';
-import { bulkWorkflow } from '../../../work/workflows/journal/commands.ts';
+import { bulkWorkflow } from '../validator/part.ts';
 import type { Order, Progress } from './order.ts';
 
 export interface BulkInput {

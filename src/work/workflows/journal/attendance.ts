@@ -5,11 +5,11 @@
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done, type RowDeadline, type RowReader } from '../../../protocols/store/declare.ts';
-import { withBulk } from './bulk.ts';
 import { catalogOf, endCatalog, offersOf, sweepCatalogs, updateCatalog } from './catalogs.ts';
-import { bulkWorkflow, runTopic } from './commands.ts';
+import { runTopic } from './commands.ts';
 import { assign, giveToWorker, type Loss, lose } from './owners.ts';
 import { refused } from './refusals.ts';
+import { withReserved } from './reserved.ts';
 import { type Change, maxRunsAtOnce } from './rows/change.ts';
 import { linePrefix } from './rows/holds.ts';
 import { levelOfWorker } from './rows/large-runs.ts';
@@ -53,7 +53,7 @@ export function attend(change: Change, node: NodeId, command: Attend): Answer {
   worker.kinds = command.kinds;
   if ((command.catalog ?? catalogOf(change, node)) !== undefined) return attendWithCatalog(change, worker, command);
   for (const [workflow] of [...workers.servedBy(node), ...command.serves]) change.lines.add(workflow);
-  workers.serve(node, withBulk(change, servedIn(command), command.bulk));
+  workers.serve(node, withReserved(change, servedIn(command), command.bulk));
   if (command.spare !== undefined) noteSpareSlots(rows, node, command.serves, command.spare);
   lease(change, worker, time + command.leaseMs);
   takeListed(change, node);
@@ -64,11 +64,12 @@ function attendWithCatalog(change: Change, worker: Worker, command: Attend): Ans
   const { workers, rows, time, date } = change;
   const { node } = worker;
   for (const [workflow] of workers.servedBy(node)) change.lines.add(workflow);
-  workers.serve(node, withBulk(change, [], command.bulk));
+  const reserved = withReserved(change, [], command.bulk);
+  workers.serve(node, reserved);
   const { workflows, isPageTaken, isIncomplete } = updateCatalog(change, node, command, servedIn(command));
   if (isPageTaken) noteSpareSlots(rows, node, command.serves, command.spare ?? []);
   lease(change, worker, time + command.leaseMs);
-  takeCataloged(change, node, command.bulk ? [bulkWorkflow, ...workflows] : workflows);
+  takeCataloged(change, node, [...reserved.map(([name]) => name), ...workflows]);
   return done(isIncomplete ? { date, incomplete: command.catalog?.[0] } : date);
 }
 

@@ -8,7 +8,7 @@
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type RowReader, table } from '../../../protocols/store/declare.ts';
-import { isBulk } from './bulk.ts';
+import { reservedAs } from './reserved.ts';
 import type { Change } from './rows/change.ts';
 import { type Catalog, catalogs, free, type Served, spare, versionRanges } from './rows/tables.ts';
 import { asWorker, isCurrent } from './rows/workers.ts';
@@ -42,7 +42,7 @@ export function updateCatalog(change: Change, node: NodeId, command: Attend, ser
   }
   const { rows, workers } = change;
   const byName = Map.groupBy(serves, ([workflow]) => workflow);
-  const workflows = [...command.dropped, ...byName.keys()].filter((workflow) => !isBulk(change, workflow));
+  const workflows = [...command.dropped, ...byName.keys()].filter((workflow) => !reservedAs(change, workflow));
   for (const workflow of workflows) {
     const versions = byName.get(workflow) ?? [];
     workers.offer(node, workflow, versions, catalog.stamp);

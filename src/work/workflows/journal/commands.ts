@@ -41,12 +41,6 @@ export const callsCap: Cap = {
   advice: 'Deploy code that goes on with `flow.continueAsNew`, or that moves steps into `flow.child`.',
 };
 
-/** The library's workflow for bulk changes. Only commands with the field `bulk` start or serve it. */
-export const bulkWorkflow = 'quorate.bulk';
-/** Tells that a bulk change waits for a node to serve it. */
-export const bulkTopic = 'journal/bulk';
-/** Matches the ids of bulk changes: a digest, which in a client's change stands where `clientRunIdOf` has the key. */
-export const bulkId = /^(?:bulk-[\da-f]{24}|~[^:]+:[\da-f]{24}:quorate\.bulk)$/;
 const cleanupSuffix = '.$onDelete';
 /** Returns the workflow that runs the `onDelete` of a kind (`cleanups.ts`). */
 export const cleanupOf = (kind: string): string => kind + cleanupSuffix;
@@ -295,6 +289,7 @@ export const startCommand = v.strictObject({
   /** For a child run: the id of the parent run, and the token of the parent's owner. */
   parent: v.optional(v.strictTuple([name, whole(1)])),
   trace: v.optional(trace),
+  /** Allows the start of the reserved workflow. */
   bulk: since(10, flag),
   subject: since(7, v.optional(name)),
   chain: inChain,

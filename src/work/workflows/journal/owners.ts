@@ -16,9 +16,7 @@ import type { Value } from '../../../base/value.ts';
 import { type Answer, done, type RowDeadline, type RowReader, timeOfDate } from '../../../protocols/store/declare.ts';
 import { holderToken, setDue, validHoldOf } from '../../holds.ts';
 import { workRules } from '../../rules.ts';
-import { isBulk } from './bulk.ts';
 import {
-  bulkTopic,
   entryRow,
   forEver,
   maxToldBytes,
@@ -29,6 +27,7 @@ import {
   type Written,
 } from './commands.ts';
 import { refused } from './refusals.ts';
+import { reservedAs } from './reserved.ts';
 import { keep } from './retention.ts';
 import type { Change, Declared } from './rows/change.ts';
 import { add, addMove, entryAt, watchTimeouts } from './rows/entries.ts';
@@ -85,7 +84,8 @@ export function giveToWorker(change: Change, run: Run, hints: PlacementHints): '
   if (chosen === 'full') return chosen;
   run.isInLine = false;
   if (chosen === 'unserved') {
-    if (isBulk(change, run.workflow)) change.context.emit(bulkTopic, true);
+    const reserved = reservedAs(change, run.workflow);
+    if (reserved) change.context.emit(reserved.topic, true);
     return chosen;
   }
   const { context, date } = change;

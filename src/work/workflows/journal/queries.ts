@@ -6,7 +6,6 @@ import { principalsOf, shortNameOf } from '../../../base/links/users.ts';
 import type { Value } from '../../../base/value.ts';
 import { type Answer, done, type RowReader } from '../../../protocols/store/declare.ts';
 import { activitiesOf } from './activity.ts';
-import { bulkFacts } from './bulk.ts';
 import { asHost, isLargeValue, isNote, maxWaitsShown, type WholeEntry } from './commands.ts';
 import { pageOfCounts } from './counts.ts';
 import { pageOfNoted } from './noted-waits.ts';
@@ -24,7 +23,7 @@ import { historyOf } from './rows/history.ts';
 import { indexIn, waitIdOf } from './rows/questions.ts';
 import { agentOf, findRun, isHalted, isOwed, type Run, readRun, subjectOf } from './rows/run.ts';
 import { byWorkflow, entries, halted, open, owned, part, results, versionRanges, waits } from './rows/tables.ts';
-import { allRuns, openSectionsOf, owedSections, runsIn, type Visit } from './rows/walks.ts';
+import { allRuns, openSectionsOf, owedSections, runsIn, type Visit, workflowNames } from './rows/walks.ts';
 import { readWorker } from './rows/workers.ts';
 import { pageOfContended, waitsOf } from './wait-for.ts';
 import { restingSince, restingWorkers } from './worker-leases.ts';
@@ -35,6 +34,7 @@ const maxPageEntries = 256;
 const maxPageRuns = 100;
 const maxDepth = 64;
 const maxPageNames = 200;
+const maxNamesWithRuns = 100;
 /** The most bytes of questions in one head. */
 const maxQuestionBytes = 40 * 1024;
 
@@ -51,7 +51,7 @@ export function answerTo(query: JournalQuery, rows: RowReader, declared: Declare
     return done(query.ids.map((id) => findRun(rows, id)).map((one) => one && [one.workflow, one.agent, one.subject]));
   if (query.kind === 'journal.failedMessages')
     return done(owedMessages(rows, query.cancelled ? 'cancelled' : 'failed'));
-  if (query.kind === 'journal.bulk') return done(bulkFacts(rows, query.id));
+  if (query.kind === 'journal.names') return done(pageOfNames(rows, query.after));
   if (query.kind === 'journal.resting') return done(restingWorkers(rows));
   if (query.kind === 'journal.restingSince') return done(restingSince(rows, query.node));
   if (query.kind === 'journal.defined') return done(definedNames(rows, query.after));
@@ -277,4 +277,9 @@ function definedVersions(rows: RowReader, workflow: string): Value {
     .flatMap(([, all]) => all);
   const ranges = new Map(supported.map(([since, latest]) => [`${since} ${latest}`, [since, latest]]));
   return ranges.values().take(maxPageNames).toArray();
+}
+
+function pageOfNames(rows: RowReader, after = ''): Value {
+  const names = workflowNames(rows, '', after).take(maxNamesWithRuns).toArray();
+  return { names, next: names[maxNamesWithRuns - 1] };
 }

@@ -94,8 +94,8 @@ export const journalQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('journal.defined'), after: since(10, v.optional(name)) }),
   /** With `cancelled`, it is about the other messages that are owed. */
   v.strictObject({ kind: since(9, v.literal('journal.failedMessages')), cancelled: since(10, flag) }),
-  /** Says whether a bulk change waits for a node to serve it, and which node has begun the change `id`. */
-  v.strictObject({ kind: since(10, v.literal('journal.bulk')), id: v.optional(name) }),
+  /** The names of the workflows that have runs. */
+  v.strictObject({ kind: since(10, v.literal('journal.names')), after: v.optional(name) }),
   v.strictObject({ kind: since(9, v.literal('journal.resting')) }),
   v.strictObject({ kind: since(9, v.literal('journal.restingSince')), node }),
   v.strictObject({ kind: since(7, v.literal('journal.agent')), id: name }),

@@ -154,7 +154,7 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
   quotaClassOf(command: JournalCommand): QuotaClass {
     switch (command.kind) {
       case 'journal.start':
-        // An operator's bulk change may be what frees a full store.
+        // An operator's run of the reserved workflow may be what frees a full store.
         if (command.bulk && command.subject === undefined) return 'open';
         return command.parent === undefined ? 'new' : 'open';
       case 'journal.record':

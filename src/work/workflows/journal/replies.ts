@@ -152,3 +152,5 @@ const preview = v.optional(v.array(waitingRow.schema));
 export const appendedSchema = v.strictTuple([integer, integer, v.number(), nextCall, preview]);
 /** The answer to each start of a `journal.queue`. */
 export const queuedSchema = v.array(v.any());
+
+export const namesSchema = v.object({ names: v.array(v.string()), next: v.optional(v.string()) });

@@ -24,8 +24,6 @@ export const journalRules = defineRules({
   runReports: 10,
   /** Failed runs have an index, and lists can give their errors. */
   failureIndex: 10,
-  /** The workflow of bulk changes is reserved, and a run of it that nobody serves is announced. */
-  bulkChanges: 10,
   /** Runs know their chain, which can be limited and stopped. */
   chains: 10,
   /** The deletion of an agent starts the `onDelete` of its kind. */

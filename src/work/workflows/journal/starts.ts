@@ -10,12 +10,12 @@ import { isDeleted, newcomers, noteUse, tombstones } from '../../gone.ts';
 import { holderToken, recordLeaseMs } from '../../holds.ts';
 import { workRules } from '../../rules.ts';
 import { dropRun } from './agent-changes.ts';
-import { isBulk, reserved } from './bulk.ts';
 import { type BriefEnd, isCleanup, type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
 import { cancel, cancelChildren } from './deferred-work.ts';
 import { type Attends, noteInvitation } from './invitations.ts';
 import { assign, end, enqueue, isCovered, isDropped, release, tellOwner } from './owners.ts';
 import { refused } from './refusals.ts';
+import { refuseReserved, reservedAs } from './reserved.ts';
 import { forget, isAwaited, keep, keepFor, mayBeUndone, mayHaveBeenUsed } from './retention.ts';
 import { isAnswer } from './rows/asked.ts';
 import type { Change } from './rows/change.ts';
@@ -61,7 +61,7 @@ const isFollowUp = ({ context }: Change, { subject, hasBegun }: Pick<Start, 'sub
 export function start(change: Change, node: NodeId, command: Start): Answer {
   const { rows, date } = change;
   const { id, workflow, input, trace, generated, undoable } = command;
-  if (isBulk(change, workflow) && !command.bulk) return reserved(id);
+  if (reservedAs(change, workflow) && !command.bulk) return refuseReserved(id);
   if (isCleanup(workflow) && change.context.follows(journalRules.cleanups))
     return refused('INVALID_ARGUMENT', { id, reason: 'cleanup' });
   const claimant = command.claim && node;
@@ -362,7 +362,7 @@ export function rerun(
   adjust?: (run: Run) => void,
 ): Answer {
   const { rows, runs, date } = change;
-  if (isBulk(change, source.workflow)) return reserved(id);
+  if (reservedAs(change, source.workflow)) return refuseReserved(id);
   if (isAnswer(source) || source.sender?.isFinal) return refused('NOT_PERMITTED', { id, reason: 'of-round' });
   if (resumes) {
     // Another request has resumed the run already.

@@ -38,7 +38,7 @@ export const workerCommands = v.variant('kind', [
     namedKeys: since(8, v.optional(v.pipe(v.array(whole()), v.maxLength(maxServed)))),
     /** The node is an outsider, and takes only the runs whose ids are below these kinds. */
     kinds: since(9, v.optional(v.array(name))),
-    /** The node also serves `bulkWorkflow`, which so takes none of the places in `serves`. */
+    /** The node also serves the reserved workflow, which takes none of the places in `serves`. */
     bulk: since(10, v.optional(v.literal(true))),
     /** For each item of `serves`, the most runs of one version that the node takes. */
     limits: since(9, v.optional(v.pipe(v.array(whole(1)), v.maxLength(maxServed)))),

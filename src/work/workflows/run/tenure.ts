@@ -20,6 +20,7 @@ import type { Entry, Retry, Written } from '../journal/commands.ts';
 import type { Head, NextCall, Standing, WaitingCall } from '../journal/replies.ts';
 import type { AskingRound } from '../journal/rows/asked.ts';
 import type { Terms } from '../journal/rows/message.ts';
+import type { ReservedWorkflow } from '../journal/rows/part.ts';
 import type { RunReporter } from '../reporter.ts';
 import type { CallTerms } from './core/calls.ts';
 import type { Input, Verdict } from './core/messages.ts';
@@ -58,6 +59,7 @@ export type RunStore = Store & {
   readonly services?: FlowServices;
   /** An idle worker gives up its lease. That spares a device's disk and uplink, and delays its next run by a commit. */
   readonly restsWhenIdle?: boolean;
+  readonly reserved?: ReservedWorkflow | undefined;
 };
 
 /** Returns the home that `scope: 'home'` means in a run. Throws `INVALID_ARGUMENT` if it has none. */

@@ -17,7 +17,7 @@ import { maxNodeName } from '../journal/worker-commands.ts';
 import { Offers, type OffersParts } from './offers.ts';
 
 export interface RegistrationParts extends OffersParts {
-  readonly servesBulk: () => boolean;
+  readonly servesReserved: () => boolean;
   /** Returns the kinds for whose agents an outsider works. */
   readonly kinds?: () => readonly string[];
   /** Returns true if the worker has had no run since the last call, and may rest. */
@@ -207,7 +207,7 @@ export class WorkerRegistration {
       leaseMs,
       name: nameOf(self).slice(0, maxNodeName),
       ...(this.#parts.kinds && { kinds: this.#parts.kinds() }),
-      ...(this.#parts.servesBulk() && { bulk: true }),
+      ...(this.#parts.servesReserved() && { bulk: true }),
     };
   }
 

@@ -12,7 +12,7 @@ import { isExpected } from '../../../protocols/store/store.ts';
 import type { RunEnd } from '../failures.ts';
 import { flowOver } from '../flow/flow.ts';
 import type { Verbs } from '../flow/verb.ts';
-import { bulkWorkflow, callsCap, type Written, workerLeaseMs } from '../journal/commands.ts';
+import { callsCap, type Written, workerLeaseMs } from '../journal/commands.ts';
 import type { Child } from '../run/children.ts';
 import { Execution, type HostedRun } from '../run/execution.ts';
 import { SlowSteps } from '../run/jobs.ts';
@@ -101,8 +101,8 @@ export class WorkflowWorker {
   readonly #activeRuns = new WeakMap<Execution, ActiveRun>();
   readonly #handOvers = new WeakMap<Execution, Promise<void>>();
   readonly #rooms = new WeakMap<Definition, Room>();
-  /** Holds the workflow of bulk changes apart from the user's. It is set from the first change on. */
-  #builtIn: Definitions | undefined;
+  /** Holds the reserved workflow apart from the user's. It is set once this node has first served it. */
+  #reserved: Definitions | undefined;
   /** For an outsider: the definitions that the shard lacked at the last `review`. */
   #lacked: Set<Definition> | undefined;
   #owned: OwnedRuns | undefined;
@@ -145,7 +145,7 @@ export class WorkflowWorker {
       ...parts.outsider,
       served: () => this.served,
       versionsOf: (workflow) => this.#definitions.versionsOf(workflow).filter((one) => this.served.has(one)),
-      servesBulk: () => !this.#isLeaving && !this.isCollecting && this.#builtIn?.all.size === 1,
+      servesReserved: () => !this.#isLeaving && !this.isCollecting && this.#reserved?.all.size === 1,
       limitOf: (definition) => {
         const room = this.#roomOf(definition);
         room.watch();
@@ -213,17 +213,17 @@ export class WorkflowWorker {
     return [definition.version, dispose];
   }
 
-  /** Serves bulk changes in this worker's home, until the returned function is called. */
-  serveBulk(code: Definition['code']): () => Promise<unknown> {
-    this.#builtIn ??= new Definitions({ newSlots: (count) => new Semaphore(count) });
-    const [definition] = this.#builtIn.add(bulkWorkflow, code, {});
+  /** Serves the reserved workflow in this worker's home, until the returned function is called. */
+  serveReserved(name: string, code: Definition['code']): () => Promise<unknown> {
+    this.#reserved ??= new Definitions({ newSlots: (count) => new Semaphore(count) });
+    const [definition] = this.#reserved.add(name, code, {});
     this.#onDefined([], []);
-    return async () => this.#builtIn?.remove(definition) && !this.#isLeaving && this.#onRemoved(definition);
+    return async () => this.#reserved?.remove(definition) && !this.#isLeaving && this.#onRemoved(definition);
   }
 
-  /** A node that became a worker only for a bulk change must not renew a lease for ever. */
+  /** A node that became a worker only for the reserved workflow must not renew a lease for ever. */
   get #mayRest(): boolean {
-    return this.#parts.store.restsWhenIdle === true || (this.#builtIn !== undefined && this.served.size === 0);
+    return this.#parts.store.restsWhenIdle === true || (this.#reserved !== undefined && this.served.size === 0);
   }
 
   #slotKeeper(): SlotKeeper {
@@ -388,7 +388,7 @@ export class WorkflowWorker {
   #execute(assignment: Assignment): Execution | undefined {
     const { workflow, version } = assignment;
     if (this.#isLeaving) return undefined;
-    const definition = this.#builtIn?.find(workflow, version) ?? this.#definitions.find(workflow, version);
+    const definition = this.#reserved?.find(workflow, version) ?? this.#definitions.find(workflow, version);
     if (definition === undefined) {
       void this.#decline(assignment);
       return undefined;

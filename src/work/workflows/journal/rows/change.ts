@@ -13,7 +13,7 @@ import { packerOf } from './fields.ts';
 import { coreHolds } from './holds.ts';
 import { type IndexKeys, indexKeysOf, unindexed } from './index-keys.ts';
 import { updateIndex } from './packed-index.ts';
-import type { PartOf } from './part.ts';
+import type { PartOf, ReservedWorkflow } from './part.ts';
 import { type Phase, phasesWith } from './phase.ts';
 import {
   agentOf,
@@ -74,6 +74,7 @@ export class Declared {
   /** Those of the parts. */
   readonly holds: readonly NonNullable<JournalPart['hold']>[];
   readonly indexedBy: readonly IndexedBy[];
+  readonly reserved: ReservedWorkflow | undefined;
   readonly phaseOf: (run: Run) => Phase;
   readonly pack: (run: Run) => readonly Value[];
   readonly standingOf: (run: Run) => Standing | undefined;
@@ -83,6 +84,7 @@ export class Declared {
     this.waits = waits;
     this.holds = parts.flatMap(({ hold }) => hold ?? []);
     this.indexedBy = [...Object.values(indexedBy), ...parts.flatMap((one) => one.indexedBy ?? [])];
+    this.reserved = parts.find(({ reserved }) => reserved)?.reserved;
     this.phaseOf = phasesWith([...coreHolds, ...this.holds]);
     this.pack = packerOf(parts.flatMap(({ fields }) => fields ?? []));
     this.standingOf = parts.find(({ standingOf }) => standingOf)?.standingOf ?? (() => undefined);

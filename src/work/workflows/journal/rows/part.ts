@@ -14,6 +14,7 @@ import type {
   RowCommandContext,
   RowContext,
   RowReader,
+  Rule,
   Table,
 } from '../../../../protocols/store/declare.ts';
 import type { Kinded, WholeEntry, Written } from '../commands.ts';
@@ -34,6 +35,17 @@ export interface Asked {
   readonly limits?: ChainLimits | undefined;
 }
 
+/** A workflow of the library whose runs act with the rights of a node. `reserved.ts` keeps clients away from it. */
+export interface ReservedWorkflow {
+  readonly name: string;
+  /** Before this rule, the name was free for applications. */
+  readonly rule: Rule;
+  /** Matches the ids of its runs. They live in a node's widest home, whatever home such an id names. */
+  readonly ids: RegExp;
+  /** Gets an event when a run of it finds no node that serves it. */
+  readonly topic: string;
+}
+
 /** Use it as `JournalPart`. `Change` and `Declared` are parameters only because they hold the parts, and so import this file. */
 export interface PartOf<Change, Declared, Command extends Kinded, Entry extends Kinded, Field> {
   /** Its fields in the head of a run. */
@@ -51,6 +63,8 @@ export interface PartOf<Change, Declared, Command extends Kinded, Entry extends 
   };
   /** A further key of the packed index. */
   readonly indexedBy?: IndexedBy;
+  /** Only one part can have this, because commands mark it with one flag. */
+  readonly reserved?: ReservedWorkflow;
   /** Further queries, whose kinds begin with `journal.`. */
   readonly queries?: {
     readonly schemas: v.VariantOptions<'kind'>;

@@ -3,7 +3,7 @@
 import type { Value } from '../../../../base/value.ts';
 import type { RowReader, Table } from '../../../../protocols/store/declare.ts';
 import { type Run, readRun, unpackRun } from './run.ts';
-import { beside, halted, queued, runRows } from './tables.ts';
+import { beside, byWorkflow, halted, queued, runRows } from './tables.ts';
 
 export interface Walk {
   /** The walk begins behind this number. */
@@ -49,3 +49,9 @@ export function* allRuns(rows: RowReader, { after, reverse }: Walk): Generator<V
 
 /** Returns a number above those of all stored runs. No later run gets a lower one. */
 export const endOfRuns = (rows: RowReader): number => (rows.first(runRows, [], { reverse: true })?.[0][0] ?? 0) + 1;
+
+/** Yields the names of the workflows that have runs, and that begin with a prefix. */
+export function* workflowNames(rows: RowReader, prefix: string, after = prefix): Generator<string, undefined> {
+  const behind = (name: string) => rows.first(byWorkflow, [], { after: [name] })?.[0][0];
+  for (let name = behind(after); name?.startsWith(prefix); name = behind(name)) yield name;
+}

@@ -1,27 +1,26 @@
 /** The validators' side of a selection of runs. */
 
-import { encodeValue } from '../../../../base/encoding/codec.ts';
-import { nameOfWorkflow } from '../../../../base/reporting/run-names.ts';
-import { fieldTest } from '../../../../base/selection/criteria.ts';
-import type { Value } from '../../../../base/value.ts';
-import type { RowReader } from '../../../../protocols/store/declare.ts';
-import { inChain } from '../chains.ts';
-import { isDropped } from '../owners.ts';
-import { headOf } from '../queries.ts';
-import { answersPrefix, isAnswer } from '../rows/asked.ts';
-import type { Declared, JournalPart } from '../rows/change.ts';
-import { entryAt } from '../rows/entries.ts';
-import { errorOf } from '../rows/failures.ts';
-import { isOwed, type Run } from '../rows/run.ts';
-import { endOfRuns } from '../rows/walks.ts';
-import { walkFor, workflowNames } from './plan.ts';
+import { encodeValue } from '../../../base/encoding/codec.ts';
+import { nameOfWorkflow } from '../../../base/reporting/run-names.ts';
+import { fieldTest } from '../../../base/selection/criteria.ts';
+import type { Value } from '../../../base/value.ts';
+import type { RowReader } from '../../../protocols/store/declare.ts';
+import { inChain } from '../../../work/workflows/journal/chains.ts';
+import { isDropped } from '../../../work/workflows/journal/owners.ts';
+import { headOf } from '../../../work/workflows/journal/queries.ts';
+import { answersPrefix, isAnswer } from '../../../work/workflows/journal/rows/asked.ts';
+import type { Declared, JournalPart } from '../../../work/workflows/journal/rows/change.ts';
+import { entryAt } from '../../../work/workflows/journal/rows/entries.ts';
+import { errorOf } from '../../../work/workflows/journal/rows/failures.ts';
+import { isOwed, type Run } from '../../../work/workflows/journal/rows/run.ts';
+import { endOfRuns } from '../../../work/workflows/journal/rows/walks.ts';
+import { walkFor } from './plan.ts';
 import { type RunFacts, type SelectionQuery, type SelectQuery, selectionQueries } from './queries.ts';
 
 /** A validator does nothing else while it answers, so a page passes over few runs. */
 const maxVisits = 128;
 /** A page ends when it has this many bytes. Its last run may exceed that. */
 const maxPageBytes = 64 * 1024;
-const maxPageNames = 100;
 
 /** Cancelling the mesh's own runs, such as the stand-ins that hold locks, would harm work that was not selected. */
 const isInternal = ({ workflow }: Run): boolean => /^quorate[./]/.test(workflow);
@@ -31,11 +30,9 @@ const wholeHead = { details: true, links: true, uses: true } as const;
 export const selectionsPart: JournalPart = {
   queries: {
     schemas: selectionQueries,
-    kinds: ['journal.select', 'journal.end', 'journal.names'],
-    answer(rows, query: SelectionQuery, declared) {
-      if (query.kind === 'journal.select') return pageOfSelected(rows, declared, query);
-      return query.kind === 'journal.end' ? endOfRuns(rows) : pageOfNames(rows, query.after);
-    },
+    kinds: ['journal.select', 'journal.end'],
+    answer: (rows, query: SelectionQuery, declared) =>
+      query.kind === 'journal.select' ? pageOfSelected(rows, declared, query) : endOfRuns(rows),
   },
 };
 
@@ -44,7 +41,7 @@ function pageOfSelected(rows: RowReader, declared: Declared, query: SelectQuery)
   const tests = query.tests.map(([field, value, op]) => ({ field, passes: fieldTest(op, value) }));
   const runs: Value[] = [];
   let [room, visitsLeft] = [maxPageBytes, maxVisits];
-  // Until a run is seen, the page must not let the runs of other homes go first.
+  // Homes are merged by this date. A page that has seen no run must sort first, so that its home is read on.
   let at = query.oldestFirst ? 0 : Number.MAX_SAFE_INTEGER;
   for (const [number, run, copiedError] of walkFor(rows, query)) {
     if (number <= above || number >= below) break;
@@ -92,9 +89,4 @@ function factsOf({ phaseOf }: Declared, run: Run): RunFacts {
     changedAt: lastAt,
     endedAt: ended && lastAt,
   };
-}
-
-function pageOfNames(rows: RowReader, after = ''): Value {
-  const names = workflowNames(rows, '', after).take(maxPageNames).toArray();
-  return { names, next: names[maxPageNames - 1] };
 }

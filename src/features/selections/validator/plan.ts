@@ -4,14 +4,23 @@
  * Invariant: the walk visits every run that passes the tests. So the choice only decides the cost.
  */
 
-import type { RowReader } from '../../../../protocols/store/declare.ts';
-import { byOrigin } from '../chains.ts';
-import type { Head } from '../replies.ts';
-import { failures, unindexedBelow } from '../rows/failures.ts';
-import { historyOf, packedHistoryOf } from '../rows/history.ts';
-import { findRun, isHalted, readRun, unpackRun } from '../rows/run.ts';
-import { byWorkflow, halted, numbers, open } from '../rows/tables.ts';
-import { allRuns, openSectionsOf, owedSections, runsIn, type Section, type Visit, type Walk } from '../rows/walks.ts';
+import type { RowReader } from '../../../protocols/store/declare.ts';
+import { byOrigin } from '../../../work/workflows/journal/chains.ts';
+import type { Head } from '../../../work/workflows/journal/replies.ts';
+import { failures, unindexedBelow } from '../../../work/workflows/journal/rows/failures.ts';
+import { historyOf, packedHistoryOf } from '../../../work/workflows/journal/rows/history.ts';
+import { findRun, isHalted, readRun, unpackRun } from '../../../work/workflows/journal/rows/run.ts';
+import { byWorkflow, halted, numbers, open } from '../../../work/workflows/journal/rows/tables.ts';
+import {
+  allRuns,
+  openSectionsOf,
+  owedSections,
+  runsIn,
+  type Section,
+  type Visit,
+  type Walk,
+  workflowNames,
+} from '../../../work/workflows/journal/rows/walks.ts';
 import type { RunFacts, SelectQuery } from './queries.ts';
 
 /** The most ids, agents or workflows that one query looks up. */
@@ -47,7 +56,7 @@ export function walkFor(rows: RowReader, query: SelectQuery): Iterable<Visit> {
     if (states?.every((state) => isHalted(state as Head['state']))) return inSections(halted, states);
     return rows.range(open, [], { ...walk, after: [walk.after] }).map(([[number]]) => [number, readRun(rows, number)]);
   }
-  // The history of a subject lacks the runs that are not in the packed index.
+  // Runs in `numbers` are not in the packed index, so a subject's history would miss them.
   const subjects = rows.first(numbers, []) === undefined ? keysOf('subject') : undefined;
   const history =
     historyIn(rows, 'agent', agents, query) ??
@@ -89,7 +98,7 @@ function historyIn(
   return newest.length < maxReversed ? newest.reverse() : undefined;
 }
 
-/** The index lacks the run that began a chain. That is not always the oldest, because it may have continued as new. */
+/** `byOrigin` lacks the run that began the chain. If that has continued as new, it is not the oldest, so it is merged in. */
 function* chainOf(rows: RowReader, origin: string, below: number): Generator<Visit, undefined> {
   let first = findRun(rows, origin);
   if (first !== undefined && first.number >= below) first = undefined;
@@ -109,10 +118,4 @@ function workflowsOf(rows: RowReader, kinds: readonly string[] | undefined): rea
   const all = kinds?.values().flatMap((kind) => workflowNames(rows, `${kind}.`));
   const names = all?.take(maxKeys).toArray();
   return names?.length === maxKeys ? undefined : names;
-}
-
-/** Yields the names of the workflows that have runs, and that begin with a prefix. */
-export function* workflowNames(rows: RowReader, prefix: string, after = prefix): Generator<string, undefined> {
-  const behind = (name: string) => rows.first(byWorkflow, [], { after: [name] })?.[0][0];
-  for (let name = behind(after); name?.startsWith(prefix); name = behind(name)) yield name;
 }

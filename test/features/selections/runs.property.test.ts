@@ -1,14 +1,14 @@
 /** Whichever index a selection reads, it finds what filtering all runs finds. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { encodeValue } from '../../../../src/base/encoding/codec.ts';
-import { conditionsOf } from '../../../../src/base/selection/conditions.ts';
-import { fieldTest } from '../../../../src/base/selection/criteria.ts';
-import { ofRuns } from '../../../../src/base/selection/vocabularies.ts';
-import { runs } from '../../../simulation/seeds.ts';
-import { Histories, input, messageTo } from './histories.ts';
-import { day, Journals } from './journals.ts';
-import { opening, resolved, saidInFormat6, scripts } from './scripts.ts';
+import { encodeValue } from '../../../src/base/encoding/codec.ts';
+import { conditionsOf } from '../../../src/base/selection/conditions.ts';
+import { fieldTest } from '../../../src/base/selection/criteria.ts';
+import { ofRuns } from '../../../src/base/selection/vocabularies.ts';
+import { runs } from '../../simulation/seeds.ts';
+import { Histories, input, messageTo } from '../../work/workflows/journal/histories.ts';
+import { day, Journals } from '../../work/workflows/journal/journals.ts';
+import { opening, resolved, saidInFormat6, scripts } from '../../work/workflows/journal/scripts.ts';
 
 interface Page {
   readonly runs: { readonly facts: Record<string, string>; readonly error?: Uint8Array | undefined }[];

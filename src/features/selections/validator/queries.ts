@@ -1,7 +1,7 @@
 /** The queries behind `workflows.select`, and their answers. */
 
 import * as v from 'valibot';
-import { bytes, integer, name, since, whole } from '../../../../protocols/store/declare.ts';
+import { bytes, integer, since, whole } from '../../../protocols/store/declare.ts';
 
 const maybeText = v.optional(v.string());
 
@@ -52,8 +52,6 @@ export const selectionQueries = [
   select,
   /** A number above those of all runs so far. */
   v.strictObject({ kind: since(10, v.literal('journal.end')) }),
-  /** The names of the workflows that have runs. */
-  v.strictObject({ kind: since(10, v.literal('journal.names')), after: v.optional(name) }),
 ] as const;
 export type SelectionQuery = v.InferOutput<(typeof selectionQueries)[number]>;
 
@@ -72,5 +70,3 @@ export const selectedSchema = v.object({
   /** The last run that was passed, unless the range has ended. */
   next: v.optional(v.object(place)),
 });
-
-export const namesSchema = v.object({ names: v.array(v.string()), next: maybeText });
