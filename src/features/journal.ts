@@ -1,11 +1,11 @@
 /** The parts that features add to the journal. */
 
 import { ListingJournalReducer } from '../migrate/noted-waits.ts';
-import { chainsPart } from '../work/workflows/journal/chain-part.ts';
 import { cleanupsPart } from '../work/workflows/journal/cleanups.ts';
 import type { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import { Declared } from '../work/workflows/journal/rows/change.ts';
 import { bulkPart } from './bulk/validator/part.ts';
+import { chainsPart } from './chains/validator/part.ts';
 import { signedAnswersPart } from './links/validator/signed-answers.ts';
 import { calleesPart } from './messages/validator/callees.ts';
 import { messagesPart } from './messages/validator/part.ts';

@@ -6,7 +6,6 @@ import {
   internal,
   ofAdoption,
   ofName,
-  ofPrefix,
   ofRun,
   open,
   unlessValidator,
@@ -24,7 +23,6 @@ import { Deadlocks } from '../../work/workflows/deadlocks/deadlocks.ts';
 import type { FlowServices } from '../../work/workflows/flow-services.ts';
 import { HoldUps } from '../../work/workflows/hold-ups.ts';
 import { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
-import type { ChainCommand } from '../../work/workflows/journal/chain-part.ts';
 import type { CleanupCommand } from '../../work/workflows/journal/cleanups.ts';
 import type { JournalCommand } from '../../work/workflows/journal/commands.ts';
 import type { HomesIn } from '../../work/workflows/journal/reclaims.ts';
@@ -39,7 +37,7 @@ import type { Needs, Parts } from '../service-parts.ts';
 import { runData, taskData } from '../subjects/data.ts';
 import { agentFactsIn } from './stuck-work.ts';
 
-const guards = guardsOf<JournalCommand | CleanupCommand | ChainCommand>({
+const guards = guardsOf<JournalCommand | CleanupCommand>({
   'journal.start': {
     hosts: ({ id, agent, parent }, sender) =>
       ofRun(id, sender) ??
@@ -53,9 +51,6 @@ const guards = guardsOf<JournalCommand | CleanupCommand | ChainCommand>({
   'journal.queue': open,
   'journal.append': byRun,
   'journal.hold': byRun,
-  'journal.countInChain': byRun,
-  // A chain may pass through any kind, also one that names its hosts.
-  'journal.stopChain': (_, sender) => unlessValidator(sender, ofPrefix('', sender)),
   'journal.tell': byRun,
   'journal.delete': byRun,
   'journal.withdraw': byRun,

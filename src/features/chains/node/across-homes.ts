@@ -10,10 +10,10 @@ import { givenName, orderingOptions } from '../../../protocols/store/store.ts';
 import type { Home, Homes } from '../../../work/homes/homes.ts';
 import { acrossHomes, askEach } from '../../../work/homes/listing.ts';
 import { noSuchRun } from '../../../work/workflows/handles/run-reader.ts';
-import { type ChainMember, chainPage } from '../../../work/workflows/journal/chain-queries.ts';
 import { accepted } from '../../../work/workflows/journal/refusals.ts';
 import type { WorkflowRun } from '../../../work/workflows/workflows.ts';
 import type { ChainOptions, RunTree, RunTreeOptions } from '../api/chains.ts';
+import { type ChainMember, chainPage } from '../validator/queries.ts';
 import { arrangeAsTree, type TreeRequest } from './tree.ts';
 
 /**

@@ -12,8 +12,8 @@ import { nameOfWorkflow } from '../../../base/reporting/run-names.ts';
 import { asWord } from '../../../node/health/storage.ts';
 import type { WorkWatch } from '../../../node/health/work-watch.ts';
 import { parseReply, type Store } from '../../../protocols/store/store.ts';
-import { type DeepRun, deepRunsPage } from '../../../work/workflows/journal/chain-queries.ts';
 import { accepted } from '../../../work/workflows/journal/refusals.ts';
+import { type DeepRun, deepRunsPage } from '../validator/queries.ts';
 
 /** Health warns of a chain only if it has still got deeper this long after it was first seen. */
 const growingMs = 120_000;

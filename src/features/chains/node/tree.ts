@@ -1,8 +1,8 @@
 /** Arranges the runs of a chain as a tree. Pure. */
 
 import { failureIn } from '../../../work/workflows/failures.ts';
-import type { ChainMember } from '../../../work/workflows/journal/chain-queries.ts';
 import type { RunInTree, RunTree } from '../api/chains.ts';
+import type { ChainMember } from '../validator/queries.ts';
 
 export interface TreeRequest {
   /** The id of a run that is shown even if it is not among the oldest. */

@@ -6,11 +6,11 @@
 import { runIdOf } from '../../../base/access/owned-ids.ts';
 import { backoffDelay } from '../../../base/runtime/backoff.ts';
 import { isOfEndedWork } from '../../../work/ended-work.ts';
-import { chainOf, isStopped } from '../../../work/workflows/journal/chains.ts';
 import { longestBackoffMs, type Retry } from '../../../work/workflows/journal/commands.ts';
 import type { Change } from '../../../work/workflows/journal/rows/change.ts';
 import { isOwed, type Run } from '../../../work/workflows/journal/rows/run.ts';
 import { rerun } from '../../../work/workflows/journal/starts.ts';
+import { chainOf, isStopped } from '../../chains/validator/chains.ts';
 import { failedTries } from './rows.ts';
 
 /** If the rerun is refused, as for the award of an allocation, the message stays owed. */

@@ -7,7 +7,6 @@
 
 import { stampOf } from '../../../base/access/owned-ids.ts';
 import { encodeValue } from '../../../base/encoding/codec.ts';
-import { chainOfMessage } from '../../../work/workflows/journal/chains.ts';
 import type { WholeEntry } from '../../../work/workflows/journal/commands.ts';
 import { isDropped } from '../../../work/workflows/journal/owners.ts';
 import { type Change, letterOf } from '../../../work/workflows/journal/rows/change.ts';
@@ -26,6 +25,7 @@ import { dated } from '../../../work/workflows/journal/rows/reading.ts';
 import { isPacked, payerOf, payerWith, type Run } from '../../../work/workflows/journal/rows/run.ts';
 import { type Letter, spent } from '../../../work/workflows/journal/rows/tables.ts';
 import { journalRules } from '../../../work/workflows/journal/rules.ts';
+import { chainOfMessage } from '../../chains/validator/chains.ts';
 import { messageRules } from '../channels/rules.ts';
 import type { Staging } from './commands.ts';
 import { post, releasePrefix, releaseStaged, releases, staged } from './post.ts';

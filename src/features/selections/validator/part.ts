@@ -5,7 +5,6 @@ import { nameOfWorkflow } from '../../../base/reporting/run-names.ts';
 import { fieldTest } from '../../../base/selection/criteria.ts';
 import type { Value } from '../../../base/value.ts';
 import type { RowReader } from '../../../protocols/store/declare.ts';
-import { inChain } from '../../../work/workflows/journal/chains.ts';
 import { isDropped } from '../../../work/workflows/journal/owners.ts';
 import { headOf } from '../../../work/workflows/journal/queries.ts';
 import { answersPrefix, isAnswer } from '../../../work/workflows/journal/rows/asked.ts';
@@ -14,6 +13,7 @@ import { entryAt } from '../../../work/workflows/journal/rows/entries.ts';
 import { errorOf } from '../../../work/workflows/journal/rows/failures.ts';
 import { isOwed, type Run } from '../../../work/workflows/journal/rows/run.ts';
 import { endOfRuns } from '../../../work/workflows/journal/rows/walks.ts';
+import { inChain } from '../../chains/validator/chains.ts';
 import { walkFor } from './plan.ts';
 import { type RunFacts, type SelectionQuery, type SelectQuery, selectionQueries } from './queries.ts';
 

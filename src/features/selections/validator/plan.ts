@@ -5,7 +5,6 @@
  */
 
 import type { RowReader } from '../../../protocols/store/declare.ts';
-import { byOrigin } from '../../../work/workflows/journal/chains.ts';
 import type { Head } from '../../../work/workflows/journal/replies.ts';
 import { failures, unindexedBelow } from '../../../work/workflows/journal/rows/failures.ts';
 import { historyOf, packedHistoryOf } from '../../../work/workflows/journal/rows/history.ts';
@@ -21,6 +20,7 @@ import {
   type Walk,
   workflowNames,
 } from '../../../work/workflows/journal/rows/walks.ts';
+import { byOrigin } from '../../chains/validator/chains.ts';
 import type { RunFacts, SelectQuery } from './queries.ts';
 
 /** The most ids, agents or workflows that one query looks up. */

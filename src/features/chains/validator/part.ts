@@ -3,7 +3,10 @@
 import * as v from 'valibot';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done, name, since, whole } from '../../../protocols/store/declare.ts';
-import { answerAboutChains, chainQueries } from './chain-queries.ts';
+import { isDropped, notOwnedBy } from '../../../work/workflows/journal/owners.ts';
+import { refused } from '../../../work/workflows/journal/refusals.ts';
+import type { Change, JournalPart } from '../../../work/workflows/journal/rows/change.ts';
+import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import {
   byOrigin,
   chainPrefix,
@@ -18,10 +21,7 @@ import {
   standingOf,
   stopChain,
 } from './chains.ts';
-import { isDropped, notOwnedBy } from './owners.ts';
-import { refused } from './refusals.ts';
-import type { Change, JournalPart } from './rows/change.ts';
-import { journalRules } from './rules.ts';
+import { answerAboutChains, chainQueries } from './queries.ts';
 
 const commands = v.variant('kind', [
   /** Counts a run against the `maxCalls` of its chain, unless it was counted before. Answers with its number. */

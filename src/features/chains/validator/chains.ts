@@ -1,6 +1,6 @@
 /**
- * The validators' side of chains (`base/chain.ts`). They store each run's place in its head, count runs, and cancel those
- * of a stopped chain. The host of a run compares its place with the limits (`run/chain-limits.ts`).
+ * The validators' side of chains (`base/chain.ts`). They store each run's *place*, which is its origin and depth, count
+ * runs, and cancel those of a stopped chain. The host of a run enforces the limits (`work/workflows/run/chain-limits.ts`).
  *
  * Only a chain that has `maxCalls` or was stopped has a row. Its key is a digest, because the id of a run may name a user
  * who is erased later.
@@ -10,13 +10,13 @@ import { hash } from 'node:crypto';
 import { below, type Chain, type ChainLimits, endsSleep, newChain, restMs, stricter } from '../../../base/chain.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type RowReader, table } from '../../../protocols/store/declare.ts';
-import type { Written } from './commands.ts';
-import type { Standing } from './replies.ts';
-import type { Change } from './rows/change.ts';
-import { runField, runIdField } from './rows/fields.ts';
-import type { Asked } from './rows/part.ts';
-import { findRun, type IndexedBy, type Run } from './rows/run.ts';
-import { journalRules } from './rules.ts';
+import type { Written } from '../../../work/workflows/journal/commands.ts';
+import type { Standing } from '../../../work/workflows/journal/replies.ts';
+import type { Change } from '../../../work/workflows/journal/rows/change.ts';
+import { runField, runIdField } from '../../../work/workflows/journal/rows/fields.ts';
+import type { Asked } from '../../../work/workflows/journal/rows/part.ts';
+import { findRun, type IndexedBy, type Run } from '../../../work/workflows/journal/rows/run.ts';
+import { journalRules } from '../../../work/workflows/journal/rules.ts';
 
 /** The value is a count of runs, or the date of a stop. */
 const chainRows = table<[digest: string], readonly [value: number, expiresAt: number]>('journal.chain');
@@ -81,7 +81,7 @@ export function chainOf(run: Run): Chain {
   return { ...start, depth: inChain.depth.of(run), ...stricter(limitsOf(run)) };
 }
 
-/** Returns the place from which a run asks for others now. */
+/** Returns the place from which a run asks for others now. After a long sleep, that is the start of a new chain. */
 function presentChainOf(run: Run): Chain {
   const restedAt = inChain.restedAt.of(run);
   return restedAt === undefined ? chainOf(run) : newChain(run.id, restedAt);
@@ -93,7 +93,7 @@ export function chainOfMessage(run: Run, delayMs = 0): Chain {
   return delayMs >= restMs ? newChain(chain.origin, chain.since) : below(chain, limitsOf(run));
 }
 
-/** Returns what the host of a run must know of its chain, unless the run begins that. */
+/** Returns what the host needs to check a run against the limits. Undefined for a run that begins its own chain. */
 export function standingOf(run: Run): Standing | undefined {
   if (inChain.since.of(run) === undefined) return undefined;
   const ordinal = inChain.ordinal.of(run);
@@ -101,15 +101,15 @@ export function standingOf(run: Run): Standing | undefined {
   return { ...chainOf(run), ...(ordinal !== undefined && { ordinal }), ...(isExempt && { isExempt }) };
 }
 
-function place(run: Run, chain: Chain): void {
+function setPlace(run: Run, chain: Chain): void {
   inChain.origin.set(run, chain.origin === run.id ? undefined : chain.origin);
   inChain.since.set(run, chain.since);
   inChain.depth.set(run, chain.depth);
   inChain.askedBy.set(run, chain.askedBy);
-  tighten(run, chain);
+  tightenLimits(run, chain);
 }
 
-function tighten(run: Run, limits: ChainLimits): void {
+function tightenLimits(run: Run, limits: ChainLimits): void {
   const { maxDepth, maxCalls } = stricter(limitsOf(run), limits);
   inChain.maxDepth.set(run, maxDepth);
   inChain.maxCalls.set(run, maxCalls);
@@ -117,12 +117,13 @@ function tighten(run: Run, limits: ChainLimits): void {
 
 /** Gives a run the limits of its code, and puts a new one into the chain that has asked for it. */
 export function joinChain(change: Change, run: Run, { chain, limits }: Asked): void {
-  if (limits !== undefined) tighten(run, limits);
+  if (limits !== undefined) tightenLimits(run, limits);
   if (chain === undefined || chain.depth === 0) return;
-  place(run, chain);
+  setPlace(run, chain);
   if (inChain.maxCalls.of(run) !== undefined) countInChain(change, run);
 }
 
+/** Returns the number of a run among those of its chain in this home. Each run is counted once. */
 export function countInChain(change: Change, run: Run): number {
   const counted = inChain.ordinal.of(run);
   if (counted !== undefined) return counted;
@@ -145,7 +146,7 @@ export function noteRest({ rows, context, date }: Change, run: Run, entry: Writt
 /** A run that continues as new is still the same run, so it gets no deeper and is not counted again. */
 export function continueChain(former: Run, run: Run): void {
   const askedBy = inChain.restedAt.of(former) === undefined ? inChain.askedBy.of(former) : undefined;
-  place(run, { ...presentChainOf(former), askedBy });
+  setPlace(run, { ...presentChainOf(former), askedBy });
 }
 
 /** Gives a rerun the place of its original. If that chain was stopped, the rerun begins a new one. */
@@ -153,7 +154,7 @@ export function repeatInChain({ rows, date }: Change, source: Run, run: Run): vo
   const chain = chainOf(source);
   if (isStopped(rows, chain)) return;
   // A rerun of the origin repeats the whole chain, so it needs a count of its own.
-  place(run, chain.depth === 0 ? newChain(chain.origin, date) : { ...chain, askedBy: inChain.askedBy.of(source) });
+  setPlace(run, chain.depth === 0 ? newChain(chain.origin, date) : { ...chain, askedBy: inChain.askedBy.of(source) });
 }
 
 export function stopChain(change: Change, node: NodeId, origin: string): void {

@@ -4,14 +4,14 @@ import * as v from 'valibot';
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import type { Value } from '../../../base/value.ts';
 import { bytes, integer, name, type RowReader, since, whole } from '../../../protocols/store/declare.ts';
+import { isLargeValue, states } from '../../../work/workflows/journal/commands.ts';
+import { isDropped } from '../../../work/workflows/journal/owners.ts';
+import type { Declared } from '../../../work/workflows/journal/rows/change.ts';
+import { entryAt } from '../../../work/workflows/journal/rows/entries.ts';
+import { candidatesUnder } from '../../../work/workflows/journal/rows/packed-index.ts';
+import { findRun, hashInIndex, type Run, readRun, unpackRun } from '../../../work/workflows/journal/rows/run.ts';
+import { runRows } from '../../../work/workflows/journal/rows/tables.ts';
 import { byOrigin, chainOf, inChain, isStopped } from './chains.ts';
-import { isLargeValue, states } from './commands.ts';
-import { isDropped } from './owners.ts';
-import type { Declared } from './rows/change.ts';
-import { entryAt } from './rows/entries.ts';
-import { candidatesUnder } from './rows/packed-index.ts';
-import { findRun, hashInIndex, type Run, readRun, unpackRun } from './rows/run.ts';
-import { runRows } from './rows/tables.ts';
 
 export const chainQueries = v.variant('kind', [
   /** A page of the runs of a chain, oldest first. The first page also has the run `including`, if that is here. */
@@ -61,8 +61,8 @@ const maxPageHeads = 200;
  * The newest runs of a chain in one home, of which its tree shows the oldest.
  * @limit Workflows
  */
-const maxRunsSearched = 50_000; // The index yields the newest first, and has so many in about 600 rows.
-/** Most chains end above this depth, so health need not hear of them. */
+const maxRunsSearched = 50_000; // The index yields the newest first, and holds this many in about 600 rows.
+/** Health gets no runs of a lesser depth, because most chains end before it. */
 const leastDepth = 3;
 
 export const answerAboutChains = (rows: RowReader, query: ChainQuery, declared: Declared): Value =>
@@ -74,11 +74,11 @@ function pageOfChain(rows: RowReader, declared: Declared, query: ChainQuery & { 
   const found = after === 0 ? [origin, including].map((id) => findRun(rows, id)).filter(isKept) : [];
   const runs = found.map((run) => memberOf(rows, declared, run));
   const newest = candidatesUnder(rows, hashInIndex(byOrigin, origin), Number.MAX_SAFE_INTEGER).take(maxRunsSearched);
-  const left = newest.filter((number) => number > after).toArray();
+  const unread = newest.filter((number) => number > after).toArray();
   let room = maxPageBytes - encodeValue(runs).length;
   let next: number | undefined;
-  for (const number of left.slice(-maxPageHeads).reverse()) {
-    next = number === left[0] ? undefined : number;
+  for (const number of unread.slice(-maxPageHeads).reverse()) {
+    next = number === unread[0] ? undefined : number;
     const run = readRun(rows, number);
     if (!isKept(run) || inChain.origin.of(run) !== origin) continue;
     found.push(run);
