@@ -47,6 +47,7 @@ it('says what it cannot do', async () => {
   expect(edge.callAll({ capabilities: 'x' }, null, { resolve: { scope: 'zone' } }).agents).toEqual([]);
   expect(() => edge.agents.define('kind', () => () => 1)).toThrow(expect.objectContaining(refused));
   await expect(edge.agents.start('kind')).rejects.toMatchObject(refused);
+  await expect(edge.agents.pause({ kind: 'kind' })).rejects.toMatchObject(refused);
   mesh.partition([edge]);
   await until(mesh, () => edge.status().peers.length === 0);
   await expect(edge.call('far', null)).rejects.toMatchObject({ code: 'NOT_DELIVERED' });
