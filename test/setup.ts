@@ -1,6 +1,7 @@
 /** Runs before each test file is loaded. */
 import fc from 'fast-check';
 import { afterEach, aroundAll, vi } from 'vitest';
+import { IdleTime } from '../src/testing/idle-time.ts';
 import { endings } from './after-every-test.ts';
 import './bare-patterns.ts';
 import './checked-runs.ts';
@@ -15,6 +16,8 @@ declare module 'vitest' {
 }
 
 fc.configureGlobal({ seed: propertySeed });
+// Long simulations test what upkeep does over hours, so they step through all of it unless they pass `skipIdle`.
+IdleTime.isDefault = false;
 
 const beforeImports = processorSeconds();
 // biome-ignore lint/correctness/noEmptyPattern: vitest reads the names of fixtures from this pattern.

@@ -32,7 +32,7 @@ function trafficOf(variable: Learning, problem: Problem): (count: number) => Pro
 
 /** All that the validators store of one variable with 20 choices, at 1,000 trials a second. */
 export async function measureState(): Promise<Figures> {
-  await using sim = await simulateMesh({ nodes: 1, seed: 1 });
+  await using sim = await simulateMesh({ skipIdle: false, nodes: 1, seed: 1 });
   const [mesh] = sim.nodes;
   const { prompts20 } = mainProblems;
   const serve = trafficOf(define(mesh, 'prompt', prompts20, seeded(0)), prompts20);

@@ -35,7 +35,7 @@ export function pointOf(value: unknown, { space }: Problem): Point {
 }
 
 export async function measureQuorate(problem: Problem, seeds: readonly number[]): Promise<Outcome> {
-  await using sim = await simulateMesh({ nodes: 1, seed: 1 });
+  await using sim = await simulateMesh({ skipIdle: false, nodes: 1, seed: 1 });
   const [mesh] = sim.nodes;
   const random = seeded(0);
   const variables = seeds.map((seed) => define(mesh, `seed${seed}`, problem, random));

@@ -93,6 +93,11 @@ export interface SimulationOptions<Nodes = number | readonly SimulatedNodeOption
    */
   readonly realTime?: boolean;
   /**
+   * Leaps over idle time once the mesh has had no work for ten minutes, so that a day passes in a moment. With false,
+   * every heartbeat is simulated. Default true, unless `realTime` is set.
+   */
+  readonly skipIdle?: boolean;
+  /**
    * Replays each durable call and workflow run when it returns, as if a crash had come long before. It fails with
    * `DEFINITION_CONFLICT` if the replay makes other calls, or has another result or state. That finds `Date.now()`,
    * randomness and other changing values between steps. The replay runs no step, but it does run an agent's `local` or
@@ -130,6 +135,7 @@ const schema = v.object({
   loss: v.optional(numberFrom(0, 0.9), 0),
   validators: v.optional(v.union([wholeFrom(1, 64), v.literal('auto')], "must be a number from 1 to 64, or 'auto'")),
   realTime: v.optional(v.boolean('must be true or false'), false),
+  skipIdle: v.optional(v.boolean('must be true or false')),
   replay: v.optional(v.boolean('must be true or false'), false),
 });
 
@@ -149,6 +155,7 @@ export interface ResolvedSimulation {
   readonly loss: number;
   readonly validators: number | 'auto' | undefined;
   readonly realTime: boolean;
+  readonly skipIdle?: boolean | undefined;
   readonly replay: boolean;
 }
 
@@ -162,6 +169,7 @@ export function resolveSimulation(options: SimulationOptions): ResolvedSimulatio
   if (typeof validators === 'number' && validators > each.length) {
     throw wrongOptions({ validators: `must be at most ${each.length}, the number of nodes` });
   }
+  if (rest.realTime && rest.skipIdle) throw wrongOptions({ skipIdle: 'cannot be true with realTime; leave one out' });
   return { ...rest, validators, nodes: each.map((node, index) => resolveNode(node, index)) };
 }
 

@@ -45,6 +45,7 @@ import type { Reducers } from '../protocols/store/machine/machine.ts';
 import { rootName } from '../work/homes/names.ts';
 import { loadCron } from '../work/schedules/calendar.ts';
 import { auditWith } from './audit.ts';
+import { IdleTime } from './idle-time.ts';
 import {
   maxNodes,
   type ResolvedNode,
@@ -84,7 +85,9 @@ type Times<Count extends number, Meshes extends readonly Mesh[] = readonly []> =
 export async function simulateMesh<const Nodes extends SimulationOptions['nodes']>(
   options: SimulationOptions<Nodes>,
 ): Promise<SimulatedMesh<MeshesOf<Nodes>>> {
-  return (await startSimulation(resolveSimulation(options))) as SimulatedMesh<MeshesOf<Nodes>>;
+  const resolved = resolveSimulation(options);
+  const skipIdle = resolved.skipIdle ?? (IdleTime.isDefault && !resolved.realTime);
+  return (await startSimulation({ ...resolved, skipIdle })) as SimulatedMesh<MeshesOf<Nodes>>;
 }
 
 /** Starts a simulation whose options are already checked. @internal */
@@ -139,23 +142,25 @@ class Simulation implements SimulatedMesh {
   readonly #extend: ExtendHost | undefined;
   readonly #replays: boolean;
   readonly #crews: NonNullable<ResolvedSimulation['crews']>;
+  readonly #idle: IdleTime | undefined;
   readonly #time: Promise<void>;
   #isEnding = false;
   #isOver = false;
 
-  constructor(
-    { nodes, crews = {}, seed, latency, zoneLatency = latency, loss, validators, realTime, replay }: ResolvedSimulation,
-    extend?: ExtendHost,
-  ) {
+  constructor(resolved: ResolvedSimulation, extend?: ExtendHost) {
+    const { nodes, crews = {}, seed, latency, zoneLatency = latency, loss, validators, realTime, replay } = resolved;
+    this.#idle = resolved.skipIdle ? new IdleTime() : undefined;
     this.#extend = extend;
     this.#replays = replay;
     this.#crews = crews;
     const zones = this.#zones;
     this.#world = new SimulatedWorld({
       seed,
+      leaps: this.#idle,
       delay: (rng, { self: from }, { self: to }) =>
         delayOf(rng, zones.get(from) === zones.get(to) ? latency : zoneLatency, loss),
     });
+    if (this.#idle !== undefined) this.#idle.world = this.#world;
     for (const options of nodes) this.#addMachine(options);
     this.#beganWithSites = this.#sites.size > 0;
     this.#isAlone =
@@ -228,7 +233,9 @@ class Simulation implements SimulatedMesh {
       throw new QuorateError('INVALID_ARGUMENT', `Time must advance by 0 or more milliseconds, not by ${ms}.`);
     }
     this.#checkRunning();
+    this.#idle?.noteWork();
     await pause(this.#world.clock, ms);
+    this.#idle?.noteWork();
   }
 
   partition(nodes: readonly Mesh[], others?: readonly Mesh[]): void {
@@ -336,6 +343,7 @@ class Simulation implements SimulatedMesh {
       );
     }
     machine.clockAheadMs += ms;
+    this.#idle?.noteFault();
   }
 
   backUp(node: Mesh): SimulatedBackup {
@@ -550,6 +558,7 @@ class Simulation implements SimulatedMesh {
     while (!this.#isOver) {
       try {
         await this.#world.run(realTime ? realStepMs : stepMs);
+        void this.#idle?.look();
         if (realTime) await realPause(realStepMs);
       } catch (error) {
         // Rethrow as an uncaught exception, as a real timer would.

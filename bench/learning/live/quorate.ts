@@ -52,7 +52,7 @@ async function intervalsOf(variable: Variable<string>, scenario: Scenario, visit
 }
 
 export async function runQuorate(scenario: Scenario, repeat: number): Promise<ExplainedRun> {
-  await using sim = await simulateMesh({ nodes: 1, seed: scenario.seed * 1_000 + repeat });
+  await using sim = await simulateMesh({ skipIdle: false, nodes: 1, seed: scenario.seed * 1_000 + repeat });
   const [mesh] = sim.nodes;
   const traffic = trafficOf(scenario, repeat);
   const tickets: string[] = [];

@@ -11,14 +11,14 @@ import type { Clock, Timer } from './clock.ts';
 const againMs = 1_000;
 
 export class Alarm {
-  readonly #clock: Clock;
+  readonly #clock: Pick<Clock, 'now' | 'after'>;
   readonly #ring: (dueAt: number) => unknown;
   #at = Number.POSITIVE_INFINITY;
   #timer: Timer | undefined;
   #timerAt = Number.POSITIVE_INFINITY;
 
   /** `ring` receives the time for which the alarm was set. */
-  constructor(clock: Clock, ring: (dueAt: number) => unknown) {
+  constructor(clock: Pick<Clock, 'now' | 'after'>, ring: (dueAt: number) => unknown) {
     this.#clock = clock;
     this.#ring = ring;
   }

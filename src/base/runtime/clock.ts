@@ -22,7 +22,32 @@ export interface Clock extends WorkClock {
   after(delayMs: number, fire: () => unknown): Timer;
   /** Keeps virtual time still for work that goes on in the next tick, which a simulation cannot see. */
   readonly hold?: (() => void) | undefined;
+  /** Only a simulation has it, which leaps over idle time (`testing/idle-time.ts`). */
+  readonly leaps?: Leaps | undefined;
 }
+
+export interface Leaps {
+  /** The length of all leaps so far. */
+  readonly skippedMs: number;
+  /** The length of the leap that is being prepared. Renewals must last that much longer. */
+  readonly aheadMs: number | undefined;
+  /** Says that the mesh is not idle. */
+  noteWork(): void;
+  /** Returns the function that leaves again. */
+  join(party: LeapParty): () => void;
+}
+
+/** A holder of leases, which must outlast a leap, or of deadlines that have no timer, which a leap must not pass. */
+export interface LeapParty {
+  renew?(): void;
+  isRenewing?(): boolean;
+  hasRenewed?(since: number): boolean;
+  onLeap?(ms: number): void;
+  dueInMs?(): number;
+}
+
+/** Returns monotonic time without a simulation's leaps. It measures silence and lateness, of which a leap is neither. */
+export const steadyNow = (clock: Pick<Clock, 'now' | 'leaps'>): number => clock.now() - (clock.leaps?.skippedMs ?? 0);
 
 /** A latency that is uniformly distributed between two bounds, in milliseconds. */
 export interface Latency {
@@ -69,16 +94,16 @@ export const realClock: Clock = {
 
 /** Calls `run` periodically until the returned function is called. `run` receives how late it is, in milliseconds. */
 export function every(
-  clock: Pick<Clock, 'now' | 'after'>,
+  clock: Pick<Clock, 'now' | 'after' | 'leaps'>,
   periodMs: number,
   run: (lateMs: number) => unknown,
 ): () => void {
   let timer: Timer;
   const arm = (): void => {
-    const dueAt = clock.now() + periodMs;
+    const dueAt = steadyNow(clock) + periodMs;
     timer = clock.after(periodMs, () => {
       arm();
-      return run(Math.max(0, clock.now() - dueAt));
+      return run(Math.max(0, steadyNow(clock) - dueAt));
     });
   };
   arm();

@@ -98,8 +98,8 @@ export class FaultBoundary {
         },
       };
     };
-    const { bulk, hold } = clock;
-    return { now: () => clock.now(), wallNow: () => clock.wallNow(), after, bulk, hold };
+    const { bulk, hold, leaps } = clock;
+    return { now: () => clock.now(), wallNow: () => clock.wallNow(), after, bulk, hold, leaps };
   }
 
   /** Records a failure and returns the delay before the retry. */

@@ -268,6 +268,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
       onEnd: (listener) =>
         this.#open.add({
           keys,
+          expiresAt,
           held: this.#hold(homeKeys, keys),
           ledger: () => this.#ledgerOf(homeKeys),
           end: () => this.#endOf(known),

@@ -14,6 +14,7 @@ interface OpenTokensParts extends Runtime {
 
 interface OpenToken {
   readonly keys: readonly string[];
+  readonly expiresAt: number;
   /** Keeps the keys from being evicted. */
   readonly held: Disposable;
   /** Returns the ledger that decides now. */
@@ -33,6 +34,9 @@ export class OpenTokens {
     this.#parts = parts;
     this.#alarm = new Alarm(parts.clock, () => this.#check());
     parts.stopping.addEventListener('abort', () => this.#check());
+    const firstExpiry = (): number => this.#open.keys().reduce((at, token) => Math.min(at, token.expiresAt), Infinity);
+    const leaveLeaps = parts.clock.leaps?.join({ dueInMs: () => firstExpiry() - parts.clock.wallNow() });
+    if (leaveLeaps !== undefined) parts.stopping.addEventListener('abort', leaveLeaps);
   }
 
   /** Returns a function that removes the token. */

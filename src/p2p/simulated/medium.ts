@@ -71,5 +71,6 @@ export function nodeClock(world: NodeEnvironment<unknown>, process: SimulatedPro
     wallNow: () => Math.floor(world.options.wallStart + world.now * rate + skew),
     after: (delayMs, fire) => world.schedule(delayMs / rate, process, fire),
     hold: world.clock.hold,
+    leaps: world.clock.leaps,
   };
 }

@@ -13,7 +13,7 @@ import { whenSettled } from '../../base/catching.ts';
 import { Sorted } from '../../base/collections/sorted.ts';
 import type { Identity } from '../../base/identity/identity.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { type Clock, type Latency, type Rng, seededRng, type Timer } from '../../base/runtime/clock.ts';
+import { type Clock, type Latency, type Leaps, type Rng, seededRng, type Timer } from '../../base/runtime/clock.ts';
 import type { NodeEnvironment, SimulatedProcess } from './medium.ts';
 import { SimulatedNetwork, type SimulatedNetworkOptions } from './network.ts';
 
@@ -31,6 +31,8 @@ export interface SimulatedWorldOptions {
   readonly partitionBreaksMs?: number;
   /** Wall clock at virtual time 0. Default 2026-01-01. */
   readonly wallStart?: number;
+  /** Decides on leaps, and which timers they must not pass. Default: there are none. */
+  readonly leaps?: (Leaps & { isWait(delayMs: number, afterMs: number | undefined): boolean }) | undefined;
 }
 
 export interface PartitionOptions {
@@ -47,7 +49,9 @@ interface Partition {
 }
 
 interface ScheduledEvent {
-  readonly at: number;
+  at: number;
+  /** The delay of an event that no leap may pass. */
+  readonly waitMs: number | undefined;
   /** How many events were scheduled before this one. */
   readonly order: number;
   readonly fire: () => void;
@@ -62,6 +66,8 @@ const defaultDelay: Latency = { minMs: 0.2, maxMs: 2 };
 const eventsPerTurn = 256;
 /** `Clock.hold` delays the next event at most this often, because a loop of calls may be waiting for that event. */
 const maxHeldWaits = 64;
+/** An event that a leap has passed comes at most this long after it. */
+const overdueMs = 1_000;
 /** The real `setImmediate`, saved in case a test runner replaces it with a fake. */
 const { setImmediate } = globalThis;
 
@@ -71,8 +77,9 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
   readonly rng: Rng;
   /** The world's own clock, without skew. Its timers belong to no node: no fault stops them. */
   readonly clock: Clock;
-  readonly options: Required<Omit<SimulatedWorldOptions, 'seed' | 'delay'>>;
+  readonly options: Required<Omit<SimulatedWorldOptions, 'seed' | 'delay' | 'leaps'>>;
   readonly #delay: NonNullable<SimulatedWorldOptions['delay']>;
+  readonly #leaps: SimulatedWorldOptions['leaps'];
   readonly #events = new Sorted<ScheduledEvent>((a, b) => a.at - b.at || a.order - b.order);
   #networks: SimulatedNetwork[] = [];
   readonly #partitions = new Set<Partition>();
@@ -80,6 +87,7 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
   #eventsScheduled = 0;
   #eventsRun = 0;
   #holds = 0;
+  #running: ScheduledEvent | undefined;
   /** Settles when the latest work on other threads has been handed back. */
   #threads: Promise<void> | undefined;
 
@@ -87,6 +95,7 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
     this.seed = options.seed;
     this.rng = seededRng(options.seed);
     this.#delay = options.delay ?? defaultDelay;
+    this.#leaps = options.leaps;
     this.options = {
       broadcastLoss: options.broadcastLoss ?? 0,
       broadcastDuplication: options.broadcastDuplication ?? 0,
@@ -99,6 +108,7 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
       wallNow: () => this.options.wallStart + this.#now,
       after: (delayMs, fire) => this.schedule(delayMs, undefined, fire),
       hold: () => void this.#holds++,
+      leaps: options.leaps,
     };
   }
 
@@ -172,6 +182,7 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
       this.#events.delete(event);
       this.#now = Math.max(this.#now, event.at);
       this.#eventsRun += 1;
+      this.#running = event;
       event.fire();
       let waits = 0;
       do {
@@ -181,8 +192,24 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
       } while (this.#holds > 0 && ++waits < maxHeldWaits);
       if (predicate()) return true;
     }
-    this.#now = end;
+    this.#now = Math.max(this.#now, end);
     return predicate();
+  }
+
+  /** The time until the next event that no leap may pass. */
+  get nextWaitInMs(): number {
+    return (this.#events.all().find(({ waitMs }) => waitMs !== undefined)?.at ?? Infinity) - this.#now;
+  }
+
+  /** Moves time on at once. Events that were due meanwhile follow soon, and frames still come before their timeouts. */
+  leap(ms: number): void {
+    for (const event of this.#events.all()) {
+      if (event.waitMs !== undefined) continue;
+      this.#events.delete(event);
+      event.at = Math.max(event.at, Math.min(event.at, this.#now + overdueMs) + ms);
+      this.#events.add(event);
+    }
+    this.#now += ms;
   }
 
   /**
@@ -202,11 +229,15 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
   /** Schedules an event. With `process`, it is held while that process is paused, and dropped if it has crashed. */
   schedule(delayMs: number, process: SimulatedProcess | undefined, fire: () => void): Timer {
     const run = process === undefined ? fire : () => this.runAt(process, fire);
-    return this.#scheduleAt(this.#now + Math.max(0, delayMs), run);
+    // After a leap, the rest of a wait by `steadyNow` can be too small to add to the time, and would recur forever.
+    const leastMs = delayMs > 0 && this.#leaps?.skippedMs ? this.#now * Number.EPSILON : 0;
+    return this.#scheduleAt(this.#now + Math.max(leastMs, delayMs), run);
   }
 
   #scheduleAt(at: number, fire: () => void): Timer {
-    const event = { at, order: this.#eventsScheduled++, fire };
+    const afterMs = this.#running?.at === this.#now ? this.#running.waitMs : undefined;
+    const waitMs = this.#leaps?.isWait(at - this.#now, afterMs) ? at - this.#now : undefined;
+    const event = { at, waitMs, order: this.#eventsScheduled++, fire };
     this.#events.add(event);
     return { cancel: () => this.#events.delete(event) };
   }
@@ -244,6 +275,11 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
   }
 
   // Faults.
+
+  /** True while there is a partition, or a node is paused. */
+  get hasFault(): boolean {
+    return this.#partitions.size > 0 || this.#networks.some(({ process }) => process.state === 'paused');
+  }
 
   /**
    * Blocks traffic between the two groups, or between `left` and all other nodes, until the returned function or

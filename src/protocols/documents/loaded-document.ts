@@ -4,7 +4,7 @@
  */
 import * as Y from 'yjs';
 import type { Logger } from '../../base/reporting/log.ts';
-import { every } from '../../base/runtime/clock.ts';
+import { every, steadyNow } from '../../base/runtime/clock.ts';
 import type { Runtime } from '../../base/runtime/runtime.ts';
 import type { DocumentCopy } from './copies/document-copy.ts';
 import type { DocumentStore } from './copies/document-store.ts';
@@ -53,7 +53,7 @@ export class LoadedDocument {
     });
     this.#stopRenewing = every(parts.clock, renewMs, () => {
       for (const handle of this.handles) handle.renewState();
-      for (const state of this.presence.expire(parts.clock.now())) this.#show(state, false);
+      for (const state of this.presence.expire(steadyNow(parts.clock))) this.#show(state, false);
     });
   }
 
@@ -93,7 +93,7 @@ export class LoadedDocument {
   }
 
   spread(state: ClientState, origin: unknown, isOwn: boolean): void {
-    if (!this.presence.take(state, this.#parts.clock.now(), isOwn)) return;
+    if (!this.presence.take(state, steadyNow(this.#parts.clock), isOwn)) return;
     this.#broadcaster.state(state, origin);
     this.#show(state, this.#isThere(state));
   }

@@ -4,7 +4,7 @@
  */
 
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import { type Clock, steadyNow, type Timer } from '../../base/runtime/clock.ts';
 import { type ChannelCounters, PeerChannels } from '../../p2p/channels/peer-channels.ts';
 import { FailureDetector } from '../../p2p/detector/detector.ts';
 import {
@@ -74,7 +74,7 @@ export class DetectorDriver {
   constructor(host: DetectorHost) {
     const { network, clock } = host;
     this.#host = host;
-    this.detector = new FailureDetector(clock.now());
+    this.detector = new FailureDetector(steadyNow(clock));
     this.#channels = new PeerChannels({
       network,
       clock,
@@ -121,14 +121,14 @@ export class DetectorDriver {
    */
   isCutOff(before: boolean): boolean {
     const { detector } = this;
-    if (this.#host.clock.now() - detector.lastHeardAny < silenceMs) return false;
+    if (steadyNow(this.#host.clock) - detector.lastHeardAny < silenceMs) return false;
     const watched = [...detector.watched()];
     return before || (watched.length > 0 && watched.every((id) => detector.status(id) === 'accused'));
   }
 
   step(input: DetectorInput): void {
     if (!this.#isRunning) return;
-    this.#effects.push(...this.detector.step(input, this.#host.clock.now()));
+    this.#effects.push(...this.detector.step(input, steadyNow(this.#host.clock)));
     // An effect may cause further steps. Their effects run after the remaining effects of this step.
     if (this.#isStepping) return;
     this.#isStepping = true;
@@ -219,7 +219,7 @@ export class DetectorDriver {
 
   #armWake(): void {
     const { clock, onWake } = this.#host;
-    const now = clock.now();
+    const now = steadyNow(clock);
     this.#tickBy ??= now + tickMs;
     const at = Math.min(this.detector.nextWakeAt(), this.#tickBy);
     // Unless it is overdue, the timer also moves to a later time, so that an answered probe does not wake the process.
@@ -230,7 +230,7 @@ export class DetectorDriver {
       this.#wake = undefined;
       this.#tickBy = undefined;
       onWake();
-      this.step({ type: 'tick', lateMs: Math.max(0, clock.now() - at) });
+      this.step({ type: 'tick', lateMs: Math.max(0, steadyNow(clock) - at) });
     });
     this.#wake = { timer, at };
   }

@@ -248,6 +248,7 @@ export class Router {
 
   /** Throws if the mesh has stopped or the message was cancelled. */
   #checkOpen(outgoing: Outgoing): void {
+    this.#clock.leaps?.noteWork(); // Every message passes here, and no leap may pass its timeout.
     const { agent } = outgoing;
     if (this.stopped) {
       const message = `The mesh was stopped, so the message to agent ${agent} was not sent.`;

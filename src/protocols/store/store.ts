@@ -54,6 +54,7 @@ export type { TopicListener } from './client/keyed-waits.ts';
 export type { RetryOptions, Sent } from './client/ordering.ts';
 export { ReadingClient, type StateReader } from './client/reading-client.ts';
 export {
+  asRenewal,
   grantLost,
   isOver,
   type KeptLease,

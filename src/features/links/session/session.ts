@@ -7,7 +7,7 @@ import { MalformedFrame } from '../../../base/encoding/payload-reader.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { Pace } from '../../../base/links/pace.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
-import type { Timer } from '../../../base/runtime/clock.ts';
+import { steadyNow, type Timer } from '../../../base/runtime/clock.ts';
 import type { Runtime } from '../../../base/runtime/runtime.ts';
 import type { LinkConnection } from '../../../p2p/link/transport.ts';
 import type { PeerChunks } from '../chunks/chunk-cache.ts';
@@ -83,7 +83,7 @@ export class LinkSession {
     this.#responder = new Responder(clock, this.#outbound, this.#limiter, handle);
     this.#requester = new Requester(this.#outbound, {
       onOpen: () => {
-        this.#keepalive.onRequest(clock.now());
+        this.#keepalive.onRequest(steadyNow(clock));
         this.#alarm.set(this.#keepalive.dueAt);
       },
       onEnd: (id, stillOpen) => {
@@ -91,8 +91,9 @@ export class LinkSession {
         if (stillOpen === 0) this.#keepalive.onAllAnswered();
       },
     });
-    this.#keepalive = new Keepalive(connection.isOutbound, clock.now(), pace);
-    this.#alarm = new Alarm(clock, () => this.#checkSilence());
+    this.#keepalive = new Keepalive(connection.isOutbound, steadyNow(clock), pace);
+    const steady = { now: () => steadyNow(clock), after: clock.after.bind(clock) };
+    this.#alarm = new Alarm(steady, () => this.#checkSilence());
     this.#alarm.set(this.#keepalive.dueAt);
     const onLate = (): void => this.close(ended(`its handshake took more than ${admissionTimeoutMs} ms`));
     this.#stranger = { bytes: 0, frames: 0, deadline: clock.after(admissionTimeoutMs, onLate) };
@@ -176,7 +177,7 @@ export class LinkSession {
   }
 
   #checkSilence(): void {
-    const verdict = this.#keepalive.check(this.#runtime.clock.now());
+    const verdict = this.#keepalive.check(steadyNow(this.#runtime.clock));
     if (verdict === 'ping') this.#sender.ping();
     if (verdict === 'dead') this.close(ended(`a ping got no answer within ${this.#keepalive.timeoutMs} ms`));
     else this.#alarm.set(this.#keepalive.dueAt);
@@ -184,7 +185,7 @@ export class LinkSession {
 
   #receive(bytes: Uint8Array): void {
     if (!this.#isOpen) return;
-    this.#keepalive.onFrame(this.#runtime.clock.now());
+    this.#keepalive.onFrame(steadyNow(this.#runtime.clock));
     this.#alarm.set(this.#keepalive.dueAt);
     try {
       this.#chargeStranger(bytes.length);

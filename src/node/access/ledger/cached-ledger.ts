@@ -5,6 +5,7 @@
 import * as v from 'valibot';
 import { ignoring, reportUnless } from '../../../base/catching.ts';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
+import { steadyNow } from '../../../base/runtime/clock.ts';
 import type { Runtime } from '../../../base/runtime/runtime.ts';
 import { sharedRun } from '../../../base/runtime/shared-run.ts';
 import { within } from '../../../base/runtime/waiting.ts';
@@ -54,6 +55,8 @@ export class CachedLedger extends Ledger {
   #next: LedgerCache | undefined;
   /** The version of the last event since the present confirmation began. */
   #heard = 0;
+  /** `confirmedAt` by `steadyNow`. */
+  #steadyAt = Number.NEGATIVE_INFINITY;
   #onEvent: (() => void) | undefined;
   #unsubscribe: (() => void) | undefined;
 
@@ -68,7 +71,7 @@ export class CachedLedger extends Ledger {
   }
 
   get staleMs(): number {
-    return this.#parts.clock.now() - this.confirmedAt;
+    return steadyNow(this.#parts.clock) - this.#steadyAt;
   }
 
   /** Calls the listener with each key that has changed, or with undefined if any may have. */
@@ -142,6 +145,7 @@ export class CachedLedger extends Ledger {
   });
 
   async #catchUp(beganAt: number): Promise<void> {
+    const steadyAt = steadyNow(this.#parts.clock);
     this.#unsubscribe ??= this.client.subscribe(topicOf(accessMap), {
       onEvent: (payload) => this.#take(payload),
       onGap: () => void this.#confirm(),
@@ -160,6 +164,7 @@ export class CachedLedger extends Ledger {
     if (!isDecided()) await within(this.#parts.clock, lateEventMs, decided);
     if (cache.isBroken || cache.version < latest) await this.#replace(Math.max(latest, this.#heard));
     this.confirmedAt = beganAt;
+    this.#steadyAt = steadyAt;
     this.isAway = false;
     if (this.cache !== cache) for (const listener of this.#listeners) listener(undefined);
     await this.#fill(this.cache, fromQuorum);

@@ -146,6 +146,7 @@ export abstract class Lane {
           continue;
         }
         const wait = Math.max(this.#pausedMs(now), this.waitMs(waiter.tokens, 0, now));
+        this.parts.tools.clock.leaps?.noteWork(); // A leap would take the alarm for a poll, and pass it.
         // Round up, so that the timer never fires too early and has to be set again immediately.
         this.#alarm.set(now + Math.min(longestSleepMs, Math.ceil(wait)));
         return;

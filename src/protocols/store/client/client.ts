@@ -172,8 +172,11 @@ export class CommandClient {
 
   async #order(command: Sent, options: CommandOptions | undefined): Promise<Answer> {
     this.timeoutOf(options?.timeoutMs);
+    const { leaps } = this.#parts.clock;
+    if (!options?.isRenewal) leaps?.noteWork();
+    const aheadMs = options?.isRenewal ? leaps?.aheadMs : undefined;
     const began = this.#parts.clock.now();
-    const bytes = encodePayload(command, maxCommandBytes);
+    const bytes = encodePayload(aheadMs === undefined ? command : { ...command, aheadMs }, maxCommandBytes);
     const { ordering } = this.#parts;
     const within = this.#mustWait(command) ? await this.#waitForFormat('command', options) : options;
     let answer = decodeAnswer(await ordering.submit(bytes, within));

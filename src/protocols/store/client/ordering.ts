@@ -10,6 +10,8 @@ import type { ValueCarrier } from '../values/carrier.ts';
 export interface CommandOptions extends OrderingOptions {
   /** If true, the command overtakes those of this node that wait to be sent. That is for the renewal of leases. */
   readonly isUrgent?: boolean;
+  /** True if it only keeps what its sender has. A simulation that sees no other commands is idle. */
+  readonly isRenewal?: boolean;
 }
 
 /** How a command with large values is sent. */

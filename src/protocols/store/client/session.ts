@@ -20,7 +20,7 @@ import { maxChanges, maxEnded } from '../machine/sessions.ts';
 import type { OrderingOptions } from '../options.ts';
 import { answerIn, parseReply, unwrap } from './answers.ts';
 import { type CommandClient, isRetryable } from './client.ts';
-import type { Sent } from './ordering.ts';
+import type { CommandOptions, Sent } from './ordering.ts';
 
 /**
  * A lease, as its holder counts it. It expires here before the validators can grant the resource to another node.
@@ -45,8 +45,11 @@ export function leaseFromNow(clock: Clock, leaseMs: number): Lease {
 }
 
 /** Returns an equally long lease that began `agreedMs` later in agreed time, and not after now. */
-export function leaseAfter({ beganAt, endsAt, wallEndsAt }: Lease, agreedMs: number, clock: Clock): Lease {
-  const ms = Math.min(agreedMs * (1 - marginShare), clock.now() - beganAt);
+export function leaseAfter(lease: Lease, agreedMs: number, clock: Clock): Lease {
+  return later(lease, Math.min(agreedMs * (1 - marginShare), clock.now() - lease.beganAt));
+}
+
+function later({ beganAt, endsAt, wallEndsAt }: Lease, ms: number): Lease {
   return { beganAt: beganAt + ms, endsAt: endsAt + ms, wallEndsAt: wallEndsAt + ms };
 }
 
@@ -55,6 +58,9 @@ export const isOver = (lease: Lease, clock: Clock): boolean => leftOf(lease, clo
 export function leftOf(lease: Lease, clock: Clock): number {
   return Math.min(lease.endsAt - clock.now(), lease.wallEndsAt - clock.wallNow());
 }
+
+/** Returns the options of a command that only renews a place in a line, by its `waitMs`. */
+export const asRenewal = (signal: AbortSignal): CommandOptions => ({ signal, isRenewal: true });
 
 export type LossReason = 'released' | 'lease-ended' | 'expired' | 'withdrawn' | 'waiting' | 'unknown' | 'stopped';
 
@@ -236,12 +242,14 @@ class Session {
   /** The handles of ended members that may be attached. */
   readonly #detached = new Set<number>();
   readonly #alarm: Alarm;
+  readonly #leaveLeaps: (() => void) | undefined;
   /** The first round creates the id and the controller, because most sessions end before it. */
   #renewing: { readonly id: string; readonly over: AbortController } | undefined;
   #seen = { number: 0, version: 0 };
   #isClosed = false;
   #lastHandle = 0;
   #lastRound = 0;
+  #openRounds = 0;
   #lastRoundAt = Number.NEGATIVE_INFINITY;
   #nextRoundAt = Number.POSITIVE_INFINITY;
 
@@ -253,6 +261,14 @@ class Session {
     this.#usableMs = first.leaseMs - (first.marginMs ?? 0);
     this.#onClose = onClose;
     this.#alarm = new Alarm(runtime.clock, () => this.#wake());
+    this.#leaveLeaps = runtime.clock.leaps?.join({
+      renew: () => void this.#renew(),
+      isRenewing: () => this.#openRounds > 0,
+      hasRenewed: (since) => this.#members.values().every(({ lease }) => lease.beganAt >= since),
+      onLeap: (ms) => {
+        for (const member of this.#members.values()) member.extend(later(member.lease, ms));
+      },
+    });
   }
 
   add(holding: Holding): Member {
@@ -278,6 +294,7 @@ class Session {
     this.#isClosed = true;
     this.#alarm.cancel();
     this.#renewing?.over.abort(ended);
+    this.#leaveLeaps?.();
     this.#onClose();
   }
 
@@ -313,8 +330,10 @@ class Session {
     const renewals = this.#renewalsAt(lease.beganAt);
     this.#plan();
     if (round.signal.aborted) return;
+    this.#openRounds += 1;
     const sent = batchesOf(renewals, [...this.#detached]).map((batch) => this.#send(id, batch, round));
     const hasMore = await Promise.all(sent.map((one) => one.catch((error: unknown) => this.#fail(error, round))));
+    this.#openRounds -= 1;
     if (round.signal.aborted) return;
     if (hasMore.includes(true)) await this.#renew();
     else this.#plan();
@@ -322,8 +341,9 @@ class Session {
 
   /** Young holdings wait for the next round: most of them end before it. */
   #renewalsAt(now: number): Renewal[] {
+    const youthMs = this.clock.leaps?.aheadMs === undefined ? this.#periodMs / 2 : 0;
     return [...this.#members.values()].flatMap((member): Renewal[] => {
-      const isYoung = member.holding.attaches === true && now - member.lease.beganAt < this.#periodMs / 2;
+      const isYoung = member.holding.attaches === true && now - member.lease.beganAt < youthMs;
       const isAttached = (member.attachedTo ?? 0) > 0;
       const command = isAttached || isYoung || member.isOver ? undefined : member.holding.renewal();
       return command === undefined ? [] : [{ member, command }];
@@ -343,7 +363,7 @@ class Session {
       carry: carry.map(({ command }) => command),
       detach,
     };
-    const answer = await this.#client.submit(command, { ...round, isUrgent: true });
+    const answer = await this.#client.submit(command, { ...round, isUrgent: true, isRenewal: true });
     const [answered, session, areAttached] = parseReply(reply, unwrap(answer));
     const [number, version = 0, endings = []] = session ?? [];
     for (const [handle, reason] of endings) this.#members.get(handle)?.lose(lossReasonOf(reason));

@@ -29,6 +29,8 @@ export interface Follow {
   readonly needsArchive?: boolean | undefined;
   /** The polling interval in milliseconds. Default 2,000. */
   readonly everyMs?: number;
+  /** True if `read` renews a place in a line, so a simulation calls it before a leap. */
+  readonly renews?: boolean | undefined;
 }
 
 export interface Following {
@@ -37,7 +39,7 @@ export interface Following {
   stop(): void;
 }
 
-export interface Wait<T> extends Pick<Follow, 'key' | 'needsArchive'> {
+export interface Wait<T> extends Pick<Follow, 'key' | 'needsArchive' | 'renews'> {
   readonly topic: string;
   /** Returns the awaited value if the event carries it; enough validators agree on events. Default: reads the state. */
   readonly fromEvent?: ((payload: Value) => T | undefined) | undefined;
@@ -120,12 +122,14 @@ export class Watcher {
     );
     const onStop = (): void => onError(stopped());
     this.#followers.add(onStop);
+    const leaveLeaps = what.renews ? clock.leaps?.join({ renew: look, isRenewing: () => isReading }) : undefined;
     alarm.set(clock.now() + everyMs * slowdown());
     look();
     return {
       read: look,
       stop: () => {
         this.#followers.delete(onStop);
+        leaveLeaps?.();
         over.abort(unfollowed);
         alarm.cancel();
         for (const remove of unsubscribe) remove();
@@ -134,7 +138,7 @@ export class Watcher {
   }
 
   async until<T>(wait: Wait<T>): Promise<T> {
-    const { topic, key, fromEvent, isReason, everyMs, read, signal, deadline, needsArchive } = wait;
+    const { topic, key, fromEvent, isReason, everyMs, read, signal, deadline, needsArchive, renews } = wait;
     signal?.throwIfAborted();
     const { promise, resolve, reject } = Promise.withResolvers<T>();
     // An event during the last read would start another before the wait has ended.
@@ -155,6 +159,7 @@ export class Watcher {
       },
       onError: reject,
       needsArchive,
+      renews,
       ...(everyMs !== undefined && { everyMs }),
     };
     following = this.#follow(what, () => Math.max(1, this.#followers.size / manyWaits));

@@ -115,6 +115,7 @@ export class Validator {
   readonly #tick: Alarm;
   #tickFor: number | undefined;
   #stopDateChecks: (() => void) | undefined;
+  #leaveLeaps: (() => void) | undefined;
 
   /** Restores what the log holds. Throws `DATA_DIR_UNUSABLE` or `STATE_MACHINE_MISSING`. */
   constructor(parts: ValidatorParts) {
@@ -216,10 +217,19 @@ export class Validator {
     this.#stopDateChecks = every(this.#parts.tools.clock, dateCheckMs, () => {
       if (Number.isFinite(this.#rank) && this.replica.isDateStale) this.#wakeFor(this.replica.time, 0);
     });
+    this.#leaveLeaps = this.#parts.tools.clock.leaps?.join({
+      dueInMs: () => (this.#read(() => this.#parts.machine.nextDeadline()) ?? Infinity) - this.replica.time,
+      onLeap: () => {
+        this.#tick.cancel();
+        this.#tickFor = undefined;
+        this.#planTick();
+      },
+    });
   }
 
   stop(): void {
     this.#stopDateChecks?.();
+    this.#leaveLeaps?.();
     this.#tick.cancel();
     this.#tickFor = undefined;
     this.#isStopped = true;
@@ -394,6 +404,7 @@ export class Validator {
 
   /** Tells subscribers of an event, or of a gap. */
   #publish(event: MachineEvent | undefined): void {
+    this.#parts.tools.clock.leaps?.noteWork();
     if (event === undefined) this.events.gap();
     else this.events.publish(event);
     const ownEvents = this.#parts.tools.ownEvents?.();

@@ -16,6 +16,7 @@ import type { Fill } from '../../../base/reporting/caps.ts';
 import type { Value } from '../../../base/value.ts';
 import { RowTree } from '../../../storage/tree/row-tree.ts';
 import type { Application, CommandContext } from '../../pbft/application.ts';
+import { splitAhead } from './ahead.ts';
 import { type Answer, type Claimant, done, refused } from './context.ts';
 import type { SetBack } from './dates.ts';
 import { formatOf, needsRows, newestFormat, rulesOf } from './formats.ts';
@@ -292,13 +293,31 @@ export class CoordinationMachine implements Application {
     if (parsed.kind === 'read') return this.#orderedRead(parsed.value);
     if (parsed.kind === 'lost') return this.#lose(parsed.value, client);
     if (parsed.kind === 'restored' && rulesOf(this.format)(storeRules.reclaims)) return this.#onRestored(client);
+    const ahead = splitAhead(parsed.value);
+    if (ahead !== undefined) return this.#applyAhead({ ...parsed, value: ahead.value }, client, ahead.aheadMs);
     return this.#apply(parsed, client, command.length);
   }
 
-  #apply(parsed: Parsed, client: NodeId, bytes: number): Answer {
+  /** A place in a line is kept that much longer. A session is renewed as if the leap were over. */
+  #applyAhead(parsed: Parsed, client: NodeId, ms: number): Answer {
+    if (parsed.reducer !== 'sessions')
+      return this.#apply(parsed, client, 0, ({ waitMs }) => (waitMs ? { waitMs: waitMs + ms } : {}));
+    this.#sequencer.time += ms;
+    const answer = this.#apply(parsed, client, 0, () => ({ mayShorten: true }));
+    this.#sequencer.time -= ms;
+    return answer;
+  }
+
+  #apply(
+    parsed: Parsed,
+    client: NodeId,
+    bytes: number,
+    amend?: (checked: { kind: string; waitMs?: number }) => object,
+  ): Answer {
     const reducer = this.#reducer(parsed);
     const checked = reducer && parseRequest(this.format, reducer.commands, parsed.kind, parsed.value);
     if (reducer === undefined || checked === undefined) return invalid(parsed);
+    if (amend !== undefined) Object.assign(checked, amend(checked));
     const refusal = this.#rows.guard(checked, client);
     if (refusal !== undefined) return refusal;
     if (reducer.name === 'sessions') return this.#renewSession(checked as RenewSession, client);

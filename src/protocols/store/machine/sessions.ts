@@ -52,7 +52,10 @@ const command = v.strictObject({
     v.check((all) => new Set(all.map(({ kind }) => kind)).size === all.length),
   ),
 });
-export type RenewSession = v.InferOutput<typeof command>;
+export type RenewSession = v.InferOutput<typeof command> & {
+  /** Set for a renewal ahead (`ahead.ts`), which replaces an earlier one that was for a longer leap. */
+  readonly mayShorten?: boolean;
+};
 
 interface SessionRow {
   readonly node: NodeId;
@@ -111,7 +114,7 @@ export class SessionsReducer implements RowReducer<RenewSession> {
   }
 
   /** The machine has run the renewals, and left in `attach` those that succeeded (`renewSession`). */
-  apply({ id, round, seen, leaseMs, attach, detach }: RenewSession, context: RowCommandContext): Answer {
+  apply({ id, round, seen, leaseMs, attach, detach, mayShorten }: RenewSession, context: RowCommandContext): Answer {
     const { rows, client: node, time } = context;
     const [seenNumber, seenVersion] = seen;
     let number = rows.get(numbers, [node, id]);
@@ -124,7 +127,7 @@ export class SessionsReducer implements RowReducer<RenewSession> {
     }
     const before = rows.get(sessions, [number]) ?? { round, version: 0, until: time };
     if (round < before.round) return refused('CONFLICT');
-    const until = Math.max(before.until, time + leaseMs);
+    const until = Math.max(mayShorten ? 0 : before.until, time + leaseMs);
     const version = before.version + 1;
     rows.put(sessions, [number], { node, id, round, version, until }, payerOf(node));
     context.unschedule(deadlineOf(number, before.until));

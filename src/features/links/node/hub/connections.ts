@@ -4,7 +4,7 @@
  */
 
 import { codeOf, reportUnless } from '../../../../base/catching.ts';
-import { every } from '../../../../base/runtime/clock.ts';
+import { every, steadyNow } from '../../../../base/runtime/clock.ts';
 import { within } from '../../../../base/runtime/waiting.ts';
 import type { LinkConnection, LinkTransport } from '../../../../p2p/link/transport.ts';
 import { isExpected } from '../../../../protocols/store/store.ts';
@@ -221,7 +221,7 @@ export class Connections {
   /** Makes the read that every handshake begins with. Checks share it, so strangers cannot load the validators. */
   async #canAdmit(): Promise<boolean> {
     const { clock, onError, lifecycle } = this.#parts;
-    const since = clock.now() - confirmMs;
+    const since = steadyNow(clock) - confirmMs;
     if (this.#directory.confirmedAt < since && !lifecycle.signal.aborted)
       await within(
         clock,
@@ -235,7 +235,7 @@ export class Connections {
     const { clock, onError } = this.#parts;
     if (this.#bySite.size === 0) return;
     this.#directory.refresh().catch(reportUnless(onError, 'reading links', isExpected));
-    if (clock.now() - this.#directory.confirmedAt < maxStaleMs) return;
+    if (steadyNow(clock) - this.#directory.confirmedAt < maxStaleMs) return;
     for (const connection of this.#bySite.values()) this.#close(connection, "the hub's node has lost its validators");
   }
 
@@ -243,7 +243,7 @@ export class Connections {
     const { sites, confirmedAt } = this.#directory;
     if (this.#orphans.size === 0) return;
     // A node that is cut off takes all others for dead, so it must not mark their sites as offline.
-    if (this.#parts.clock.now() - confirmedAt >= maxStaleMs) return;
+    if (steadyNow(this.#parts.clock) - confirmedAt >= maxStaleMs) return;
     for (const name of this.#orphans) {
       const { holder, backlog = 0 } = sites.get(name)?.device ?? {};
       if (holder === undefined) continue;

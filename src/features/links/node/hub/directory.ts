@@ -2,6 +2,7 @@
 import * as v from 'valibot';
 import { reportUnless, whenSettled } from '../../../../base/catching.ts';
 import { createIdentity, type Identity } from '../../../../base/identity/identity.ts';
+import { steadyNow } from '../../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { OrderingOptions } from '../../../../protocols/store/options.ts';
 import { type Following, isExpected, parseReply, type Store, unwrap } from '../../../../protocols/store/store.ts';
@@ -44,7 +45,7 @@ export class Directory {
   summary = blankSummary;
   /** The named grants. */
   grants: ReadonlyMap<string, Uint8Array> = new Map();
-  /** The copy has all changes from before this time, on the monotonic clock. */
+  /** The copy has all changes from before this time, by `steadyNow`. */
   confirmedAt = Number.NEGATIVE_INFINITY;
   readonly #store: Store;
   readonly #events: DirectoryEvents;
@@ -111,7 +112,7 @@ export class Directory {
 
   async #read(options?: OrderingOptions): Promise<void> {
     const { client, clock } = this.#store;
-    const beganAt = clock.now();
+    const beganAt = steadyNow(clock);
     for (let hasMore = true; hasMore; ) {
       const answer = await client.query({ kind: 'links.changes', after: this.#cursor }, options);
       const changes = parseReply(changesAnswer, unwrap(answer));

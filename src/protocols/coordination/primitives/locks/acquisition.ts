@@ -11,6 +11,7 @@ import { during, type Work } from '../../../../base/reporting/telemetry.ts';
 import type { Answer } from '../../../store/declare.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import {
+  asRenewal,
   isExpected,
   isOver,
   isRetryable,
@@ -157,11 +158,12 @@ export class Acquisition {
           ? { state: 'granted', token: event.output.token }
           : { state: 'ended', how: 'expired' };
       },
+      renews: true,
       read: async (over) => {
         const now = clock.now();
-        const isDue = now - repeatedAt >= waiterMs / 3;
+        const isDue = now - repeatedAt >= waiterMs / 3 || clock.leaps?.aheadMs !== undefined;
         if (isDue) repeatedAt = now;
-        const state = isDue ? await this.#submit(entry, { signal: over }) : await this.#readStatus(entry, over);
+        const state = isDue ? await this.#submit(entry, asRenewal(over)) : await this.#readStatus(entry, over);
         // If the validators have no record of this id, the next repeat of the request restores it.
         return state.state === 'waiting' || state.state === 'unknown' ? undefined : state;
       },

@@ -8,6 +8,7 @@ import type { AgentRecord } from '../../../../crdt/registry/record.ts';
 import type { Answer } from '../../../store/declare.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import {
+  asRenewal,
   decodeStored,
   isExpected,
   type Lease,
@@ -198,7 +199,8 @@ export class Taker<Input, Result> {
         topic,
         isReason: (payload) => wait.onEvent(payload),
         everyMs: askAgainMs,
-        read: (over) => this.#look(id, request, wait, looks++ === 0, { signal: over }),
+        renews: true,
+        read: (over) => this.#look(id, request, wait, looks++ === 0, asRenewal(over)),
         signal,
         deadline: withinMs === Number.POSITIVE_INFINITY ? undefined : { afterMs: until - clock.now(), error },
       });
