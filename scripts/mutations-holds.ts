@@ -14,10 +14,10 @@ const journal = 'work/workflows/journal';
 
 const mutations: readonly HoldMutation[] = [
   {
-    name: 'stuck: the run gets an owner again',
-    file: `${journal}/owners.ts`,
-    find: "change.phaseOf(run).denied === 'assignment'",
-    replace: '(run.copying !== undefined || run.isSuspended)',
+    name: 'stuck: the node that refuses the run keeps it',
+    file: `${journal}/reducer.ts`,
+    find: '  release(change, run);\n  if (holds)',
+    replace: '  if (holds)',
     test: `${journal}/reducer.property.test.ts`,
   },
   {
@@ -35,25 +35,32 @@ const mutations: readonly HoldMutation[] = [
     test: `${journal}/lineage.test.ts`,
   },
   {
-    name: 'suspended: the run keeps its owner',
+    name: 'suspended: the last answer does not end the suspension',
     file: `${journal}/doubts.ts`,
-    find: "  handOver(change, run, 'left');\n",
+    find: '  run.isSuspended = false;\n',
     replace: '',
-    test: `${journal}/holdings.property.test.ts`,
+    test: 'simulation/operations/restores.test.ts',
   },
   {
     name: 'parked: no timer wakes the run',
     file: `${journal}/owners.ts`,
     find: 'if (run.parkedUntil !== forEver) context.schedule(',
     replace: 'if (run.parkedUntil === forEver) context.schedule(',
-    test: `${journal}/agent-runs.property.test.ts`,
+    test: `${journal}/lines.property.test.ts`,
   },
   {
     name: 'inLine: a run that has got a worker stays in its line',
     file: `${journal}/owners.ts`,
     find: '  run.isInLine = false;\n',
-    replace: '',
+    replace: "  if (chosen === 'unserved') run.isInLine = false;\n",
     test: `${journal}/lines.property.test.ts`,
+  },
+  {
+    name: 'agentPaused: an unpause releases no run',
+    file: 'features/pauses/validator/part.ts',
+    find: '  else releaseSome(change, target);\n',
+    replace: '',
+    test: 'features/pauses/pauses.property.test.ts',
   },
 ];
 

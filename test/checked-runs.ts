@@ -9,12 +9,11 @@ import { afterEveryTest } from './after-every-test.ts';
 const broken = new Set<string>();
 const touched = new Set<number>();
 let latest: Change | undefined;
+let isOn = true;
 
-/** Returns what was found so far, which then fails no test. */
-function takeBrokenInvariants(): string[] {
-  const found = [...broken];
-  broken.clear();
-  return found;
+/** Turns the checks off until the test ends. It is for one that counts the reads of rows. */
+export function skipRunChecks(): void {
+  isOn = false;
 }
 
 function checkTouched({ rows, declared }: Change): void {
@@ -43,11 +42,13 @@ CoordinationMachine.prototype.apply = function (command, context) {
   touched.clear();
   latest = undefined;
   const answer = apply.call(this, command, context);
-  if (latest !== undefined) checkTouched(latest);
+  if (isOn && latest !== undefined) checkTouched(latest);
   return answer;
 };
 
 afterEveryTest(async () => {
-  const found = takeBrokenInvariants();
+  const found = [...broken];
+  broken.clear();
+  isOn = true;
   if (found.length > 0) throw new Error(`A command has broken the invariants of a run:\n${found.join('\n')}`);
 });

@@ -6,6 +6,7 @@ import { SimulatedChannel } from '../../../src/p2p/simulated/channel.ts';
 import { Tables } from '../../../src/protocols/store/machine/tables.ts';
 import { RowTree } from '../../../src/storage/tree/row-tree.ts';
 import { simulateMesh } from '../../../src/testing.ts';
+import { skipRunChecks } from '../../checked-runs.ts';
 import { count } from './count.ts';
 
 const counter = defineAgent({
@@ -47,6 +48,7 @@ async function costOf(call: () => Promise<unknown>): Promise<Record<(typeof colu
 }
 
 it('a call takes these commits, rows and packets', async () => {
+  skipRunChecks();
   await using mesh = await simulateMesh({ nodes: 3, validators: 1, latency: 1, seed: 1 });
   const [, host, member] = mesh.nodes;
   host.agents.host(counter);
@@ -70,24 +72,24 @@ it('a call takes these commits, rows and packets', async () => {
   expect(`\n${table.join('\n')}\n`).toMatchInlineSnapshot(`
     "
                           commits    reads  lookups     puts  deletes rowBytes  packets    bytes
-    step host new               2        0       64       19        5     1256        4     1087
+    step host new               2        0       65       19        5     1256        4     1087
     step host warm              2        0       40       15        4     1089        4      903
-    step host asleep            2        0       55       17        4     1244        4     1200
-    step member new             2        0       64       19        5     1328        8     1473
+    step host asleep            2        0       56       17        4     1244        4     1200
+    step member new             2        0       65       19        5     1328        8     1473
     step member warm            2        0       40       15        4     1150        6     1002
-    step member asleep          2        0       55       17        4     1305        8     1570
-    step user new               2        0       88       40       11     2631        4     1145
+    step member asleep          2        0       56       17        4     1305        8     1570
+    step user new               2        0       89       40       11     2631        4     1145
     step user warm              2        0       65       26       10     1942        4      961
-    step user asleep            2        0       80       28       10     2114        4     1260
-    plain host new              2        0       64       18        5     1456        4     1035
+    step user asleep            2        0       81       28       10     2114        4     1260
+    plain host new              2        0       65       18        5     1456        4     1035
     plain host warm             1        0       24        9        0      870        2      570
-    plain host asleep           2        0       55       16        4     1437        4     1148
-    plain member new            2        0       64       18        5     1522        8     1423
+    plain host asleep           2        0       56       16        4     1437        4     1148
+    plain member new            2        0       65       18        5     1522        8     1423
     plain member warm           1        0       24        9        0      936        4      670
-    plain member asleep         2        0       55       16        4     1503        8     1520
-    plain user new              2        0       88       39       11     2821        4     1089
+    plain member asleep         2        0       56       16        4     1503        8     1520
+    plain user new              2        0       89       39       11     2821        4     1089
     plain user warm             1        0       40       12        1     1194        2      624
-    plain user asleep           2        0       80       27       10     2300        4     1202
+    plain user asleep           2        0       81       27       10     2300        4     1202
     "
   `);
 });
