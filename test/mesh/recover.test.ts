@@ -60,6 +60,7 @@ it('continues from one backup, with rising tokens, also for the other hosts and 
 it('continues from a surviving disk, with the commands of state machines', async () => {
   const { dirs, coordination, a, b } = await threeValidators({ machines: [sum] });
   const c = await beside([a], { dataDir: dirs[2], coordination });
+  await c.coordination.stateMachine(sum).ready();
   await c.coordination.stateMachine(sum).submit(40);
   await c.stop();
   await a.coordination.stateMachine(sum).submit(1);
