@@ -1,9 +1,11 @@
-/** Runs `checkRun` after each command of every machine in this process, on the runs that the command has touched. */
+/**
+ * Runs `checkRun` after each command of every machine in this thread, on the runs that the command has touched.
+ * `setup.ts` loads it for each test, and a simulation with a thread of its own loads it there.
+ */
 import { CoordinationMachine } from '../src/protocols/store/machine/machine.ts';
 import { checkRun } from '../src/work/workflows/journal/check-run.ts';
 import { Change, Runs } from '../src/work/workflows/journal/rows/change.ts';
 import { readRun } from '../src/work/workflows/journal/rows/run.ts';
-import { afterEveryTest } from './after-every-test.ts';
 
 /** A validator outlives what a reducer throws, so the findings are kept for the end of the test. */
 const broken = new Set<string>();
@@ -46,9 +48,10 @@ CoordinationMachine.prototype.apply = function (command, context) {
   return answer;
 };
 
-afterEveryTest(async () => {
+/** Throws if a command has broken an invariant since the last call. It also turns the checks on again. */
+export function assertRunsSound(): void {
   const found = [...broken];
   broken.clear();
   isOn = true;
   if (found.length > 0) throw new Error(`A command has broken the invariants of a run:\n${found.join('\n')}`);
-});
+}

@@ -4,7 +4,7 @@ import { afterEach, aroundAll, vi } from 'vitest';
 import { IdleTime } from '../src/testing/idle-time.ts';
 import { endings } from './after-every-test.ts';
 import './bare-patterns.ts';
-import './checked-runs.ts';
+import { assertRunsSound } from './checked-runs.ts';
 import { processorSeconds } from './processor-time.ts';
 import { propertySeed } from './simulation/seeds.ts';
 
@@ -26,6 +26,8 @@ aroundAll(async (run, {}, file) => {
   vi.unstubAllEnvs(); // The next file shares this worker.
   file.meta.cpu = processorSeconds() - beforeImports;
 });
+
+afterEach(assertRunsSound);
 
 afterEach(async () => {
   for (const end of endings) await end();

@@ -30,7 +30,12 @@ export interface Line {
 }
 
 export async function simulatedLine(grant: LinkGrant, limits: Limits): Promise<Line> {
-  const sim = await simulateMesh({ skipIdle: false, seed: 1, latency: delayMs, nodes: [{}, { zone: 'shop', link: { grant } }] });
+  const sim = await simulateMesh({
+    skipIdle: false,
+    seed: 1,
+    latency: delayMs,
+    nodes: [{}, { zone: 'shop', link: { grant } }],
+  });
   const [office, shop] = sim.nodes as [Mesh, Mesh];
   sim.throttle(shop, limits);
   return {

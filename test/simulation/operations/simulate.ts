@@ -36,7 +36,8 @@ async function operate(deployment: Deployment, scenario: Scenario): Promise<void
   if (load.payloads.largestBytes > 0) await checkSpace(deployment, reader);
 }
 
-export async function simulate(job: Job): Promise<Outcome> {
+/** The sources of an earlier commit have no `assertRunsSound`. */
+export async function simulate(job: Job, assertRunsSound?: () => void): Promise<Outcome> {
   const { seed, scenario: name } = job;
   // The operator has a generator of its own, so a seed draws much the same actions on every commit.
   const rng = seededRng(seed);
@@ -72,6 +73,11 @@ export async function simulate(job: Job): Promise<Outcome> {
   await world.run(0).catch(crashed);
   world.running.disable();
   process.off('uncaughtException', crashed);
+  try {
+    assertRunsSound?.();
+  } catch (error) {
+    record.violated('runs', (error as Error).message);
+  }
   const { transcript, violations, counts } = record;
   return { transcript, counts, violations: [...violations.values()], virtualMs: world.now, events: world.eventsRun };
 }

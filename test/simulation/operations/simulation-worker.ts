@@ -49,6 +49,7 @@ if (has('src/p2p/link/libp2p-transport.ts')) {
 // `createMesh` loads this lazily, and reading files would take real time in the middle of a run.
 await import('../../../src/node/neighbours/on-machine.ts');
 if (has('src/migrate/reducers.ts')) await (await import('../../../src/migrate/reducers.ts')).loadMigrations();
+const checks = has('src/work/workflows/journal/check-run.ts') ? await import('../../checked-runs.ts') : undefined;
 const { simulate } = await import('./simulate.ts');
 replaceGlobals();
 
@@ -57,5 +58,5 @@ parentPort!.on('message', async (job: Job) => {
   if (job.skipsRebuild)
     (await import('../../../src/agents/shared/homes/reducer.ts')).HomesReducer.prototype.recovered = () => {};
   if (job.scenario?.startsWith('books')) await (await import('./books/operator.ts')).loadLazyParts(has);
-  parentPort!.postMessage(await simulate(job));
+  parentPort!.postMessage(await simulate(job, checks?.assertRunsSound));
 });

@@ -15,4 +15,7 @@ substitute('src/protocols/store/machine/rows.ts', {
 loadSourcesFrom(join(import.meta.dirname, '../../..'));
 
 const { age } = await import('./age.ts');
-parentPort!.postMessage(await age(workerData, tables));
+const { assertRunsSound } = await import('../../checked-runs.ts');
+const outcome = await age(workerData, tables);
+assertRunsSound();
+parentPort!.postMessage(outcome);
