@@ -1,4 +1,5 @@
 /** Values as people see and type them: the form of `json-form.ts`, or plain text. */
+import { printableJson } from '../base/reporting/printable.ts';
 import type { Value } from '../base/value.ts';
 import { isMeantAsJson, jsonFault } from './json-faults.ts';
 import { readValue, writeValue } from './json-form.ts';
@@ -10,17 +11,6 @@ export const fromJson = (text: string): Value => (wantsPlainJson() ? JSON.parse(
 /** Writes a value so that it is safe to print. */
 export function toJson(value: unknown, indent?: number): string {
   return printableJson((wantsPlainJson() ? writePlain : writeValue)(value, indent));
-}
-
-/** JSON escapes only some terminal control characters. Escaping the others does not change the value. */
-export function printableJson(text: string): string {
-  return text.replace(/[\u007f-\u009f\u2028\u2029\p{Cf}]/gu, escaped);
-}
-
-/** Escapes each UTF-16 code unit of a character. Characters above U+FFFF have two. */
-function escaped(character: string): string {
-  const units = Array.from({ length: character.length }, (_, at) => character.charCodeAt(at));
-  return units.map((unit) => `\\u${unit.toString(16).padStart(4, '0')}`).join('');
 }
 
 /**

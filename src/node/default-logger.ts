@@ -1,6 +1,6 @@
 import { isError, messageOf } from '../base/errors.ts';
 import type { Logger } from '../base/reporting/log.ts';
-import { printable } from '../base/reporting/printable.ts';
+import { printable, printableJson } from '../base/reporting/printable.ts';
 import { callListener } from '../base/runtime/emitter.ts';
 
 const silent = (): void => undefined;
@@ -9,7 +9,9 @@ const toStderr = (level: string) => (message: string, data?: Readonly<Record<str
   if (!process.stderr.listeners('error').includes(silent)) process.stderr.on('error', silent);
   const { part, ...rest } = data ?? {};
   const who = part === undefined || part === 'node' ? 'quorate' : `quorate ${part}`;
-  const more = Object.values(rest).every((value) => value === undefined) ? '' : ` ${JSON.stringify(rest, legible)}`;
+  const more = Object.values(rest).every((value) => value === undefined)
+    ? ''
+    : ` ${printableJson(JSON.stringify(rest, legible))}`;
   process.stderr.write(`${who} ${level}: ${printable(message)}${more}\n`);
 };
 /** Converts values that JSON would print as `{}` (errors) or throw on (bigints). */

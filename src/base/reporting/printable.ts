@@ -15,6 +15,17 @@ export function printableLines(text: string): string {
   return lines.replace(steering, (found) => (found === '\n' || found === '\t' ? found : escapedCharacter(found)));
 }
 
+/** JSON escapes only some terminal control characters. Escaping the others does not change the value. */
+export function printableJson(text: string): string {
+  return text.replace(/[\u007f-\u009f\u2028\u2029\p{Cf}]/gu, escapedInJson);
+}
+
+/** Escapes each UTF-16 code unit of a character. Characters above U+FFFF have two. */
+function escapedInJson(character: string): string {
+  const units = Array.from({ length: character.length }, (_, at) => character.charCodeAt(at));
+  return units.map((unit) => `\\u${unit.toString(16).padStart(4, '0')}`).join('');
+}
+
 export const escapedCharacter = (character: string): string =>
   `\\u{${(character.codePointAt(0) as number).toString(16)}}`;
 

@@ -2,12 +2,12 @@
 import { homesInWords } from '../../base/absent-homes.ts';
 import { custom } from '../../base/checks/arguments.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
-import { printable } from '../../base/reporting/printable.ts';
+import { printable, printableJson } from '../../base/reporting/printable.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
 import { columnOptions, csvRow } from '../../control/columns.ts';
 import { option, text } from '../../control/field.ts';
-import { printableJson, toJson } from '../../control/json.ts';
+import { toJson } from '../../control/json.ts';
 import { writeWithHints } from '../../control/json-form.ts';
 import type { Input, Operation } from '../../control/operation.ts';
 import { chooseNode } from '../../control/shell/running-node.ts';

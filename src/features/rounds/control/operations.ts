@@ -2,10 +2,10 @@
 import * as v from 'valibot';
 import type { Principal } from '../../../base/access/access.ts';
 import { QuorateError } from '../../../base/errors.ts';
+import { printableJson } from '../../../base/reporting/printable.ts';
 import { notInvited } from '../../../control/access/participants.ts';
 import type { CommandGroup } from '../../../control/command-group.ts';
 import { argument, json, oneOf, option, text, timeout, wholeFrom } from '../../../control/field.ts';
-import { printableJson } from '../../../control/json.ts';
 import { needs, type Operation, operation } from '../../../control/operation.ts';
 import { lacking, maxListed, without } from '../../../control/operations/listing.ts';
 import { type RoundStatus, readRound } from '../../../control/overview/rounds.ts';
