@@ -39,7 +39,10 @@ export function attributed<Of extends Fields, Answer>(declared: Operation<Of, An
   };
 }
 
-/** Records each run of an operation that has succeeded, or may have. `targetOf` returns undefined for no entry. */
+/**
+ * Records each run of an operation that has succeeded, or may have. One that fails after a part of its items says how
+ * many with `changed` in the data of its error. `targetOf` returns undefined for no entry.
+ */
 export function logged<Of extends Fields, Answer>(
   declared: Operation<Of, Answer>,
   targetOf: (input: Input<Of>) => string | undefined,
@@ -55,6 +58,7 @@ export function logged<Of extends Fields, Answer>(
       const onError = async (error: unknown): Promise<never> => {
         const isUnknown = signal.aborted || isQuorateError(error, 'UNKNOWN_OUTCOME');
         if (isUnknown) await record(`${declared.name} (outcome unknown)`);
+        else if (isQuorateError(error) && Number(error.data['changed']) > 0) await record(`${declared.name} (in part)`);
         throw error;
       };
       const recorded = <T>(first: Promise<T>): Promise<T> => first.then((one) => record().then(() => one), onError);

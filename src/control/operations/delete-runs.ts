@@ -69,7 +69,10 @@ async function deleteNamed(
       await workflows.get(id).delete(options);
     } catch (error) {
       if (deleted === 0 || !isQuorateError(error)) throw error;
-      throw new QuorateError(error.code, `${error.message} Deleted ${plural(deleted, 'run')} before it.`, error.data);
+      throw new QuorateError(error.code, `${error.message} Deleted ${plural(deleted, 'run')} before it.`, {
+        ...error.data,
+        changed: deleted,
+      });
     }
   }
   return { deleted: ids.length, kept: 0 };

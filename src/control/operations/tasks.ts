@@ -166,7 +166,7 @@ You can leave out the word 'list', unless the queue is named like a command.`,
     summary: 'print a task with its whole input and result; exit code 4 if it does not exist',
     input: { queue, key, timeoutMs },
     run: async (mesh, { queue: name, key: wanted, ...options }, { signal }) =>
-      (await mesh.coordination.tasks(name).get(wanted, { ...options, signal })) ?? missing(name, [wanted]),
+      (await mesh.coordination.tasks(name).get(wanted, { ...options, signal })) ?? missing(name, wanted),
     text({ key: of, state, group, input, note, question, questionId, error, failure, result }, _, asked) {
       const answer = question && answerTo(asked.queue, of, questionId).command + sameScope(asked);
       const whole = failure === undefined ? error : errorLines(failure).join(`\n${' '.repeat(9)}`);
@@ -233,9 +233,7 @@ You can leave out the word 'list', unless the queue is named like a command.`,
     input: { queue, keys: argument('<keys...>', 'the keys of the tasks', wordsOrLines), timeoutMs },
     async run(mesh, { queue: name, keys, ...options }, { signal }) {
       const tasks = mesh.coordination.tasks(name);
-      const wereOpen = await Promise.all(keys.map((one) => tasks.cancel(one, { ...options, signal })));
-      const over = keys.filter((_, at) => !wereOpen[at]);
-      if (over.length > 0) missing(name, over, 'is open', forOthers('Cancelled', keys.length - over.length));
+      await changeEach(name, keys, (one) => tasks.cancel(one, { ...options, signal }), ['Cancelled', 'is open']);
     },
     text: () => 'cancelled\n',
   }),
@@ -265,16 +263,9 @@ cancels those that depend on it. A result that an open task needs is kept.`,
     async run(mesh, { queue: name, keys = [], state, timeoutMs: within }, { signal }) {
       const [tasks, waitOptions] = [mesh.coordination.tasks(name), { timeoutMs: within, signal }];
       if (keys.length === 0) return { deleted: await tasks.deleteEnded({ state, ...waitOptions }) };
-      const wereDeleted = await Promise.all(keys.map((one) => tasks.delete(one, waitOptions)));
-      const kept = keys.filter((_, at) => !wereDeleted[at]);
-      return kept.length > 0
-        ? missing(
-            name,
-            kept,
-            'has ended and is needed by no open task',
-            forOthers('Deleted', keys.length - kept.length),
-          )
-        : { deleted: keys.length };
+      const wanted = 'has ended and is needed by no open task';
+      await changeEach(name, keys, (one) => tasks.delete(one, waitOptions), ['Deleted', wanted]);
+      return { deleted: keys.length };
     },
     text: ({ deleted }) => `${plural(deleted, 'task')} deleted\n`,
   }),
@@ -319,11 +310,32 @@ function withCommand(refusal: QuorateError, name: string, wanted: string, scope:
 }
 
 /** Says what a command has done, although it fails for some of its keys. */
-const forOthers = (done: string, count: number): string =>
-  count === 0 ? '' : ` ${done} ${plural(count, 'other task')}.`;
+function missing(name: string, key: string): never {
+  throw notFound(name, [key], 'exists');
+}
 
-function missing(name: string, keys: readonly string[], state = 'exists', more = ''): never {
-  throw new QuorateError('NOT_FOUND', `No task '${keys.join("', '")}' in '${name}' ${state}.${more}`, { keys });
+const notFound = (name: string, keys: readonly string[], state: string): QuorateError =>
+  new QuorateError('NOT_FOUND', `No task '${keys.join("', '")}' in '${name}' ${state}.`, { keys });
+
+/** Tries every key, also after a failure. `change` resolves with false for a task that is not in the `wanted` state. */
+async function changeEach(
+  name: string,
+  keys: readonly string[],
+  change: (key: string) => Promise<boolean>,
+  [done, wanted]: readonly [done: string, wanted: string],
+): Promise<void> {
+  const results = await Promise.allSettled(keys.map(change));
+  const unchanged = keys.filter((_, at) => Reflect.get(results[at] as object, 'value') !== true);
+  if (unchanged.length === 0) return;
+  const errors: unknown[] = results.flatMap((result) => (result.status === 'rejected' ? [result.reason] : []));
+  const error =
+    errors.find((one) => isQuorateError(one, 'UNKNOWN_OUTCOME')) ?? errors[0] ?? notFound(name, unchanged, wanted);
+  const changed = keys.length - unchanged.length;
+  if (changed === 0 || !isQuorateError(error)) throw error;
+  throw new QuorateError(error.code, `${error.message} ${done} ${plural(changed, 'other task')}.`, {
+    ...error.data,
+    changed,
+  });
 }
 
 function describe(all: Listed, { nameOf }: Reader, { queue: name }: { readonly queue?: string }): string {

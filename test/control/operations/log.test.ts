@@ -61,6 +61,24 @@ it('says who has cancelled, deleted and banned what and why, once, and nothing o
   expect(await quorate('inspect order/a')).toMatch(/bo +agents delete/);
 });
 
+it('records a change that has failed in part, and none that has changed nothing', async () => {
+  const { mesh, entries } = await scene();
+  await mesh.coordination.tasks('mail').add(['a', 'b'].map((key) => ({ key, input: 1 })));
+  await mesh.workflows.get('refund-1').cancel();
+  await expect(mesh.workflows.get('refund-1').result()).rejects.toThrow('cancelled');
+  expect(await quorate('tasks cancel mail x y --operator bo')).toContain(
+    "No task 'x', 'y' in 'mail' is open. (NOT_FOUND)",
+  );
+  expect(await quorate('tasks cancel mail x a --operator bo')).toContain('Cancelled 1 other task.');
+  expect(await quorate('tasks delete mail a b --operator bo')).toContain('Deleted 1 other task.');
+  expect(await quorate('workflows delete refund-1 nothing --operator bo')).toContain('Deleted 1 run before it.');
+  expect(await entries()).toEqual([
+    ['bo', 'workflows delete (in part)', 'refund-1 nothing', undefined],
+    ['bo', 'tasks delete (in part)', 'mail a b', undefined],
+    ['bo', 'tasks cancel (in part)', 'mail x a', undefined],
+  ]);
+});
+
 it('records no value, and none of what programs send all day', async () => {
   const { entries, ask } = await scene();
   await ask('map set', { map: 'prices', key: 'tea', value: 1 });
