@@ -304,6 +304,8 @@ export interface WorkflowRun<Result = Value> {
    * - `flow.child` starts new children. A child with an `id` of your own is reused if it is done. If it failed or was
    *   cancelled, a new child takes its id, and its history is dropped.
    * - If the code before `from` has changed, the new run becomes `stuck`. `flow.now` begins at the time of the rerun.
+   * - Unless this run is `done`, signals and approvals for its id reach the new run while that is open. This run is kept
+   *   for so long, unless you delete it.
    * - A stuck original passes on its unread signals, and its open children are cancelled.
    * - A one-way message that has failed or was cancelled takes effect once. A second `rerun` returns the first, or runs
    *   that again if it has failed too. It throws `NOT_PERMITTED` if the first is deleted, or if it would ignore an option.
@@ -315,7 +317,7 @@ export interface WorkflowRun<Result = Value> {
   rerun(options?: RerunOptions): Promise<WorkflowRun<Result>>;
   /**
    * Sends a value to `flow.event(event)`, even if the run is not waiting for it yet. Throws `NOT_PERMITTED` when the
-   * run has ended.
+   * run has ended, and no `rerun` has taken its place.
    */
   signal(event: string, value?: unknown, options?: WaitLimits & ForSubject): Promise<void>;
   /**

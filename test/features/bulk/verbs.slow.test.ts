@@ -130,3 +130,18 @@ test('an erasure deletes the ended changes that name the user, and reports the o
   ]);
   expect(await mesh.workflows.list({ workflow: 'quorate.bulk' })).toMatchObject([{ id: open.id }, { id: ofBo.id }]);
 });
+
+test('a cancel counts the runs whose steps hang, and its repeat ends them', async () => {
+  const { sim, mesh } = await openScene();
+  const job = mesh.workflows.define('job', (flow, hangs: boolean) =>
+    hangs ? flow.step('provider', () => new Promise(() => undefined)) : flow.event('never'),
+  );
+  for (const hangs of [true, true, false]) await job.start(hangs);
+  await sim.advance(2_000);
+  const open = mesh.workflows.select('workflow=job open=true');
+  expect(reasons(await open.cancel())).toMatch(/^2 done it was still being undone .* after 10 s\n1 done$/);
+  expect(reasons(await open.cancel())).toBe('2 skipped it is being undone already');
+  await sim.advance(10_000);
+  expect(reasons(await open.cancel())).toBe('2 done');
+  expect((await open.count()).total).toBe(0);
+});

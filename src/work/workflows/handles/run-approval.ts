@@ -19,7 +19,8 @@ export async function answerQuestion(
     await send();
   } catch (error) {
     if (!isQuorateError(error, 'NOT_FOUND') || error.data['name'] === undefined) throw error;
-    const { head } = await reader.find(id, options);
+    // The refusal may be that of a rerun, which has taken this run's place.
+    const { head } = await reader.find(String(error.data['id'] ?? id), options);
     const open = waitsIn(reader.kinds, head).filter(({ kind }) => kind === 'approval');
     const waits = open.map((wait) => ({ id: wait.id, name: wait.name, question: wait.question }));
     const list = waits.map((wait) => `${wait.name} (${wait.id})`).join(', ') || 'nothing';

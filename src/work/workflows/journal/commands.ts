@@ -41,6 +41,9 @@ export const callsCap: Cap = {
   advice: 'Deploy code that goes on with `flow.continueAsNew`, or that moves steps into `flow.child`.',
 };
 
+/** A repeated cancel or resume takes a run from its owner if nothing was written for this long. Equals the lease. */
+export const silentMs = 10_000;
+
 const cleanupSuffix = '.$onDelete';
 /** Returns the workflow that runs the `onDelete` of a kind (`cleanups.ts`). */
 export const cleanupOf = (kind: string): string => kind + cleanupSuffix;

@@ -42,6 +42,7 @@ import {
   type JournalCommand,
   maxToldBytes,
   runTopic,
+  silentMs,
   stuckTopic,
   type Written,
 } from './commands.ts';
@@ -107,6 +108,7 @@ import {
   start,
   startCall,
 } from './starts.ts';
+import { successorOf } from './successors.ts';
 import { rest, restingSince } from './worker-leases.ts';
 
 type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` };
@@ -116,8 +118,6 @@ type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` }
  * @limit Workflows
  */
 const maxSignals = 1_000; // The limit is for each node, so that a few cannot exhaust it for the others.
-/** A repeated cancel or resume takes a run from its owner if nothing was written for this long. Equals the lease. */
-const silentMs = 10_000;
 /** Entries that notify the watchers of a run. Steps do not, because there are too many. */
 const news: ReadonlySet<string> = new Set(['waits', 'failing', 'refused', 'continued', 'ended']);
 
@@ -344,10 +344,10 @@ function performOnRun(
   if (command.kind === 'journal.rerun') return rerun(change, node, run, command);
   const { what } = command;
   if (what === 'undo') return undo(change, node, run);
-  if (run.ended !== undefined) return refused('NOT_PERMITTED', { id, reason: 'ended', state: run.ended });
-  return what === 'signal' || what === 'approve'
-    ? signal(change, node, run, command)
-    : applyControl(change, node, run, what, command);
+  const isSignal = what === 'signal' || what === 'approve';
+  const open = run.ended === undefined ? run : isSignal && successorOf(change, run);
+  if (!open) return refused('NOT_PERMITTED', { id, reason: 'ended', state: run.ended });
+  return isSignal ? signal(change, node, open, command) : applyControl(change, node, open, what, command);
 }
 
 function append(change: Change, node: NodeId, run: Run, command: Command<'append'>): Answer {

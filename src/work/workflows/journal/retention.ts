@@ -11,6 +11,7 @@ import { type Change, letterOf } from './rows/change.ts';
 import { isOwed, mayReopen, payerOf, type Run } from './rows/run.ts';
 import { children, part, usedIds } from './rows/tables.ts';
 import { journalRules } from './rules.ts';
+import { successorOf } from './successors.ts';
 
 /** The default retention, in milliseconds of agreed time. It ends earlier if the space is needed. */
 export const keptMs = 7 * 24 * 3_600_000;
@@ -116,7 +117,7 @@ export function isAwaited(change: Change, run: Run): boolean {
   return !isExecuting || Math.max(timeOf(change, parent.runningSince), timeOf(change, run.lastAt)) > time - collectMs;
 }
 
-/** Forgets a run whose retention has ended, unless somebody may be about to read its result. */
+/** Forgets a run whose retention has ended, unless somebody may be about to read its result, or to signal its rerun. */
 export function expire(change: Change, run: Run): void {
   if (run.dependent !== undefined) {
     inquire(change, run, run.dependent);
@@ -124,7 +125,8 @@ export function expire(change: Change, run: Run): void {
   }
   const { time } = change;
   const readBy = mayGoEarly(run) ? timeOf(change, run.lastAt) + readMs : time;
-  const neededUntil = run.copiers > 0 || isAwaited(change, run) ? time + collectMs : readBy;
+  const isNeeded = run.copiers > 0 || isAwaited(change, run) || successorOf(change, run) !== undefined;
+  const neededUntil = isNeeded ? time + collectMs : readBy;
   const until = Math.max(neededUntil, run.sender?.pledge?.seal?.keepUntil ?? 0);
   if (until <= time) forget(change, run);
   else {

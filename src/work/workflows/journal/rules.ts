@@ -30,4 +30,6 @@ export const journalRules = defineRules({
   cleanups: 11,
   /** A worker's offer has its time, and an interrupted run prefers the newest workers. */
   datedOffers: 11,
+  /** Signals and approvals for a run that has failed or was cancelled reach its open rerun, and it is kept for that. */
+  successors: 11,
 });

@@ -7,12 +7,14 @@ import { storedRunId } from '../../../../base/reporting/run-names.ts';
 import { ofRuns } from '../../../../base/selection/vocabularies.ts';
 import { termFor } from '../../../../base/terms.ts';
 import { givenName, parseReply, unwrap } from '../../../../protocols/store/store.ts';
+import { widestOf } from '../../../../work/homes/homes.ts';
 import { isProtected } from '../../../../work/workflows/handles/cleanup.ts';
+import { silentMs } from '../../../../work/workflows/journal/commands.ts';
 import type { SelectedRun } from '../../../selections/api/runs.ts';
 import type { ScanOptions } from '../../../selections/api/selection.ts';
 import { done, type Outcome, skipped } from '../outcomes.ts';
 import { hasStep, isRepeatedByAsker, rerunIdOf, stemsFromChange } from './reruns.ts';
-import { type BulkParts, flag, onlyValuesOf, outcomeOfRun, type Source, type Verb } from './verb.ts';
+import { type BulkParts, endsSoon, flag, onlyValuesOf, outcomeOfRun, type Source, type Verb } from './verb.ts';
 
 const ownerSchema = v.object({ agent: v.optional(v.string()) });
 
@@ -59,6 +61,8 @@ async function checkOrigin({ workflows }: BulkParts, id: string, scan: ScanOptio
   throw new QuorateError('INVALID_ARGUMENT', text, { id, origin });
 }
 
+const stillUndoing = `it was still being undone after a second; if a step hangs, repeat this command after ${silentMs / 1_000} s`;
+
 const cancel: Verb<SelectedRun> = {
   source,
   async prepare(context, scan, isDry) {
@@ -72,11 +76,17 @@ const cancel: Verb<SelectedRun> = {
     for (const origin of isDry ? [] : origins) await workflows.stopChain(origin, scan);
     return origins.map((origin) => `The chain of '${origin}' ${isDry ? 'would be' : 'is'} stopped, and cannot grow.`);
   },
-  plan({ open, state }) {
+  plan({ open, state, changedAt }, { homes }) {
     if (!open) return skipped(refusals.ended);
-    return state === 'undoing' ? skipped('it is being undone already') : done();
+    // A second cancellation takes the run from a node that has not got on with the first.
+    const isGettingOn = state === 'undoing' && widestOf(homes).store.clock.wallNow() - changedAt < silentMs;
+    return isGettingOn ? skipped('it is being undone already') : done();
   },
-  apply: ({ id }, { workflows }) => workflows.get(id).cancel(),
+  async apply({ id }, { workflows }) {
+    const run = workflows.get(id);
+    await run.cancel();
+    return (await endsSoon(run)) ? done() : done(stillUndoing);
+  },
 };
 
 const pause: Verb<SelectedRun> = {

@@ -86,3 +86,14 @@ export async function outcomeOfRun(run: WorkflowRun, agent: string | undefined, 
     return done(delay?.kind === 'host' ? 'its new run waits for a host' : 'its new run was still open after a second');
   }
 }
+
+/** Resolves with whether a run ends while a change waits for it, in whichever way. One that is gone has ended. */
+export const endsSoon = (run: WorkflowRun): Promise<boolean> =>
+  run.result({ timeoutMs: awaitedMs }).then(
+    () => true,
+    (error: unknown) => {
+      if (isQuorateError(error, 'TIMED_OUT')) return false;
+      if (isQuorateError(error, 'WORKFLOW_FAILED') || isQuorateError(error, 'NOT_FOUND')) return true;
+      throw error;
+    },
+  );
