@@ -78,7 +78,7 @@ export const checks: Readonly<Record<Tier, readonly Check[]>> = {
     lint,
     ...inSlowAndRelease,
     { name: 'mutations', command: script('mutations-pbft'), tier: 'release' },
-    { name: 'hold-bugs', command: script('mutations-holds'), tier: 'release' },
+    { name: 'hold-bugs', command: script('mutations-holds') },
   ],
 };
 
