@@ -142,6 +142,7 @@ test('a cancel counts the runs whose steps hang, and its repeat ends them', asyn
   expect(reasons(await open.cancel())).toMatch(/^2 done it was still being undone .* after 10 s\n1 done$/);
   expect(reasons(await open.cancel())).toBe('2 skipped it is being undone already');
   await sim.advance(10_000);
-  expect(reasons(await open.cancel())).toBe('2 done');
+  for (const dryRun of [true, false])
+    expect(reasons(await open.cancel({ dryRun }))).toMatch(/^2 done its undoing has stalled.*starts again$/);
   expect((await open.count()).total).toBe(0);
 });

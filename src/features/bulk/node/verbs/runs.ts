@@ -61,6 +61,7 @@ async function checkOrigin({ workflows }: BulkParts, id: string, scan: ScanOptio
   throw new QuorateError('INVALID_ARGUMENT', text, { id, origin });
 }
 
+const takenAway = 'its undoing has stalled, so it is taken from its node, and an undo that was running starts again';
 const stillUndoing = `it was still being undone after a second; if a step hangs, repeat this command after ${silentMs / 1_000} s`;
 
 const cancel: Verb<SelectedRun> = {
@@ -78,14 +79,17 @@ const cancel: Verb<SelectedRun> = {
   },
   plan({ open, state, changedAt }, { homes }) {
     if (!open) return skipped(refusals.ended);
-    // A second cancellation takes the run from a node that has not got on with the first.
-    const isGettingOn = state === 'undoing' && widestOf(homes).store.clock.wallNow() - changedAt < silentMs;
-    return isGettingOn ? skipped('it is being undone already') : done();
+    if (state !== 'undoing') return done();
+    // A second cancellation takes the run from a node that has made no progress since the first.
+    const isSilent = widestOf(homes).store.clock.wallNow() - changedAt >= silentMs;
+    return isSilent ? done(takenAway) : skipped('it is being undone already');
   },
-  async apply({ id }, { workflows }) {
+  async apply({ id, state }, { workflows }) {
     const run = workflows.get(id);
     await run.cancel();
-    return (await endsSoon(run)) ? done() : done(stillUndoing);
+    const hasEnded = await endsSoon(run);
+    if (state !== 'undoing') return done(hasEnded ? '' : stillUndoing);
+    return done(hasEnded ? takenAway : `${takenAway}; it is still being undone`);
   },
 };
 
