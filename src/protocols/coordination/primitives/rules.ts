@@ -16,4 +16,6 @@ export const primitiveRules = defineRules({
   patientBarriers: 10,
   /** A strict rate grants requests whole and takes tokens back, and a strict total counts lapsed reservations. */
   exactLimits: 11,
+  /** A task keeps its worker's longest silence, so that health knows what is usual in its queue. */
+  quietTasks: 11,
 });

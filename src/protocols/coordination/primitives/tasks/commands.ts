@@ -272,6 +272,8 @@ export const taskQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('tasks.questions'), full }),
   /** Lists queues by name, starting after the name `after`. */
   v.strictObject({ kind: v.literal('tasks.queues'), after: v.optional(queue), full }),
+  /** Like `tasks.queues`, for health and metrics (`pace.ts`). */
+  v.strictObject({ kind: since(11, v.literal('tasks.paces')), after: v.optional(queue) }),
   /** Lists groups by name. The tasks without a group have the name ''. */
   v.strictObject({ kind: v.literal('tasks.groups'), queue, after: v.optional(v.union([v.literal(''), name])) }),
 ]);

@@ -5,6 +5,7 @@ import type { Value } from '../../../../base/value.ts';
 import { dateAt, type RowReader } from '../../../store/declare.ts';
 import { maxPageQuestions, type TaskQuery, type TaskRecord, taskStates } from './commands.ts';
 import { groups } from './group.ts';
+import { pacesAfter } from './pace.ts';
 import { allLists, queues } from './queue.ts';
 import {
   asking,
@@ -42,6 +43,8 @@ export function answerTo(query: TaskQuery, rows: RowReader): Value {
       return [...rows.range(asking, []).take(maxPageQuestions)].map(([[number]]) => question(rows, number, query.full));
     case 'tasks.queues':
       return queuesAfter(rows, query.after, query.full);
+    case 'tasks.paces':
+      return pacesAfter(rows, query.after);
     case 'tasks.groups':
       return groupsAfter(rows, query.queue, query.after);
   }

@@ -9,6 +9,7 @@ import { primitiveRules } from '../rules.ts';
 import { changesOf, type Holder, maxEventValueBytes, readyOf } from './commands.ts';
 import { Group, type Nominee } from './group.ts';
 import { Holdings } from './holdings.ts';
+import { notedQuietMs } from './pace.ts';
 import { Queue } from './queue.ts';
 import {
   answers,
@@ -139,8 +140,17 @@ export class TaskStore {
     Object.assign(task, changes);
     task.version = this.context.nextToken();
     task.changedAt = this.context.time;
+    this.#noteQuiet(before, task);
     this.#write(before, task);
     if (isTold) this.context.emit(changesOf(task.queue), this.#eventOf(task));
+  }
+
+  /** An attempt that fails or is taken away may have hung, so only one that gets on shows what is usual. */
+  #noteQuiet(before: Task, task: Task): void {
+    const quietMs = task.changedAt - before.changedAt;
+    if (before.state !== 'running' || quietMs < Math.max(notedQuietMs, task.quietMs ?? 0)) return;
+    const getsOn = task.state === 'done' || (task.holder !== undefined && task.token === before.token);
+    if (getsOn && this.context.follows(primitiveRules.quietTasks)) task.quietMs = quietMs;
   }
 
   #eventOf(task: Task): Value {

@@ -72,6 +72,8 @@ export interface Task {
   isReplaced: boolean;
   failureBy: NodeId | undefined;
   readonly subject: string | undefined;
+  /** The longest time for which a worker has run it without a word, and then got on. Unset if that was short. */
+  quietMs: number | undefined;
 }
 
 export type Dependency = readonly [key: string, number: number];
@@ -261,6 +263,7 @@ function fieldsOf(task: Task) {
     task.isReplaced || undefined,
     task.subject,
     task.delayedAt,
+    task.quietMs,
   ] as const;
 }
 
@@ -316,6 +319,7 @@ export function readTask(rows: RowReader, number: number): Task | undefined {
     isReplaced: row[37] ?? false,
     subject: row[38],
     delayedAt: row[39],
+    quietMs: row[40],
   };
 }
 
@@ -369,5 +373,6 @@ export function newTask(
     isReplaced: false,
     subject: given.subject,
     delayedAt: given.delayedAt,
+    quietMs: undefined,
   };
 }
