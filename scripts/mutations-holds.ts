@@ -58,7 +58,7 @@ const mutations: readonly HoldMutation[] = [
   {
     name: 'agentPaused: an unpause releases no run',
     file: 'features/pauses/validator/part.ts',
-    find: '  else releaseSome(change, target);\n',
+    find: '  else releaseSome(change, holderOf(named));\n',
     replace: '',
     test: 'features/pauses/pauses.property.test.ts',
   },

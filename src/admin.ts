@@ -8,7 +8,7 @@ export type { Placement, Rebalancing } from './agents/api/placement.ts';
 export type { LoggedOperation } from './base/access/attribution.ts';
 export type { Finding, NodeHealth } from './base/reporting/finding.ts';
 export { type ControlOptions, type ControlServer, serveControl } from './control/server.ts';
-export type { AgentPause, PauseOptions, PauseOutcome, PauseTarget } from './features/pauses/api/pauses.ts';
+export type { AgentPause, Pause, PauseOptions, PauseOutcome, PauseTarget } from './features/pauses/api/pauses.ts';
 export type { ArchiveExportOptions, ExportedLine, ExportOptions } from './features/transfer/api/export.ts';
 export type { ImportLoss, ImportOptions, ImportProblem, ImportReport } from './features/transfer/api/import.ts';
 export { exportArchive, exportData } from './features/transfer/control/export-data.ts';

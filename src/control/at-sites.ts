@@ -1,4 +1,4 @@
-/** Sends an operator's command to the linked site that has its run, agent or channel. `for-peers.ts` runs it there. */
+/** Sends an operator's command to the linked site that has its run, agent, queue or channel. `for-peers.ts` runs it there. */
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../base/errors.ts';
 import { type FindSite, findSite, type Operand } from '../base/links/operations.ts';
@@ -16,15 +16,21 @@ const operands = new Map<string, readonly [Operand['sort'], ...fields: string[]]
   ['workflows rerun', ['run', 'id', 'as']],
   ['workflows delete', ['run', 'ids']],
   ['inspect', ['agent', 'id']],
+  ['tasks pause', ['home', 'queue']],
+  ['tasks resume', ['home', 'queue']],
   ['channels list', ['home', 'home']],
   ['channels discard', ['home', 'home']],
   ['channels acknowledge', ['home', 'home']],
 ]);
 
+/** Returns the zone or home in a name such as `zone/eu/mail`. */
+export const zoneOfName = (name: string): string | undefined => /^zone\/([^/]+)\//.exec(name)?.[1];
+
 /** Returns undefined for a command that no site runs, and for one that names nothing, such as `delete --ended`. */
 export function operandOf({ name }: Operation, input: Input<Fields>): Operand | undefined {
   const [sort, ...fields] = operands.get(name) ?? [];
-  const names = fields.flatMap((field) => (input[field] ?? []) as string | string[]);
+  const namesIn = (field: string): unknown => (field === 'queue' ? zoneOfName(String(input[field])) : input[field]);
+  const names = fields.flatMap((field) => (namesIn(field) ?? []) as string | string[]);
   return sort === undefined || names.length === 0 ? undefined : { sort, names };
 }
 

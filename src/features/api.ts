@@ -5,7 +5,7 @@ import type { BulkProgress } from './bulk/api/changes.ts';
 import type { Chains } from './chains/api/chains.ts';
 import type { MeshLinks } from './links/api/mesh-links.ts';
 import type { MessagesContext, MessagesFlow } from './messages/api/messages.ts';
-import type { PauseDetails, Pauses } from './pauses/api/pauses.ts';
+import type { PauseDetails, Pauses, WorkflowPauses } from './pauses/api/pauses.ts';
 import type { Rounds, RoundsFlow } from './rounds/api/rounds.ts';
 import type { SelectsAgents } from './selections/api/agents.ts';
 import type { SelectsRuns } from './selections/api/runs.ts';
@@ -17,7 +17,7 @@ export interface FeatureFlow extends MessagesFlow, RoundsFlow, AllocationFlow {}
 export interface FeatureContext extends MessagesContext {}
 
 /** The methods that features add to `Workflows`. Their services assign them when they start. */
-export interface FeatureWorkflows extends Chains, SelectsRuns, BulkProgress {}
+export interface FeatureWorkflows extends Chains, SelectsRuns, BulkProgress, WorkflowPauses {}
 
 /** The methods that features add to `Agents`. Their services assign them when they start. */
 export interface FeatureAgents extends Pauses, SelectsAgents {}

@@ -119,7 +119,7 @@ export function describePauses(pauses: readonly NonNullable<AgentPage['pause']>[
     by,
     reason,
   ]);
-  return rows.length === 0 ? 'Nothing is paused.\n' : table(['PAUSED', 'FOR', 'BY', 'REASON'], rows);
+  return rows.length === 0 ? 'No kind or agent is paused.\n' : table(['PAUSED', 'FOR', 'BY', 'REASON'], rows);
 }
 
 function describeAgent(agent: AgentPage, { nameOf }: Reader): string {

@@ -1,8 +1,10 @@
 /** Operations on a queue as a whole: its pause, its groups and their limits. */
 
+import { unlogged } from '../../base/access/attribution.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { onTasks } from '../access/owned-work.ts';
+import { zoneOfName } from '../at-sites.ts';
 import { argument, flag, numberFrom, option, text, timeout, wholeFrom } from '../field.ts';
 import { given, type Operation, operation } from '../operation.ts';
 import { heldBackInWords, limitsInWords } from '../overview/words.ts';
@@ -19,10 +21,14 @@ function pauseCommand(word: 'pause' | 'resume', summary: string): Operation {
     access: 'administration',
     summary,
     input: { queue, timeoutMs },
-    async run({ coordination }, { queue: name, ...options }, { signal }) {
+    async run({ coordination }, { queue: name, ...options }, { signal, operator: by, reason }) {
       const waitOptions = { ...options, signal };
-      await coordination.tasks(name)[word](waitOptions);
-      const found = (await coordination.queues(waitOptions)).find((one) => one.queue === name);
+      // `withLog` records the command, also if it changes nothing.
+      await coordination.tasks(name)[word]({ ...waitOptions, by, reason, ...{ [unlogged]: true } });
+      const zone = zoneOfName(name);
+      const found = (await coordination.queues({ ...waitOptions, ...(zone !== undefined && { zone }) })).find(
+        (one) => one.queue === name,
+      );
       return { queue: name, paused: word === 'pause', ready: found?.tasks.ready ?? 0 };
     },
     text: ({ queue: name, paused, ready }) =>

@@ -71,6 +71,7 @@ export const coordinationService = defineService({
       locate: (agent) => registry.lookup(agent),
       isListed: (home) => later.homes.listed().some(({ name }) => name === home),
       isLinked: (home) => later.homes.isLinked(home),
+      record: (change) => later.operationsLog.record(change),
       sleepers: sleepersOver({ messaging, entries, homes: () => later.homes }, partOf(assembly, 'agents')),
     }),
   }),

@@ -19,6 +19,7 @@ import type { Assembly } from '../parts.ts';
 export type NameOf = Store['nameOf'];
 export interface Directory extends Pick<Store, 'locate'> {
   readonly sleepers?: (home: string) => Sleepers;
+  readonly record?: Store['record'];
   /** Returns true for a home that the root lists, even if it has long been absent. */
   readonly isListed?: (home: string) => boolean;
   /** Returns true for a home that is a linked site of this hub. */
@@ -59,6 +60,7 @@ export function storeFor<Custom>(
     timeoutMs,
     locate: directory.locate,
     sleepers: directory.sleepers?.(home),
+    record: directory.record,
     tieToRun,
     nameOf,
     telemetry,

@@ -7,6 +7,7 @@
  * - Hold something for as long as this process lives with `sessions`.
  */
 
+import type { OperatorChange } from '../../base/access/attribution.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { LoadControl } from '../../base/load/load-control.ts';
 import type { FillNotes } from '../../base/reporting/fill-notes.ts';
@@ -141,6 +142,8 @@ export interface Store extends Runtime {
   /** Looks up an agent in the local registry. */
   locate(agent: AgentId): KnownAgent | undefined;
   readonly sleepers?: Sleepers | undefined;
+  /** Adds an entry to the operations log. */
+  readonly record?: ((change: OperatorChange) => Promise<void>) | undefined;
   /** If the calling code belongs to a run, returns a function that keeps a lock from outliving that code. */
   readonly tieToRun?: (() => ((lock: HeldLock) => void) | undefined) | undefined;
   /** Returns a node's display name (`Membership.nameOf`). */

@@ -1,4 +1,4 @@
-/** Calls, messages and children of two agents, while they, their kind and single runs are paused and unpaused. */
+/** Calls, messages and children of two agents, while they, their kind, a workflow and single runs are paused and unpaused. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { StatesReducer } from '../../../src/agents/shared/states/reducer.ts';
@@ -13,7 +13,8 @@ import { day, Journals, nodes, type Owned } from '../../work/workflows/journal/j
 
 const input = encodeValue(0);
 const agents = ['box/a', 'box/b'];
-const targets = ['box', ...agents];
+const targets = ['box', 'chore', ...agents];
+const named = (target: string) => ({ target, ...(target === 'chore' && { of: 'workflow' }) });
 
 class Boxes extends Journals {
   serial = 0;
@@ -83,7 +84,7 @@ function act(boxes: Boxes, paused: Set<string>, verb: string, pick: number): voi
   if (verb === 'send') boxes.send(agent);
   else if (verb === 'toggle') {
     if (!paused.delete(target)) paused.add(target);
-    boxes.must({ kind: paused.has(target) ? 'journal.pause' : 'journal.unpause', target });
+    boxes.must({ kind: paused.has(target) ? 'journal.pause' : 'journal.unpause', ...named(target) });
   } else if (verb === 'delete') {
     boxes.must({ kind: 'states.delete', id: agent });
     paused.delete(agent);
@@ -108,19 +109,19 @@ it('a covered run gets no owner, each owner knows whether to stop, and all go on
     for (const [verb, pick] of script) {
       const tokens = boxes.assigned().map(([, , , token]) => token);
       act(boxes, paused, verb, pick);
-      for (const [id, , , token] of boxes.assigned()) {
+      for (const [id, workflow, , token] of boxes.assigned()) {
         const controls = boxes.controls(id);
         if (controls.includes('cancel')) {
           if (!paused.has(id)) expect(controls.at(-1)).not.toBe('pause');
           continue;
         }
-        const isCovered = paused.has('box') || paused.has(id.slice(0, 5));
+        const isCovered = paused.has('box') || paused.has(id.slice(0, 5)) || paused.has(workflow);
         expect(controls.at(-1) === 'pause').toBe(isCovered || paused.has(id));
         if (isCovered) expect(tokens).toContain(token);
         heldOwners += Number(isCovered);
       }
     }
-    for (const target of targets) boxes.must({ kind: 'journal.unpause', target });
+    for (const target of targets) boxes.must({ kind: 'journal.unpause', ...named(target) });
     for (let [run] = boxes.assigned(); run !== undefined; [run] = boxes.assigned()) boxes.finish(run);
     expect(boxes.list({ open: true })).toEqual([]);
     for (const id of agents) {

@@ -152,6 +152,8 @@ it('reaches a home that was away, a new one and a restored root, and names a lin
   await sim.advance(20_000);
   sim.heal();
   const north = await sim.add({ home: 'north', logger: quiet });
+  // A home does not wait for a root that it cannot see.
+  while (north.coordination.status().present.length === 0) await sim.advance(1);
   host(north);
   runs.push(await get('north/a', north).add.start());
   await sim.advance(15_000);

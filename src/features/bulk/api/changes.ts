@@ -23,6 +23,11 @@ export interface BulkOptions extends Attribution {
   readonly signal?: AbortSignal | undefined;
 }
 
+export interface BulkPauseOptions extends BulkOptions {
+  /** Pauses or unpauses the workflows that the only term, `workflow`, names, as `workflows.pause` does. */
+  readonly whole?: boolean | undefined;
+}
+
 export interface BulkRerunOptions extends BulkOptions {
   /** Also reruns the reruns that earlier bulk changes have started. */
   readonly again?: boolean | undefined;
@@ -59,9 +64,9 @@ export interface RunChanges {
    * Without the term `owed=true`, that includes calls whose callers got the error. A dry run counts those apart.
    */
   rerun(options?: BulkRerunOptions): Promise<BulkReport>;
-  pause(options?: BulkOptions): Promise<BulkReport>;
+  pause(options?: BulkPauseOptions): Promise<BulkReport>;
   /** Resumes those that are paused or stuck. */
-  resume(options?: BulkOptions): Promise<BulkReport>;
+  resume(options?: BulkPauseOptions): Promise<BulkReport>;
   /** Deletes those that have ended, except owed messages and the runs that open work needs. */
   delete(options?: BulkDeleteRunsOptions): Promise<BulkReport>;
 }

@@ -142,8 +142,8 @@ export const bulkOnRuns: readonly Operation[] = [
       text,
     ),
   }),
-  onRuns('pause'),
-  onRuns('resume'),
+  onRuns('pause', { whole: option('--whole', 'pause the workflow itself, so that new runs wait too', flag) }),
+  onRuns('resume', { whole: option('--whole', 'end the pause of the workflow itself', flag) }),
   onRuns('delete', {
     keepKeys: option('--keep-keys', 'keep the runs that have an idempotency key', flag),
     includeOwed,

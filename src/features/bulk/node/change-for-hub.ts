@@ -1,7 +1,5 @@
 /** A site's part in a bulk change of its hub. The hub's first request fixes the items, and each later one changes a page. */
-import type { PauseTarget } from '../../pauses/api/pauses.ts';
-import type { Scope } from '../../selections/node/sites.ts';
-import { changePauses, namedTargetsOf } from './named-pauses.ts';
+import { changePauses, targetsWithin } from './named-pauses.ts';
 import type { Progress } from './order.ts';
 import { dryRun, noProgress, prepare } from './planning.ts';
 import type { Turn } from './sites.ts';
@@ -28,15 +26,4 @@ export async function changeForHub(given: Context, { id, after, pace, scope, sig
   // Most sites of a fleet have nothing to change. They take one turn, and write nothing.
   const isUntouched = items.length === 0 && next === undefined && first.notes.length === 0;
   return isUntouched ? { ...first, after: undefined } : first;
-}
-
-/**
- * Returns the named kinds and agents that this site has, because sites differ in those. Returns undefined if a scan is
- * needed, as for a kind of which the site offers only some agents.
- */
-function targetsWithin({ order, homes }: Context, scope: Scope): PauseTarget[] | undefined {
-  const targets = namedTargetsOf(order)?.filter((target) =>
-    'id' in target ? scope.hasAgent(target.id) : homes.schemeOf(target.kind) === 'zone',
-  );
-  return targets?.every((target) => 'id' in target || scope.hasKind(target.kind)) ? targets : undefined;
 }

@@ -6,11 +6,16 @@ import type {
   BulkDeleteAgentsOptions,
   BulkDeleteRunsOptions,
   BulkGroup,
+  BulkPauseOptions,
   BulkRerunOptions,
   BulkVerb,
 } from '../api/changes.ts';
 
-type AllOptions = BulkRerunOptions & BulkDeleteRunsOptions & BulkCallOptions & BulkDeleteAgentsOptions;
+type AllOptions = BulkPauseOptions &
+  BulkRerunOptions &
+  BulkDeleteRunsOptions &
+  BulkCallOptions &
+  BulkDeleteAgentsOptions;
 
 export interface Order extends Omit<AllOptions, 'dryRun' | 'wait' | 'onProgress' | 'signal'> {
   readonly verb: BulkVerb;

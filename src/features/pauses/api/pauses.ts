@@ -1,4 +1,4 @@
-/** The types of `agents.pause`, `unpause` and `paused`. */
+/** The types of the pauses of kinds, agents and workflows. */
 
 import type { AgentId } from '../../../base/value.ts';
 import type { AcrossHomes } from '../../../work/homes/listing-options.ts';
@@ -16,7 +16,34 @@ export interface Pauses {
   /** Ends the pause of exactly this target. Its runs go on gradually, oldest first, unless they were paused singly. */
   unpause(target: PauseTarget, options?: PauseOptions): Promise<PauseOutcome>;
   /** Yields the paused kinds, and then the agents that were paused by their ids. */
-  paused(options?: Pick<PauseOptions, 'signal' | 'timeoutMs'> & AcrossHomes): AsyncIterable<AgentPause>;
+  paused(options?: ListPausesOptions): AsyncIterable<AgentPause>;
+  /** Yields all pauses: those of kinds, agents, workflows and queues, in that order. */
+  allPaused(options?: ListPausesOptions): AsyncIterable<Pause>;
+}
+
+export type ListPausesOptions = Pick<PauseOptions, 'signal' | 'timeoutMs'> & AcrossHomes;
+
+export interface WorkflowPauses {
+  /**
+   * Stops all runs of a workflow until `unpause`, also through restarts. Open runs stop before their next step, and new
+   * ones are stored and do not begin. Undos still run. Throws `NOT_FOUND` for an unknown workflow, and `NO_QUORUM`.
+   *
+   * @example
+   * await mesh.workflows.pause('release', { reason: 'the registry is down' });
+   */
+  pause(workflow: string, options?: PauseOptions): Promise<PauseOutcome>;
+  /** Ends the pause of a workflow. Its runs go on gradually, oldest first, unless they were paused singly. */
+  unpause(workflow: string, options?: PauseOptions): Promise<PauseOutcome>;
+}
+
+export interface Pause {
+  readonly sort: 'kind' | 'agent' | 'workflow' | 'queue';
+  readonly name: string;
+  /** `by` and `since` are undefined for a queue whose pause was stored without them. */
+  readonly by: string | undefined;
+  readonly reason: string | undefined;
+  /** Milliseconds since 1970. */
+  readonly since: number | undefined;
 }
 
 export interface PauseDetails {

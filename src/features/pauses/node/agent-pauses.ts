@@ -1,40 +1,30 @@
-/** `agents.pause`, `unpause` and `paused`. The validators enforce a pause (`validator/part.ts`). */
+/** `agents.pause` and `unpause`. The validators enforce a pause (`validator/part.ts`). */
 
 import * as v from 'valibot';
-import { kindsArguments } from '../../../agents/arguments.ts';
 import type { MeshAgents } from '../../../agents/mesh-agents.ts';
-import { homesInWords } from '../../../base/absent-homes.ts';
 import { unlogged } from '../../../base/access/attribution.ts';
 import { ignoring } from '../../../base/catching.ts';
 import { checkCall, invalid, text } from '../../../base/checks/arguments.ts';
-import { attributionOptions } from '../../../base/checks/attribution.ts';
 import { didYouMean } from '../../../base/checks/known-names.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import type { AgentId } from '../../../base/value.ts';
-import type { Needs } from '../../../node/service-parts.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
-import { orderingOptions, parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
+import type { Store } from '../../../protocols/store/store.ts';
 import { acrossLink } from '../../../work/homes/across-link.ts';
 import { type Home, widestOf } from '../../../work/homes/homes.ts';
-import { merged } from '../../../work/homes/listing.ts';
-import type { AcrossHomes } from '../../../work/homes/listing-options.ts';
 import { kindAbove } from '../../../work/host-lists.ts';
-import type { AgentPause, PauseOptions, PauseOutcome, Pauses, PauseTarget } from '../api/pauses.ts';
-import { changeSchema, type StoredPause, sortOf } from '../validator/commands.ts';
-import { copyPause } from './copies.ts';
-import { pausesIn, readPause } from './reading.ts';
+import type { AgentPause, PauseOptions, PauseOutcome, PauseTarget } from '../api/pauses.ts';
+import { sortOf } from '../validator/commands.ts';
+import { changeArguments, changePause, type PauseParts } from './changing.ts';
+import { toAgentPause } from './listing.ts';
+import { readPause, toPause } from './reading.ts';
 import { unpauseCommand } from './wording.ts';
 
-export type PauseParts = Needs<'homes' | 'policies' | 'entries' | 'operationsLog'>;
-
-const changeArguments = v.object({ ...attributionOptions, ...orderingOptions });
 const targetSchema = v.union([
   v.strictObject({ kind: v.pipe(text(128), v.excludes('/')) }),
   v.strictObject({ id: v.pipe(text(256), v.regex(/^[^/]+\/./)) }),
 ]);
 
-/** How long a change waits for each other home to confirm. A slower one catches up by itself. Milliseconds. */
-const confirmMs = 750;
 /** How long to ask whether a call has timed out because of a pause. The cause may be overload, so this is short. */
 const explainMs = 250;
 /** For the same reason, at most this many agents are asked about at once. */
@@ -52,28 +42,26 @@ export class AgentPauses {
   }
 
   async change(verb: 'pause' | 'unpause', wanted: PauseTarget, given: PauseOptions = {}): Promise<PauseOutcome> {
-    const { policies, entries, operationsLog } = this.#parts;
     const { by, reason, ...options } = checkCall(verb, changeArguments, given);
     if (!v.is(targetSchema, wanted))
       throw invalid(`agents.${verb} was called wrongly`, { target: "must be { kind: 'KIND' } or { id: 'KIND/KEY' }" });
     const target = 'id' in wanted ? wanted.id : wanted.kind;
     const kind = kindAbove(target) || target;
-    policies.require(`${kind}/`);
+    this.#parts.policies.require(`${kind}/`);
     const notes = verb === 'pause' ? await this.#checkKind(kind, options) : [];
     const home = await this.#homeOf(target, verb === 'pause' ? 'settle' : 'find', options);
-    const attribution = verb === 'pause' && { by: by ?? entries.nameOf(entries.self), reason };
-    const answer = await home.store.client.repeat({ kind: `journal.${verb}`, target, ...attribution }, options);
-    const { hasChanged, pause } = parseReply(changeSchema, unwrap(answer));
-
-    const isLogged = hasChanged && !(unlogged in given);
-    const [absent] = await Promise.all([
-      target === kind && pause.changedAt > 0 ? this.#copyToOthers(home, pause, options) : [],
-      isLogged && operationsLog.record({ verb: `agents ${verb}`, target, by, reason }),
-    ]);
-    if (target === kind) notes.push(...this.#notesOnUnreached(kind, absent));
-    else if (verb === 'unpause' && (await this.#pauseOf(target, options)) !== undefined)
-      notes.push(`The whole kind is paused, so the agent still waits for '${unpauseCommand(kind)}'.`);
-    return { hasChanged, absent, notes };
+    const outcome = await changePause(
+      this.#parts,
+      home,
+      { verb, target, by, reason, isLogged: !(unlogged in given) },
+      options,
+    );
+    notes.push(...outcome.notes);
+    if (target !== kind && verb === 'unpause' && (await this.#pauseOf(target, options)) !== undefined)
+      notes.push(
+        `The whole kind is paused, so the agent still waits for '${unpauseCommand({ sort: 'kind', name: kind })}'.`,
+      );
+    return { ...outcome, notes };
   }
 
   /** Throws if a pause would stop nothing. Returns a note if it would not stop everything. */
@@ -99,47 +87,9 @@ export class AgentPauses {
     const { homes } = this.#parts;
     await homes.whenRouted(options);
     const ofKind = homes.schemeOf(target) === undefined ? homes.root : widestOf(homes);
-    const home = sortOf(target) === 'kind' ? ofKind : await homes[question](target, options);
+    const home = sortOf({ target }) === 'kind' ? ofKind : await homes[question](target, options);
     if (home.link !== undefined) throw acrossLink(home.link);
     return home;
-  }
-
-  /** Resolves with the names of the homes that have not confirmed. */
-  async #copyToOthers(source: Home, pause: StoredPause, options: OrderingOptions): Promise<string[]> {
-    const others = this.#parts.homes.all(pause.target).filter(({ name }) => name !== source.name);
-    const within = { ...options, timeoutMs: options.timeoutMs ?? confirmMs };
-    const copied = await Promise.all(
-      others.map(({ store }) => copyPause(store, pause, within).catch(ignoring(isQuorateError))),
-    );
-    return others.filter((_, index) => !copied[index]).map(({ name }) => name);
-  }
-
-  /** Yields a sentence for the homes, and one for the sites, that the change has not reached. */
-  *#notesOnUnreached(kind: string, absent: readonly string[]): Generator<string, void> {
-    const { homes } = this.#parts;
-    if (absent.length > 0)
-      yield `Not confirmed by ${homesInWords(absent)}. A home goes on as before until it reaches the root and has finished its upgrade.`;
-    if (homes.linksOf(kind).some((peer) => homes.isLinked(peer)))
-      yield `Linked sites go on as before. To reach them, select kind=${kind} site=true.`;
-  }
-
-  list(options: Parameters<Pauses['paused']>[0]): AsyncIterable<AgentPause> {
-    return this.#list(checkCall('paused', kindsArguments, options));
-  }
-
-  async *#list({ onAbsent, ...options }: OrderingOptions & AcrossHomes): AsyncGenerator<AgentPause, void> {
-    const all = this.#parts.homes.all();
-    const orderOf = ({ target }: StoredPause): string => `${sortOf(target) === 'kind' ? 0 : 1}${target}`;
-    const pausesOf = async function* ({ store }: Home): AsyncGenerator<StoredPause, void> {
-      yield* pausesIn(store, { of: 'kind' }, options);
-      yield* pausesIn(store, { of: 'agent' }, options);
-    };
-    let last: string | undefined;
-    for await (const pause of merged(all, pausesOf, orderOf, onAbsent)) {
-      if (!pause.isPaused || pause.target === last) continue;
-      last = pause.target;
-      yield toAgentPause(pause);
-    }
   }
 
   async #pauseOf(id: AgentId, options: OrderingOptions): Promise<AgentPause | undefined> {
@@ -170,13 +120,5 @@ export async function pauseOfAgent(
   options: OrderingOptions,
 ): Promise<AgentPause | undefined> {
   const { pause } = await readPause(store, { of: 'agent', id }, options);
-  return pause && toAgentPause(pause);
+  return pause && toAgentPause(toPause(pause));
 }
-
-const toAgentPause = ({ target, by = '', reason, changedAt }: StoredPause): AgentPause => ({
-  kind: kindAbove(target) || target,
-  id: sortOf(target) === 'agent' ? target : undefined,
-  by,
-  reason,
-  since: changedAt,
-});

@@ -1,24 +1,25 @@
 /**
- * Each home needs its own copy of a kind's pause, because no command spans two groups. The validators of a home compare
- * their copies with the root's, and the later change wins on both sides. So a home catches up after it was cut off,
- * founded or restored, and so does a restored root.
+ * Each home needs its own copy of the pause of a kind or workflow, because no command spans two groups. The validators of
+ * a home compare their copies with the root's, and the later change wins on both sides. So a home catches up after it
+ * was cut off, founded or restored, and so does a restored root.
  */
 
 import { reportUnless } from '../../../base/catching.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { isExpected, type Store, unwrap } from '../../../protocols/store/store.ts';
 import type { Home, Homes } from '../../../work/homes/homes.ts';
-import { pausesTopic, type StoredPause } from '../validator/commands.ts';
-import { pauseRules } from '../validator/rules.ts';
+import { pausesTopic, type StoredPause, sortOf } from '../validator/commands.ts';
+import { ruleOf } from '../validator/rules.ts';
 import { pausesIn } from './reading.ts';
 
 /** Pauses are also compared this often, because events can be lost, and a group's upgrade sends none. Milliseconds. */
 const compareMs = 60_000;
+const copiedSorts = ['kind', 'workflow'] as const;
 
-/** Repeats another group's pause or unpause in this one. Resolves with false if its format has no pauses. */
+/** Repeats another group's pause or unpause in this one. Resolves with false if its format has no such pauses. */
 export async function copyPause({ client }: Store, pause: StoredPause, options: OrderingOptions): Promise<boolean> {
   const { isPaused, ...fields } = pause;
-  if (!(await client.supports(pauseRules.pauses, options))) return false;
+  if (!(await client.supports(ruleOf(sortOf(pause)), options))) return false;
   unwrap(await client.repeat({ kind: isPaused ? 'journal.pause' : 'journal.unpause', ...fields }, options));
   return true;
 }
@@ -26,10 +27,12 @@ export async function copyPause({ client }: Store, pause: StoredPause, options: 
 export function syncPausesWithRoot(homes: Homes, home: Home): { stop(): void } {
   const { client, onError } = homes.root.store;
   const following = client.follow({
-    topics: [pausesTopic('kind')],
+    topics: copiedSorts.map(pausesTopic),
     everyMs: compareMs,
-    read: (signal) => exchangeChanges(homes, home, { signal }),
-    onError: reportUnless(onError, 'copying the pauses of kinds', isExpected, 'NO_VALIDATORS'),
+    async read(signal) {
+      for (const of of copiedSorts) await exchangeChanges(homes, home, of, { signal });
+    },
+    onError: reportUnless(onError, 'copying pauses between homes', isExpected, 'NO_VALIDATORS'),
   });
   const unsubscribe = homes.onChange(() => following.read());
   return {
@@ -40,14 +43,21 @@ export function syncPausesWithRoot(homes: Homes, home: Home): { stop(): void } {
   };
 }
 
-async function exchangeChanges(homes: Homes, home: Home, options: OrderingOptions): Promise<void> {
+async function exchangeChanges(
+  homes: Homes,
+  home: Home,
+  of: 'kind' | 'workflow',
+  options: OrderingOptions,
+): Promise<void> {
   if (homes.isForgotten(home.name)) return;
   const read = async ({ store }: Home) => ({
     store,
-    pauses: await Array.fromAsync(pausesIn(store, { of: 'kind' }, options)),
+    pauses: await Array.fromAsync(pausesIn(store, { of }, options)),
   });
   const sides = [await read(homes.root), await read(home)];
-  const all = sides.flatMap(({ pauses }) => pauses).filter(({ target }) => homes.schemeOf(target) !== undefined);
+  const all = sides
+    .flatMap(({ pauses }) => pauses)
+    .filter(({ target }) => of === 'workflow' || homes.schemeOf(target) !== undefined);
   for (const { store, pauses } of sides) {
     const known = new Map(pauses.map(({ target, changedAt }) => [target, changedAt]));
     for (const pause of all)

@@ -1,7 +1,7 @@
 /**
  * A new home lacks the pause of a kind until its validators have compared theirs with the root's. So a host copies that
- * pause itself, once, before it wakes an agent of the kind in its home. It does not wait long for the root, because a
- * home must work while it is cut off.
+ * pause itself, once, before it wakes an agent of the kind in its home, and those of workflows, which the agent may
+ * start. It does not wait long for the root, because a home must work while it is cut off.
  */
 
 import { patienceMs } from '../../../agents/shared/policy/policies.ts';
@@ -49,6 +49,8 @@ export class FirstCopies {
     const copy = async (): Promise<void> => {
       for await (const pause of pausesIn(this.#homes.root.store, { of: 'kind', prefix: kind }))
         if (pause.target === kind && pause.isPaused) await copyPause(store, pause, {});
+      for await (const pause of pausesIn(this.#homes.root.store, { of: 'workflow' }))
+        if (pause.isPaused) await copyPause(store, pause, {});
     };
     // A node that is not among the `hosts` of a kind may not copy its pause, and wakes none of its agents.
     const report = reportUnless(store.onError, work, isExpected, 'NOT_PERMITTED');

@@ -1,20 +1,42 @@
 /** Reads the pauses that one group has stored. */
 
 import type * as v from 'valibot';
+import { primitiveRules } from '../../../protocols/coordination/primitives/rules.ts';
+import { pausesPage } from '../../../protocols/coordination/primitives/tasks/commands.ts';
 import type { ReadOptions } from '../../../protocols/store/options.ts';
 import { parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
-import { pauseOfSchema, pausesSchema, type StoredPause } from '../validator/commands.ts';
-import { pauseRules } from '../validator/rules.ts';
+import type { Pause } from '../api/pauses.ts';
+import { pauseOfSchema, pausesSchema, type Sort, type StoredPause, sortOf } from '../validator/commands.ts';
+import { pauseRules, ruleOf } from '../validator/rules.ts';
 
-/** Yields pauses in the order of their targets. A kind keeps its row after it is unpaused, so check `isPaused`. */
+/** Yields pauses in the order of their targets. A kind or workflow keeps its row after its pause, so check `isPaused`. */
 export async function* pausesIn(
   { client }: Store,
-  wanted: { readonly of: 'kind' | 'agent'; readonly prefix?: string },
+  wanted: { readonly of: Sort; readonly prefix?: string },
   options?: ReadOptions,
 ): AsyncGenerator<StoredPause, void> {
-  if (!(await client.supports(pauseRules.pauses, options))) return;
+  if (!(await client.supports(ruleOf(wanted.of), options))) return;
   const query = { kind: 'journal.pauses', ...wanted };
   for await (const { pauses } of client.pages(query, pausesSchema, ({ next }) => next, options)) yield* pauses;
+}
+
+export const toPause = ({ by, reason, changedAt, ...named }: StoredPause): Pause => ({
+  sort: sortOf(named),
+  name: named.target,
+  by,
+  reason,
+  since: changedAt,
+});
+
+/** Yields what is paused now, by name. */
+export async function* pausedIn(store: Store, sort: Pause['sort'], options?: ReadOptions): AsyncGenerator<Pause, void> {
+  const { client } = store;
+  if (sort !== 'queue') {
+    for await (const pause of pausesIn(store, { of: sort }, options)) if (pause.isPaused) yield toPause(pause);
+  } else if (await client.supports(primitiveRules.queuePauses, options)) {
+    for await (const { pauses } of client.pages({ kind: 'tasks.pauses' }, pausesPage, ({ next }) => next, options))
+      yield* pauses.map(({ queue, by, reason, since }) => ({ sort, name: queue, by, reason, since }));
+  }
 }
 
 /** Resolves with the pause that covers an agent or a run, if there is one. */

@@ -1,7 +1,7 @@
 /**
- * What pauses add to the journal. The pause of a kind or an agent is one row, so it costs the same for any number of
- * runs. A run is *held* when it next would get an owner, or appends (`hold.ts`). A run that waits to retry a step does
- * neither, so a *sweep* also visits all runs that have an owner.
+ * What pauses add to the journal. The pause of a kind, an agent or a workflow is one row, so it costs the same for any
+ * number of runs. A run is *held* when it next would get an owner, or appends (`hold.ts`). A run that waits to retry a
+ * step does neither, so a *sweep* also visits all runs that have an owner.
  *
  * Invariants:
  * - A run that a pause covers gets no owner, unless it is being undone.
@@ -15,7 +15,7 @@ import { owned } from '../../../work/workflows/journal/rows/tables.ts';
 import { type PauseCommand, pauseCommands, pauseQueries, pausesTopic, sortOf } from './commands.ts';
 import { agentPaused, onControl, releaseHeld } from './hold.ts';
 import { answerAboutPauses } from './queries.ts';
-import { held, heldBy, pauseSweep, pauses, releasePrefix, sweepPrefix } from './rows.ts';
+import { held, heldBy, holderOf, pauseNamed, pauseSweep, pauses, releasePrefix, sweepPrefix } from './rows.ts';
 import { pauseRules } from './rules.ts';
 
 /**
@@ -46,20 +46,21 @@ export const pausesPart: JournalPart<PauseCommand> = {
 
 function setPause(change: Change, command: PauseCommand, payer: Payer): Answer {
   const { rows, context, date } = change;
-  const { kind, target, changedAt, ...attribution } = command;
-  const sort = sortOf(target);
+  const { kind, target, of, changedAt, ...attribution } = command;
+  const named = { target, ...(of && { of }) };
+  const sort = sortOf(named);
   const isPaused = kind === 'journal.pause';
-  const before = rows.get(pauses, [sort, target]) ?? { target, isPaused: false, changedAt: 0 };
+  const before = rows.get(pauses, [sort, target]) ?? { ...named, isPaused: false, changedAt: 0 };
   const hasChanged = changedAt === undefined ? isPaused !== before.isPaused : changedAt > before.changedAt;
   if (!hasChanged) return done({ hasChanged, pause: before });
 
-  const pause = { target, isPaused, changedAt: changedAt ?? Math.max(date, before.changedAt + 1), ...attribution };
-  // The end of a kind's pause is kept, so that a home which has missed it cannot bring the pause back.
-  if (isPaused || sort === 'kind') rows.put(pauses, [sort, target], pause, payer);
+  const pause = { ...named, isPaused, changedAt: changedAt ?? Math.max(date, before.changedAt + 1), ...attribution };
+  // The end of a pause that homes copy is kept, so that a home which has missed it cannot bring the pause back.
+  if (isPaused || sort !== 'agent') rows.put(pauses, [sort, target], pause, payer);
   else rows.delete(pauses, [sort, target]);
   context.emit(pausesTopic(sort), true);
   if (isPaused) beginSweep(change, payer);
-  else releaseSome(change, target);
+  else releaseSome(change, holderOf(named));
   return done({ hasChanged, pause });
 }
 
@@ -88,13 +89,13 @@ function sweepSome(change: Change): void {
 }
 
 /** Releases the oldest runs that a target holds, unless it has been paused again. */
-function releaseSome(change: Change, target: string): void {
+function releaseSome(change: Change, holder: string): void {
   const { rows, runs, context, time } = change;
-  if (rows.get(pauses, [sortOf(target), target])?.isPaused) return;
-  const keys = rows.range(held, [target]).take(releasedAtOnce + 1);
+  if (pauseNamed(rows, holder)?.isPaused) return;
+  const keys = rows.range(held, [holder]).take(releasedAtOnce + 1);
   const oldest = Array.from(keys, ([[, number]]) => runs.get(number) as Run);
   const [next] = oldest.splice(releasedAtOnce);
   for (const run of oldest) releaseHeld(change, run);
   const againAt = time + (1_000 * releasedAtOnce) / releasedPerSecond;
-  if (next !== undefined) context.schedule(timer(releasePrefix + target, againAt), payerWith(next));
+  if (next !== undefined) context.schedule(timer(releasePrefix + holder, againAt), payerWith(next));
 }

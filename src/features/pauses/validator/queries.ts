@@ -2,9 +2,9 @@
 
 import type { Value } from '../../../base/value.ts';
 import type { RowReader } from '../../../protocols/store/declare.ts';
-import { agentOf, findRun } from '../../../work/workflows/journal/rows/run.ts';
+import { findRun } from '../../../work/workflows/journal/rows/run.ts';
 import type { PauseQuery, StoredPause } from './commands.ts';
-import { pauseOf, pauses } from './rows.ts';
+import { pauseOf, pauseOfRun, pauses } from './rows.ts';
 
 const maxPageBytes = 48 * 1024;
 
@@ -12,7 +12,7 @@ export function answerAboutPauses(rows: RowReader, query: PauseQuery): Value {
   if (query.kind === 'journal.pauses') return pageOfPauses(rows, query);
   if (query.of === 'agent') return { pause: pauseOf(rows, query.id), isAlone: false };
   const run = findRun(rows, query.id);
-  return { pause: run && pauseOf(rows, agentOf(run)), isAlone: run?.isPaused === true };
+  return { pause: run && pauseOfRun(rows, run), isAlone: run?.isPaused === true };
 }
 
 function pageOfPauses(rows: RowReader, { of, prefix = '', after }: PauseQuery & { kind: 'journal.pauses' }): Value {

@@ -18,4 +18,6 @@ export const primitiveRules = defineRules({
   exactLimits: 11,
   /** A task keeps its worker's longest silence, so that health knows what is usual in its queue. */
   quietTasks: 11,
+  /** The pause of a queue says who made it, why and when, and paused queues are listed. */
+  queuePauses: 11,
 });

@@ -9,6 +9,7 @@ export const { accepted, refusalError, refused, tooMany } = defineRefusals({
     bulk: 'only a selection starts a bulk change; to repeat one, give its command again',
     cleanup: 'only the deletion of an agent starts its onDelete; to repeat one that has failed, rerun it',
     'agent-paused': "the run's agent or kind is paused, and 'quorate agents unpause' ends that",
+    'workflow-paused': "the run's workflow is paused, and 'quorate workflows resume --whole' ends that",
     'later-session': 'a later session of this node has begun',
     'not-undoable': 'the run was not started as a child that can be undone',
   },

@@ -554,6 +554,8 @@ const target = fc.constantFrom('a', 'a/a');
 const operatorsCommand: fc.Arbitrary<Value> = fc.oneof(
   make('journal.pause', { target }, maybe('reason', name)),
   make('journal.unpause', { target }),
+  make('journal.pause', { target: name, of: fc.constant('workflow') }),
+  make('journal.unpause', { target: name, of: fc.constant('workflow') }),
   make('ledger.index', {}),
   make('journal.stopChain', { origin: name }),
   make('operations.record', { id, verb: name, target: name }, maybe('by', name), maybe('partOf', name)),
@@ -611,6 +613,7 @@ export const queries = (of: string): Value[] => [
   { kind: 'journal.list', state: 'waiting', details: true },
   { kind: 'journal.defined' },
   { kind: 'journal.pauses', of: 'kind' },
+  { kind: 'tasks.pauses' },
   { kind: 'operations.list', about: of },
   { kind: 'exports.agents', ids: [`a/${of}`] },
   { kind: 'exports.entries', prefix: of },

@@ -43,6 +43,7 @@ const refusals = {
   'nothing-to-ask': 'it has nothing to ask again, or that would repeat a finished step; see --from',
   'of-round': 'it answers a round, which takes one answer from each agent',
   'agent-paused': "its agent is paused; use 'quorate agents unpause'",
+  'workflow-paused': 'its workflow is paused; add --whole',
 } as const;
 
 /** Returns the outcome for an error that only says that an item is not as it was when it was selected. */
@@ -95,6 +96,7 @@ const cancel: Verb<SelectedRun> = {
 
 const pause: Verb<SelectedRun> = {
   source,
+  options: { whole: flag },
   // A run that shows as paused may only be held by its agent's pause, so it gets one of its own too.
   plan: ({ open }) => (open ? done() : skipped(refusals.ended)),
   apply: ({ id }, { workflows }) => workflows.get(id).pause(),
@@ -102,6 +104,7 @@ const pause: Verb<SelectedRun> = {
 
 const resume: Verb<SelectedRun> = {
   source,
+  options: { whole: flag },
   plan: ({ state }) => (state === 'paused' || state === 'stuck' ? done() : skipped('it is neither paused nor stuck')),
   apply: ({ id }, { workflows }) => workflows.get(id).resume(),
 };

@@ -1,6 +1,7 @@
 /** The arguments of the methods of a task queue. */
 import * as v from 'valibot';
 import { functionOf, numberFrom, oneOf, wholeFrom } from '../../../../base/checks/arguments.ts';
+import { attributionOptions } from '../../../../base/checks/attribution.ts';
 import { maxLeaseMs, minLeaseMs } from '../../../store/declare.ts';
 import { givenName, orderingOptions, readOptions, waitingOptions } from '../../../store/store.ts';
 import { endedStates, maxKeepMs, maxRate, minRate, taskStates } from './commands.ts';
@@ -51,3 +52,4 @@ export const answerArguments = v.object({
     ),
   ),
 });
+export const pauseArguments = v.object({ ...orderingOptions, ...attributionOptions });

@@ -1,6 +1,7 @@
 /** Commands, queries and answers of the tasks reducer. */
 
 import * as v from 'valibot';
+import { attributionText } from '../../../../base/checks/attribution.ts';
 import { decodeInert, decodePayload } from '../../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { maxThrownBytes } from '../../../../base/thrown.ts';
@@ -238,7 +239,13 @@ export const taskCommands = v.variant('kind', [
     /** Otherwise the question that it last read, or '' for none. */
     seen: v.optional(questionId),
   }),
-  v.strictObject({ kind: v.literal('tasks.pause'), queue, paused: v.boolean() }),
+  v.strictObject({
+    kind: v.literal('tasks.pause'),
+    queue,
+    paused: v.boolean(),
+    by: since(11, v.optional(attributionText)),
+    reason: since(11, v.optional(attributionText)),
+  }),
   v.strictObject({ kind: v.literal('tasks.limit'), queue, group: v.optional(name), limits }),
   v.strictObject({ kind: v.literal('tasks.cancel'), queue, key }),
   v.strictObject({ kind: v.literal('tasks.retry'), queue, key }),
@@ -274,6 +281,8 @@ export const taskQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('tasks.queues'), after: v.optional(queue), full }),
   /** Like `tasks.queues`, for health and metrics (`pace.ts`). */
   v.strictObject({ kind: since(11, v.literal('tasks.paces')), after: v.optional(queue) }),
+  /** Lists the paused queues in the same way. A page may be empty. */
+  v.strictObject({ kind: since(11, v.literal('tasks.pauses')), after: v.optional(queue) }),
   /** Lists groups by name. The tasks without a group have the name ''. */
   v.strictObject({ kind: v.literal('tasks.groups'), queue, after: v.optional(v.union([v.literal(''), name])) }),
 ]);
@@ -388,6 +397,17 @@ export const queuesPage = v.strictObject({
   queues: v.array(v.strictTuple([v.string(), v.array(whole()), v.optional(queueTerms)])),
   next: v.optional(v.string()),
 });
+
+/** A queue that was paused before the rule `queuePauses` has only its name. */
+export const pausesPage = v.object({
+  pauses: v.array(
+    v.object({ queue, since: v.optional(whole()), by: v.optional(v.string()), reason: v.optional(v.string()) }),
+  ),
+  next: v.optional(v.string()),
+});
+
+/** Reports each pause or resume of any queue. */
+export const queuePausesTopic = 'tasks/pauses';
 
 export const groupsPage = v.strictObject({
   groups: v.array(

@@ -3,7 +3,8 @@
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { RowDeadline } from '../../../store/declare.ts';
 import { type Answer, done, onSession, table } from '../../../store/declare.ts';
-import type { CommandOf } from './commands.ts';
+import { primitiveRules } from '../rules.ts';
+import { type CommandOf, queuePausesTopic } from './commands.ts';
 import { groups } from './group.ts';
 import type { Queue, Review } from './queue.ts';
 import { deadlineKey } from './queue.ts';
@@ -13,12 +14,17 @@ import { listed, lists, type Task } from './task.ts';
 import type { GroupLimits } from './tasks.ts';
 import { roles, workers } from './workers.ts';
 
-export function pause(store: TaskStore, { queue: name, paused }: CommandOf<'pause'>, node: NodeId): Answer {
+/** Under the rule `queuePauses`, a change is answered with true. */
+export function pause(store: TaskStore, { queue: name, paused, by, reason }: CommandOf<'pause'>, node: NodeId): Answer {
+  const { context } = store;
   const queue = store.queue(name, node);
   if (paused === (queue.config.isPaused ?? false)) return done();
   queue.setPaused(paused);
   if (!paused) wake(store, queue);
-  return done();
+  if (!context.follows(primitiveRules.queuePauses)) return done();
+  queue.configure({ pause: paused ? { by, reason, since: context.date } : undefined });
+  context.emit(queuePausesTopic, true);
+  return done(true);
 }
 
 const names = ['concurrency', 'requestsPerSecond', 'burst'] as const;

@@ -1,5 +1,6 @@
 /** Task queues on top of the ordered state. The same code serves a single process and a mesh with validators. */
 
+import { type Attribution, unlogged } from '../../../../base/access/attribution.ts';
 import { whenSettled } from '../../../../base/catching.ts';
 import { checkCall, checked, invalid, unknownIn } from '../../../../base/checks/arguments.ts';
 import { encodeMessage } from '../../../../base/encoding/codec.ts';
@@ -21,6 +22,7 @@ import {
   type Store,
   signalArguments,
 } from '../../../store/store.ts';
+import { primitiveRules } from '../rules.ts';
 import {
   answerArguments,
   deleteArguments,
@@ -28,6 +30,7 @@ import {
   limitsArguments,
   listArguments,
   manageArguments,
+  pauseArguments,
   queueArguments,
   setLimitsArguments,
   takeArguments,
@@ -257,14 +260,24 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     );
   }
 
-  async pause(options?: OrderingOptions): Promise<void> {
-    checkCall('tasks.pause', orderingArguments, options);
-    await this.#submit({ kind: 'tasks.pause', paused: true }, options);
+  pause(options?: OrderingOptions & Attribution): Promise<void> {
+    return this.#setPaused('pause', options);
   }
 
-  async resume(options?: OrderingOptions): Promise<void> {
-    checkCall('tasks.resume', orderingArguments, options);
-    await this.#submit({ kind: 'tasks.pause', paused: false }, options);
+  resume(options?: OrderingOptions & Attribution): Promise<void> {
+    return this.#setPaused('resume', options);
+  }
+
+  async #setPaused(verb: 'pause' | 'resume', given: OrderingOptions & Attribution = {}): Promise<void> {
+    const { by, reason, ...options } = checkCall(`tasks.${verb}`, pauseArguments, given);
+    const { client, self, nameOf, record } = this.#store;
+    const paused = verb === 'pause';
+    // An earlier format keeps who and why only in the log, and does not say whether anything has changed.
+    const isKept = await client.supports(primitiveRules.queuePauses, options);
+    const attribution = paused && isKept && { by: by ?? nameOf(self), reason };
+    const hasChanged = (await this.#submit({ kind: 'tasks.pause', paused, ...attribution }, options)) === true;
+    const isLogged = isKept ? hasChanged : (by ?? reason) !== undefined;
+    if (isLogged && !(unlogged in given)) await record?.({ verb: `tasks ${verb}`, target: this.name, by, reason });
   }
 
   async setLimits(given: GroupLimits, options: Parameters<Tasks['setLimits']>[1] = {}): Promise<void> {

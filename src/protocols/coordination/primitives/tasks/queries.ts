@@ -28,6 +28,8 @@ const maxPageBytes = 64 * 1024;
 const maxPageCriteria = 64;
 const maxPageQueues = 64;
 const maxPageGroups = 64;
+/** Pauses are rare and have no index, so one page looks at this many queues. */
+const maxScannedQueues = 1_024;
 
 export function answerTo(query: TaskQuery, rows: RowReader): Value {
   switch (query.kind) {
@@ -45,6 +47,8 @@ export function answerTo(query: TaskQuery, rows: RowReader): Value {
       return queuesAfter(rows, query.after, query.full);
     case 'tasks.paces':
       return pacesAfter(rows, query.after);
+    case 'tasks.pauses':
+      return pausesAfter(rows, query.after);
     case 'tasks.groups':
       return groupsAfter(rows, query.queue, query.after);
   }
@@ -104,6 +108,21 @@ function question(rows: RowReader, number: number, isFull = false): Value {
     changedAt: dateAt(rows, changedAt),
     ...(isFull && { id: questionIdOf(task) }),
   };
+}
+
+function pausesAfter(rows: RowReader, after: string | undefined): Value {
+  const pauses: Value[] = [];
+  let room = maxPageBytes;
+  let left = maxScannedQueues;
+  for (const [[queue], row] of rows.range(queues, [], { after: after === undefined ? undefined : [after] })) {
+    const { isPaused, pause } = row[7] ?? {};
+    if (isPaused) {
+      pauses.push({ queue, ...pause });
+      room -= Buffer.byteLength(JSON.stringify(pauses.at(-1)));
+    }
+    if (room <= 0 || --left === 0) return { pauses, next: queue };
+  }
+  return { pauses };
 }
 
 function queuesAfter(rows: RowReader, after: string | undefined, isFull = false): Value {

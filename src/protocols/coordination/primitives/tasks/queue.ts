@@ -4,6 +4,7 @@
  * A list is in the order of the last change, and all its tasks stay equally long. So one deadline serves the whole list,
  * and a new retention applies at once to millions of tasks.
  */
+import type { Attribution } from '../../../../base/access/attribution.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { RowContext, RowDeadline } from '../../../store/declare.ts';
 import { type Payer, table } from '../../../store/declare.ts';
@@ -26,6 +27,8 @@ export type Review = readonly [stage: number, after: number | string | undefined
 /** What most queues lack. */
 export interface QueueConfig {
   readonly isPaused?: true | undefined;
+  /** Who has paused the queue, why, and at which date. */
+  readonly pause?: (Attribution & { readonly since: number }) | undefined;
   /** The time before it does not count towards abandoning a task. */
   readonly resumedAt?: number | undefined;
   readonly limits?: GroupLimits | undefined;

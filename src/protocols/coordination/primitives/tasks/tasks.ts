@@ -1,5 +1,6 @@
 /** Tasks that outlive the process that works on them. */
 
+import type { Attribution } from '../../../../base/access/attribution.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { TraceContext } from '../../../../base/reporting/telemetry.ts';
 import type { Thrown } from '../../../../base/thrown.ts';
@@ -371,9 +372,12 @@ export interface Tasks<Input = Value, Result = Value> {
       readonly question?: string | undefined;
     },
   ): Promise<void>;
-  /** Lets no worker take a task until `resume`. Running tasks finish, and tasks can still be added. */
-  pause(options?: OrderingOptions): Promise<void>;
-  resume(options?: OrderingOptions): Promise<void>;
+  /**
+   * Lets no worker take a task until `resume`. Running tasks finish, and tasks can still be added. Health, the list of
+   * pauses and the operations log show `by` and `reason`. The default of `by` is the name of this node.
+   */
+  pause(options?: OrderingOptions & Attribution): Promise<void>;
+  resume(options?: OrderingOptions & Attribution): Promise<void>;
   /**
    * Sets the limits of each group. With `group`, sets that group's own limits, which override those of the queue one by
    * one. `{}` removes what was set. Limits stay while the queue is empty.
