@@ -13,6 +13,7 @@ import { parseArgs } from 'node:util';
 import { allocationScenarios } from '../test/simulation/operations/allocations-plan.ts';
 import { bookScenarios } from '../test/simulation/operations/books/plan.ts';
 import { diskScenarios } from '../test/simulation/operations/disks-plan.ts';
+import { haltScenarios } from '../test/simulation/operations/halts-plan.ts';
 import { homeScenarios } from '../test/simulation/operations/homes-plan.ts';
 import { paymentScenarios } from '../test/simulation/operations/payments-plan.ts';
 import { restoreScenarios } from '../test/simulation/operations/restores-plan.ts';
@@ -53,6 +54,7 @@ const known = Object.keys({
   ...paymentScenarios,
   ...allocationScenarios,
   ...trialScenarios,
+  ...haltScenarios,
   ...yearScenarios,
   ...bookScenarios,
 });

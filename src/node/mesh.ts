@@ -274,6 +274,10 @@ async function startStandby(options: ResolvedOptions, environment: Environment):
     for (const event of ['stopped', 'validatorFailed'] as const) node.on(event, ({ error }) => resolve(error));
   });
   const stuckWork = () =>
-    node.health().findings.filter(({ check }) => ['runs', 'messages', 'alarms', 'deadlocks', 'chains'].includes(check));
+    node
+      .health()
+      .findings.filter(({ check }) =>
+        ['runs', 'halted', 'tasks', 'messages', 'alarms', 'deadlocks', 'chains'].includes(check),
+      );
   return { ended, stuckWork, stepDown: () => node.stepDown(), stop: () => node.stop() };
 }

@@ -30,8 +30,8 @@ export const troubles = ['stuck', 'failed', 'channels', 'storage', 'mirror', 'co
 export type SiteTrouble = (typeof troubles)[number];
 
 const checksOf: Partial<Record<SiteTrouble, readonly string[]>> = {
-  stuck: ['runs', 'deadlocks', 'wakes', 'hosts', 'refusals', 'retries'],
-  failed: ['messages', 'failures', 'alarms', 'bans'],
+  stuck: ['runs', 'halted', 'deadlocks', 'wakes', 'hosts', 'refusals', 'retries'],
+  failed: ['messages', 'failures', 'tasks', 'alarms', 'bans'],
   channels: ['channels', 'losses', 'flood', 'senders', 'crew messages'],
   storage: ['storage', 'growth', 'retention', 'idempotency', 'disk', 'disks', 'damage', 'values'],
   mirror: ['mirror', 'trials'],

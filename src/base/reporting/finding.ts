@@ -45,7 +45,10 @@ export interface Finding {
    * `stranded` names data with unsent work that no process has opened since a name or setting changed. The node stays ready.
    *
    * `failures` names runs that have failed on this node in the last five minutes, apart from routine refusals. `retries`
-   * names a step that has been failing for a minute. Validators have `backlog` while a queue of runs keeps growing.
+   * names a step that has been failing for a minute. Validators have `backlog` while a queue of runs or tasks keeps
+   * growing, and `tasks` for five minutes after many tasks of a queue have failed.
+   *
+   * `halted` names work that should be moving and is not. Hosts see their own steps, and validators queues and schedules.
    *
    * `pauses`, on validators, names a kind or agent that is paused. The node stays ready.
    *
@@ -80,8 +83,39 @@ export interface Finding {
   readonly unready?: true;
   /** For `failures`, `retries` and `backlog`: the kind of agents or the workflow that is hit hardest. */
   readonly about?: { readonly sort: 'kind' | 'workflow' | 'chain'; readonly name: string };
+  /** For `halted` and `runs`: each cause, the oldest first. A new cause is announced like a new finding. */
+  readonly halted?: readonly HaltedWork[];
   /** When the condition began, in milliseconds since 1970. Absent for a one-time check. */
   readonly since?: number;
+}
+
+/** Work that should be moving and is not, for one cause. */
+export interface HaltedWork {
+  /**
+   * - `step`, `undo`, `code`: a step, an undo, or the code between steps takes far longer than usual.
+   * - `cancel`: so does a step of a run that has failed or is cancelled.
+   * - `task`: so does a task, without a word of its progress.
+   * - `queue`: no worker takes the next task.
+   * - `tick`: a schedule cannot start its work.
+   * - `run`, `message`: it is stuck, or no node has its code.
+   *
+   * Later releases may add sorts.
+   */
+  readonly sort: 'step' | 'undo' | 'code' | 'cancel' | 'task' | 'queue' | 'tick' | 'run' | 'message';
+  /** The workflow, `KIND.ACTION`, queue or schedule. */
+  readonly name: string;
+  /** How many runs or tasks are halted. Of running tasks, only the first 100 are counted. */
+  readonly count: number;
+  /** For how long this node has seen the oldest stand still, in milliseconds. */
+  readonly ageMs: number;
+  /** The id or key of the oldest. */
+  readonly example: string;
+  /** The names of the first five steps. */
+  readonly steps?: readonly string[];
+  /** The longest time that like work has lately taken, if any has succeeded. */
+  readonly usualMs?: number;
+  /** The error of a schedule. */
+  readonly why?: string;
 }
 
 /** The liveness and readiness of a node. */

@@ -10,11 +10,12 @@ import { diagnose } from '../diagnosis/diagnosis.ts';
 import { checkHomes } from '../diagnosis/homes.ts';
 import { ofOtherNodes } from '../diagnosis/other-nodes.ts';
 import { readStorage } from '../diagnosis/storage.ts';
+import { diagnoseWork } from '../diagnosis/work.ts';
 import type { Facts } from '../facts.ts';
 import { operation } from '../operation.ts';
 import { Absence } from '../overview/absence.ts';
 import { nothingHeld, readHeld } from '../overview/agreed-state.ts';
-import { concernsOfWork, workAbsent, workUnread } from '../overview/concerns.ts';
+import { workAbsent, workUnread } from '../overview/concerns.ts';
 import { agentsOf } from '../overview/local-state.ts';
 import { plural } from '../text.ts';
 
@@ -35,21 +36,28 @@ export const doctor = operation({
 async function examine(mesh: Mesh, facts: Facts, signal: AbortSignal): Promise<Finding[]> {
   await mesh.infrastructure.limits(); // Refreshes the totals of the limits.
   const storage = await readStorage(mesh, { timeoutMs: 2_000, signal });
-  const [findings, { nodes, silent }] = await Promise.all([
+  const [findings, { nodes, silent }, { errors }] = await Promise.all([
     diagnose(mesh, facts, signal),
     surveyOf(mesh).findings(signal),
+    surveyOf(mesh).activity(signal),
   ]);
   const others = storage.filter(({ check }) => !findings.some((known) => known.check === check));
-  const work = await checkWork(mesh, signal);
-  // The finding of health names one of the runs. It adds nothing if the work was read.
-  const isCovered = ({ check, advice = '' }: Finding): boolean =>
-    /^(zone |home )?runs$/.test(check) && work.some(({ found }) => found.includes(advice));
-  const isWanted = (finding: Finding): boolean => !isCovered(finding) && !['homes', 'offline'].includes(finding.check);
+  const absence = new Absence(mesh);
+  const held = await readWork(mesh, signal, absence).catch(messageOf);
+  const work = diagnoseWork({
+    work: { ...(typeof held === 'string' ? nothingHeld : held), agents: agentsOf(mesh) },
+    findings: [...findings, ...nodes.flatMap((node) => node.findings)],
+    errors,
+    now: Date.now(),
+  });
+  const isWanted = (finding: Finding): boolean =>
+    !work.covers(finding) && !['homes', 'offline'].includes(finding.check);
   const own = [
     ...findings.filter(isWanted),
     ...checkHomes(mesh),
     ...others,
-    ...work,
+    ...work.findings,
+    ...(typeof held === 'string' ? [workUnread(held)] : workAbsent(absence.names)),
     ...(await checkDeployedCode(mesh, signal)),
   ];
   const theirs = nodes.map((one) => ({ ...one, findings: one.findings.filter(isWanted) }));
@@ -72,22 +80,6 @@ async function checkDeployedCode(mesh: Mesh, signal: AbortSignal): Promise<Findi
   }
   if (checked === 0) return isWhole ? [] : [warn('deploy', 'The hosts had no time to try any waiting call', all)];
   return [ok('deploy', `The deployed code fits ${isWhole ? '' : 'the newest '}${plural(checked, 'waiting call')}`)];
-}
-
-/** Reports failed and stuck work, like the dashboard. These are warnings, because the node itself is healthy. */
-async function checkWork(mesh: Mesh, signal: AbortSignal): Promise<Finding[]> {
-  const absence = new Absence(mesh);
-  const held = await readWork(mesh, signal, absence).catch(messageOf);
-  const work = typeof held === 'string' ? nothingHeld : held;
-  const findings = concernsOfWork({ ...work, agents: agentsOf(mesh) }, Date.now()).map(
-    ({ what, why, advice, acts = [] }) =>
-      warn(
-        'work',
-        why === undefined ? what : `${what}: ${why}`,
-        [advice, ...acts.map(({ command }) => command)].join(' ').trim(),
-      ),
-  );
-  return [...findings, ...(typeof held === 'string' ? [workUnread(held)] : workAbsent(absence.names))];
 }
 
 /** Reads the tasks and workflow runs. Rejects at once if there is not a quorum, instead of waiting for a timeout. */

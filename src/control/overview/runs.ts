@@ -13,7 +13,7 @@ export type Status = Awaited<ReturnType<Mesh['workflows']['list']>>[number];
 export type Run = ReturnType<Mesh['workflows']['get']>;
 export type WaitOptions = NonNullable<Parameters<Run['pause']>[0]>;
 
-const maxRuns = 100;
+export const maxRuns = 100;
 /** The most runs that are read to find that many which are shown. */
 const maxRead = 1_000;
 /** The most errors, and the most runs ahead of queued ones, that are read for one list. */

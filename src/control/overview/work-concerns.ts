@@ -3,11 +3,12 @@
 import { agentOfRun, isMessageId } from '../../base/access/owned-ids.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { termFor } from '../../base/terms.ts';
+import { shellTerm } from '../../node/reports/report.ts';
 import { few, plural } from '../text.ts';
 import { act, answerTo, approvalsOf, cancellingOf, retryingOf } from './actions.ts';
 import { nameOfRun } from './names.ts';
 import type { Concern, Overview, QueueRow, RunRow } from './overview.ts';
-import { isTakingPart } from './runs.ts';
+import { isTakingPart, maxRuns } from './runs.ts';
 import { isLeftFailed } from './words.ts';
 
 export const maxNamed = 4;
@@ -22,11 +23,8 @@ const aboutRun = (id: string): Concern['about'] => ({ sort: 'run', id });
 
 export function* ofRuns({ runs }: Pick<Overview, 'runs'>): Generator<Concern> {
   yield* runs.flatMap(questionsOf).slice(0, maxEach);
-  for (const { id, reason: why, startedAt: since } of runs.filter(({ state }) => state === 'stuck').slice(0, maxEach)) {
-    // A message goes on by itself when code that fits arrives.
-    const acts = [isMessageId(id) ? cancellingOf(id) : act('Resume', 'workflows resume', { id })];
-    yield { sort: 'stuck', isUrgent: true, what: `${id} is stuck`, why, since, acts, about: aboutRun(id) };
-  }
+  const stuck = runs.filter(({ state }) => state === 'stuck');
+  for (const all of [...Map.groupBy(stuck, (run) => run.workflow).values()].slice(0, maxEach)) yield ofStuck(all);
   const waiting = runs.filter(({ state }) => state === 'waiting');
   for (const all of [...Map.groupBy(waiting, (run) => run.workflow).values()].slice(0, maxEach)) {
     const { id, reason, startedAt } = all.at(-1) as RunRow;
@@ -43,6 +41,21 @@ export function* ofRuns({ runs }: Pick<Overview, 'runs'>): Generator<Concern> {
       about: aboutRun(id),
     };
   }
+}
+
+/** `all` are runs of one workflow, the newest first. A deploy that breaks one mostly breaks them all. */
+function ofStuck(all: readonly RunRow[]): Concern {
+  const { id, workflow, reason: why, startedAt: since } = all.at(-1) as RunRow;
+  const stuck = { sort: 'stuck', isUrgent: true, why, since, about: aboutRun(id) } as const;
+  // A message goes on by itself when code that fits arrives.
+  const acts = [isMessageId(id) ? cancellingOf(id) : act('Resume', 'workflows resume', { id })];
+  if (all.length === 1) return { ...stuck, what: `${id} is stuck`, acts };
+  const name = nameOfWorkflow(workflow);
+  return {
+    ...stuck,
+    what: `${all.length < maxRuns ? all.length : 'Many'} runs of ${name} are stuck, such as ${id}`,
+    advice: `Once the cause is mended, resume those that do not go on by themselves: quorate workflows resume --where ${shellTerm('workflow', name)} state=stuck`,
+  };
 }
 
 /** Reports the failures among the newest runs. It needs no count, so it also works before an upgrade has finished. */

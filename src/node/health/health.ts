@@ -14,6 +14,7 @@ import type { FailingPart } from '../../base/runtime/fault-boundary.ts';
 import type { CoordinationStatus } from '../../protocols/coordination/coordination.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import type { DiskRoom } from '../../storage/disk-room.ts';
+import { causeOf } from '../halted/findings.ts';
 import type { MeshEvents } from '../parts.ts';
 import { ofAgreement, ofRivals, ofState, ofValidator } from './group.ts';
 import { aimedAt, inHome, ofOtherHomes, ofOwnWork } from './homes.ts';
@@ -56,7 +57,7 @@ const beginsAfterMs = 3_000;
 const endsAfterMs = 5_000;
 /** The checks whose findings are reported at once. */
 const neverTransient =
-  /^(zone |home )?(stopping|storage|growth|retention|idempotency|documents|damage|disks|writer|runs|messages|bans|identity|deadlocks|failures|retries|backlog|wakes|channels|losses|equivocation|load|limits|site \w+)$/;
+  /^(zone |home )?(stopping|storage|growth|retention|idempotency|documents|damage|disks|writer|runs|messages|bans|identity|deadlocks|failures|retries|backlog|halted|tasks|wakes|channels|losses|equivocation|load|limits|site \w+)$/;
 /** The number of recent timers whose median lateness is checked. */
 const looks = 5;
 /** A disk that misses this many checks has stalled. The feed journal allows a write the same time. */
@@ -194,6 +195,12 @@ interface Noted {
   readonly isSure: boolean;
 }
 
+/** One halted queue must not hide the next from somebody who only listens. */
+function isNews(before: Finding, { level, unready: isUnready, halted = [] }: Finding): boolean {
+  const known = new Set(before.halted?.map(causeOf));
+  return before.level !== level || before.unready !== isUnready || halted.some((one) => !known.has(causeOf(one)));
+}
+
 /** Tracks when findings start and end. Pure. `now` is monotonic time, and `wallNow` is wall-clock time. */
 export class Findings {
   readonly #noted = new Map<string, Noted>();
@@ -212,7 +219,7 @@ export class Findings {
     return shown.map(({ finding }) => finding).sort((a, b) => weight(b) - weight(a));
   }
 
-  /** Records the current problems. Returns the findings that started, changed severity or ended. */
+  /** Records the current problems. Returns the findings that started, changed severity, got a new cause or ended. */
   look(seen: readonly Finding[], now: number, wallNow: number): MeshEvents['health'][] {
     const changes: MeshEvents['health'][] = [];
     this.#startedAt ??= now;
@@ -222,9 +229,7 @@ export class Findings {
       const finding = { ...found, since: found.since ?? before?.finding.since ?? wallNow };
       const isSure = before?.isSure === true || neverTransient.test(found.check) || now - beganAt >= beginsAfterMs;
       this.#noted.set(found.check, { finding, beganAt, seenAt: now, isSure });
-      const isNews =
-        before?.isSure !== true || before.finding.level !== found.level || before.finding.unready !== found.unready;
-      if (isSure && isNews) changes.push({ finding, ended: false });
+      if (isSure && (before?.isSure !== true || isNews(before.finding, found))) changes.push({ finding, ended: false });
     }
     for (const [check, { finding, seenAt, isSure }] of this.#noted) {
       if (seenAt === now || (isSure && now - seenAt < endsAfterMs)) continue;

@@ -6,8 +6,9 @@
  */
 
 import type { Unwakeable } from '../../agents/durable/sleep/wake-failures.ts';
+import { isMessageId } from '../../base/access/owned-ids.ts';
 import { reportUnless } from '../../base/catching.ts';
-import { type Finding, warn } from '../../base/reporting/finding.ts';
+import { type Finding, type HaltedWork, warn } from '../../base/reporting/finding.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
@@ -24,6 +25,7 @@ import { inDeadlock } from '../../work/workflows/handles/delays.ts';
 import type { RunReader } from '../../work/workflows/handles/run-reader.ts';
 import type { FailedMessages } from '../../work/workflows/journal/replies.ts';
 import type { WorkflowStatus } from '../../work/workflows/workflows.ts';
+import { byCause } from '../halted/findings.ts';
 import { asWord } from './storage.ts';
 import type { WorkWatch } from './work-watch.ts';
 
@@ -77,7 +79,7 @@ export class StuckWork {
     }
     if (run !== undefined) {
       const found = `${someOf('run', run.id, this.#runs.length)} cannot go on`;
-      findings.push(warn('runs', found, printable(`${run.delay?.message}`)));
+      findings.push({ ...warn('runs', found, printable(`${run.delay?.message}`)), halted: this.#halted() });
     }
     if (agent !== undefined) {
       const advice = `Deploy code that can run it, or delete the agent. The last error: ${agent.why}`;
@@ -87,6 +89,17 @@ export class StuckWork {
     for (const watch of this.#parts.watches) findings.push(...watch.findings());
     if (this.#gap !== undefined) findings.push(ofGap(this.#gap));
     return findings;
+  }
+
+  #halted(): HaltedWork[] {
+    const now = this.#parts.clock.now();
+    const alike = Map.groupBy(this.#runs, ({ id, workflow }) => `${isMessageId(id)} ${workflow}`);
+    const causes = alike.values().map((all): HaltedWork => {
+      const { id, workflow } = all[0] as WorkflowStatus;
+      const [sort, ageMs] = [isMessageId(id) ? 'message' : 'run', now - (this.#seenAt.get(id) ?? now)] as const;
+      return { sort, name: nameOfWorkflow(workflow), count: all.length, ageMs, example: id };
+    });
+    return byCause(causes);
   }
 
   stop(): void {

@@ -28,6 +28,7 @@ import { leaveFormerMesh } from '../files/former-member.ts';
 import { ensureNodeKey } from '../files/node-key.ts';
 import { type Opening, openDataDir } from '../files/open-data-dir.ts';
 import { adviceOnGroup, copyGroup, groupMemory, memoryFile } from '../files/validator-files.ts';
+import { withOneHalted } from '../halted/findings.ts';
 import { ClusterPlatform } from '../modes/cluster.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly, MeshParts } from '../parts.ts';
@@ -213,7 +214,7 @@ function standBy<Custom>(
     });
     return isFirst || own.zone === undefined ? failing(own) : { ...own, zone: failing(own.zone) };
   };
-  const findings = () => [...parts.findings(), ...standby.stuckWork()];
+  const findings = () => withOneHalted([...parts.findings(), ...standby.stuckWork()]);
   return { ...parts, coordination: { ...coordination, status }, findings };
 }
 

@@ -9,6 +9,15 @@ const leastRuns = 50;
 const stepsPerThird = [2, 10];
 const leastGrowth = 1.1;
 
+export function keepsGrowing(lengthAgo: (steps: number) => number): boolean {
+  if (lengthAgo(0) < leastRuns) return false;
+  return stepsPerThird.some((steps) => {
+    const at = (thirds: number): number => lengthAgo(thirds * steps);
+    const hasRisen = at(0) > at(1) && at(1) > at(2) && at(2) > at(3);
+    return hasRisen && (at(0) >= leastGrowth * at(3) || at(0) >= at(3) + leastRuns);
+  });
+}
+
 export class Backlog {
   /** The name of the home, or the id of the node. */
   readonly place: string;
@@ -34,8 +43,8 @@ export class Backlog {
 
   /** Names the longest queue that keeps growing. A burst that is being worked off is none. */
   findings(): Finding[] {
-    const growing = [...(this.#history.at(-1) ?? [])].filter(
-      ([key, { runs }]) => runs >= leastRuns && this.#keepsGrowing(key),
+    const growing = [...(this.#history.at(-1) ?? [])].filter(([key]) =>
+      keepsGrowing((steps) => this.#runsAt(key, steps)),
     );
     const [longest] = growing.sort(([, a], [, b]) => b.runs - a.runs);
     if (longest === undefined) return [];
@@ -48,13 +57,5 @@ export class Backlog {
 
   #runsAt(key: string, stepsAgo: number): number {
     return this.#history.at(-1 - stepsAgo)?.get(key)?.runs ?? 0;
-  }
-
-  #keepsGrowing(key: string): boolean {
-    return stepsPerThird.some((steps) => {
-      const at = (thirds: number): number => this.#runsAt(key, thirds * steps);
-      const hasRisen = at(0) > at(1) && at(1) > at(2) && at(2) > at(3);
-      return hasRisen && (at(0) >= leastGrowth * at(3) || at(0) >= at(3) + leastRuns);
-    });
   }
 }

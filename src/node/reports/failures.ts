@@ -117,13 +117,7 @@ export class Failures {
     // Routine failures must not turn into trouble just because the successes before them leave the window.
     const troubled = this.#current().filter((group) => group.troubleAt !== undefined && this.#isTrouble(group));
     const groups = this.#counted(troubled, windowMs);
-    if (groups[0] === undefined) return [];
-    const about = { sort: groups[0].sort, name: groups[0].name };
-    const named = groups.slice(0, maxNamed).map(describe).join('; ');
-    const found = `in the last ${duration(windowMs)}, ${named}${groups.length > maxNamed ? '; and more' : ''}`;
-    const term = groups.every(({ name }) => name === about.name) ? `${termOf(about)} ` : '';
-    const advice = `The log has the stack. Count them with: quorate workflows list ${term}state=failed --since 1h --count-by error,release`;
-    return [{ ...warn('failures', printable(found), printable(advice)), about }];
+    return groups.length === 0 ? [] : [ofErrors(groups, windowMs)];
   }
 
   #isTrouble(group: Group): boolean {
@@ -162,6 +156,17 @@ function bucketIn(failed: Failed[], step: number): Failed {
   if (failed.at(-1)?.step !== step) failed.push({ step, all: 0, errors: 0, unheard: 0 });
   if (failed.length > seriesLength) failed.shift();
   return failed.at(-1) as Failed;
+}
+
+/** `groups` are the errors of the last `ms`, the largest first. There is at least one. */
+export function ofErrors(groups: readonly ErrorGroup[], ms: number): Finding {
+  const { sort, name } = groups[0] as ErrorGroup;
+  const about = { sort, name };
+  const named = groups.slice(0, maxNamed).map(describe).join('; ');
+  const found = `in the last ${duration(ms)}, ${named}${groups.length > maxNamed ? '; and more' : ''}`;
+  const term = groups.every((group) => group.name === name) ? `${termOf(about)} ` : '';
+  const advice = `The log has the stack. Count them with: quorate workflows list ${term}state=failed --since 1h --count-by error,release`;
+  return { ...warn('failures', printable(found), printable(advice)), about };
 }
 
 function describe({ count, workflow, release, error }: ErrorGroup): string {

@@ -18,6 +18,18 @@ const timeoutMs = 3_000;
 
 const aboutSchema = v.object({ sort: v.picklist(['kind', 'workflow', 'chain']), name: v.string() });
 
+const amount = v.pipe(v.number(), v.finite(), v.minValue(0));
+const haltedSchema = v.array(
+  v.object({
+    sort: v.picklist(['step', 'undo', 'code', 'cancel', 'task', 'queue', 'tick', 'run', 'message']),
+    ...v.entriesFromList(['name', 'example'], v.string()),
+    ...v.entriesFromList(['count', 'ageMs'], amount),
+    steps: v.exactOptional(v.array(v.string())),
+    usualMs: v.exactOptional(amount),
+    why: v.exactOptional(v.string()),
+  }),
+);
+
 /** A newer node may have levels and details that this one does not know. Its findings still count. */
 const findingSchema = v.pipe(
   v.object({
@@ -27,13 +39,15 @@ const findingSchema = v.pipe(
     advice: v.optional(v.unknown()),
     since: v.optional(v.unknown()),
     about: v.optional(v.unknown()),
+    halted: v.optional(v.unknown()),
   }),
   v.transform(
-    ({ advice, since, about, ...finding }): Finding => ({
+    ({ advice, since, about, halted, ...finding }): Finding => ({
       ...finding,
       ...(typeof advice === 'string' && { advice }),
       ...(typeof since === 'number' && Number.isFinite(since) && { since }),
       ...(v.is(aboutSchema, about) && { about }),
+      ...(v.is(haltedSchema, halted) && { halted }),
     }),
   ),
 );

@@ -54,8 +54,11 @@ export function countByOwner(items: Iterable<Source & { readonly runs?: number }
 }
 
 /** Returns the term that selects the runs of a kind or workflow, as one word for a shell. */
-export function termOf({ sort, name }: Owner): string {
-  const term = termFor(sort, name);
+export const termOf = ({ sort, name }: Owner): string => shellTerm(sort, name);
+
+/** Returns the term that a field has one of these values, as one word for a shell. */
+export function shellTerm(field: string, ...values: readonly string[]): string {
+  const term = `${field}=${values.map((value) => termFor(field, value).slice(field.length + 1)).join(',')}`;
   return term.includes('"') ? `'${term.replaceAll("'", "'\\''")}'` : term;
 }
 

@@ -2,6 +2,7 @@
 import { getOrInsert } from '../../base/collections/maps.ts';
 import { errorTypeOf } from '../../base/reporting/error-group.ts';
 import type { Facts } from '../../base/reporting/telemetry.ts';
+import type { GroupHalts } from '../halted/group-halts.ts';
 import type { NodeTelemetry, Reading, RunReadings } from '../telemetry/figures.ts';
 import type { HomeCounts } from './home-counts.ts';
 import { countByOwner, type Owner, ownerOf, type RunCounts, type RunReport, type Source } from './report.ts';
@@ -14,6 +15,8 @@ const maxSeries = 1_000;
 const other: Facts = { 'quorate.workflow': '_OTHER' };
 
 const labelOf = ({ sort, name }: Owner): Facts => ({ [`quorate.${sort}`]: name });
+
+const inHome = (home: string): Facts => ({ 'quorate.home': home || '(root)' });
 
 const readingsOf = (counts: RunCounts, more?: Facts): Reading[] =>
   Array.from(counts.values(), ({ owner, runs }) => [runs, { ...labelOf(owner), ...more }]);
@@ -49,13 +52,22 @@ export class RunMetrics {
     this.#telemetry.record('quorate.run.duration', durationMs, fits ? names : other);
   }
 
-  read(homes: readonly HomeCounts[], queued: RunCounts, retries: Retries | undefined): RunReadings {
+  read(
+    homes: readonly HomeCounts[],
+    queued: RunCounts,
+    retries: Retries | undefined,
+    groups: readonly GroupHalts[],
+  ): RunReadings {
     const inHomes = (which: 'open' | 'waiting'): Reading[] =>
-      homes.flatMap((home) => readingsOf(home[which], { 'quorate.home': home.backlog.place || '(root)' }));
+      homes.flatMap((home) => readingsOf(home[which], inHome(home.backlog.place)));
+    const backlogs = groups.flatMap(({ home, paces }) =>
+      paces.map(({ queue, backlog }): Reading => [backlog, { 'quorate.queue': queue, ...inHome(home) }]),
+    );
     return {
       ended: [...this.#ended.values()],
       open: inHomes('open'),
       waiting: inHomes('waiting'),
+      backlogs: backlogs.sort(([a], [b]) => b - a).slice(0, maxSeries),
       queued: readingsOf(queued),
       retrying: readingsOf(countByOwner(retries?.current().map(({ source }) => source) ?? [])),
     };

@@ -24,6 +24,7 @@ export class RunReports implements RunReporter {
   readonly recent = new Map<string, { readonly source: Source; readonly buckets: Bucket[] }>();
   /** The runs that wait for a slot of this node, each with the time since when. */
   readonly queued = new Map<ReportedRun, number>();
+  readonly running = new Set<ReportedRun>();
   readonly failures: Failures;
   /** Made when the first step is retried. */
   retries: Retries | undefined;

@@ -20,7 +20,7 @@ export const windowMs = 300_000;
 /** Fewer failures than this are no outage. */
 export const many = 10;
 const outageShare = 0.5;
-const unheardShare = 0.1;
+export const unheardShare = 0.1;
 
 /** Returns the buckets of the last `ms`. */
 export const inLast = <Counted extends Pick<Bucket, 'step'>>(

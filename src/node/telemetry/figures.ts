@@ -35,7 +35,9 @@ export interface Now extends MeshStatus {
   readonly crew?: CrewReadings | undefined;
 }
 
-export type RunReadings = Readonly<Record<'ended' | 'open' | 'waiting' | 'queued' | 'retrying', readonly Reading[]>>;
+export type RunReadings = Readonly<
+  Record<'ended' | 'open' | 'waiting' | 'queued' | 'retrying' | 'backlogs', readonly Reading[]>
+>;
 
 /** A node's telemetry sink. It uses no OpenTelemetry types, because users may not have them installed. */
 export interface NodeTelemetry extends Telemetry {
@@ -112,7 +114,7 @@ const ofChannels = (name: string, unit: Figure['unit'], description: string, of:
  * of OpenTelemetry's conventions: `rpc.method`, `messaging.destination.name`, and `error.type` after a failure.
  *
  * The metrics of runs have `quorate.kind` for an agent's runs, and `quorate.workflow` for others. Those of ended runs
- * add `quorate.action`. Every validator of a `quorate.home` reports its open and waiting runs, so take their maximum.
+ * add `quorate.action`. Every validator of a `quorate.home` reports its runs and queues, so take their maximum.
  *
  * A gauge can lose its value, for example when a peer disconnects or the node stops. `/metrics` then leaves the series
  * out. The OpenTelemetry SDK repeats the last value instead, unless its reader uses delta temporality for gauges.
@@ -153,6 +155,25 @@ export const figures: readonly Figure[] = [
   ),
   endingAtZero(
     gauge('quorate.runs.retrying', '{run}', 'Runs of this node that retry a step', ({ runs }) => runs?.retrying),
+  ),
+  endingAtZero(
+    gauge(
+      'quorate.queue.backlog',
+      '{task}',
+      'Ready tasks of each `quorate.queue`, for the 1,000 longest',
+      ({ runs }) => runs?.backlogs,
+    ),
+  ),
+  endingAtZero(
+    gauge(
+      'quorate.halted.age',
+      's',
+      'Age of the oldest work that should be moving and is not, by `quorate.sort` and `quorate.name`',
+      ({ health }) =>
+        health.findings
+          .flatMap(({ halted = [] }) => halted)
+          .map(({ sort, name, ageMs }): Reading => [ageMs / 1_000, { 'quorate.sort': sort, 'quorate.name': name }]),
+    ),
   ),
 
   // Health and network

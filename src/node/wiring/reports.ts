@@ -2,9 +2,11 @@
 
 import { stepMs, surveyId } from '../../base/reporting/activity.ts';
 import { every } from '../../base/runtime/clock.ts';
+import type { OrderingStatus } from '../../protocols/store/status.ts';
 import type { Home } from '../../work/homes/homes.ts';
+import { HaltWatch } from '../halted/halted-work.ts';
 import { Backlog } from '../reports/backlog.ts';
-import { HomeCounts, type HomeCountsParts } from '../reports/home-counts.ts';
+import { HomeCounts } from '../reports/home-counts.ts';
 import { MeshSurvey } from '../reports/mesh-survey.ts';
 import { activityOf } from '../reports/node-activity.ts';
 import { countByOwner, type RunCounts } from '../reports/report.ts';
@@ -17,7 +19,7 @@ export const reportsService = defineService({
   name: 'reports',
   logsAs: 'coordination',
   start(
-    { options, clock, telemetry, lifecycle, checkHealth },
+    { options, clock, telemetry, lifecycle, checkHealth, onError },
     {
       platform,
       registry,
@@ -25,6 +27,7 @@ export const reportsService = defineService({
       homes,
       coordination,
     }: Needs<'platform' | 'registry' | 'messaging' | 'homes' | 'coordination'>,
+    later,
   ) {
     const metrics = telemetry?.meter && new RunMetrics(telemetry);
     const reports = new RunReports({ clock, logger: options.logger, metrics });
@@ -32,14 +35,19 @@ export const reportsService = defineService({
     const beforeSlots = new Backlog(platform.self);
     const inHomes: HomeCounts[] = [];
     const backlogs = (): Backlog[] => [...inHomes.map(({ backlog }) => backlog), beforeSlots];
-    const watch = ({ store }: Home, status: HomeCountsParts['status']): void =>
-      void inHomes.push(new HomeCounts({ clock, store, status, countsOpen: metrics !== undefined }));
+    const halts = new HaltWatch({ clock, onError, logger: options.logger, running: reports.running });
+    const watch = (home: Home, status: () => OrderingStatus): void => {
+      const { store } = home;
+      inHomes.push(new HomeCounts({ clock, store, status, countsOpen: metrics !== undefined }));
+      halts.addGroup({ store, status, runs: () => later.workflows.at(home).reader });
+    };
     const { root, own, hasRoot, isAlone } = homes;
     if (hasRoot) watch(root, () => coordination.coordination.status());
     if (own !== undefined && !isAlone) homes.whenUsed(() => watch(own, () => own.coordination.status()));
     const stopCounting = every(clock, stepMs, () => {
       beforeSlots.add(queued());
       for (const counts of inHomes) void counts.look();
+      void halts.look();
     });
     lifecycle.add('counts of runs', stopCounting);
     registry.serve(surveyId, {
@@ -49,15 +57,20 @@ export const reportsService = defineService({
     return {
       reports,
       backlogs,
+      halts,
       survey: new MeshSurvey({ self: platform.self, membership: platform.membership, messaging }),
-      runReadings: () => metrics?.read(inHomes, queued(), reports.retries),
+      runReadings: () => metrics?.read(inHomes, queued(), reports.retries, halts.groups),
     };
   },
-  findings: ({ reports, backlogs }) => [
-    ...reports.failures.findings(),
-    ...(reports.retries?.findings() ?? []),
-    ...backlogs()
-      .flatMap((backlog) => backlog.findings())
-      .slice(0, 1),
-  ],
+  findings({ reports, backlogs, halts }) {
+    const ofQueues = [...backlogs(), ...halts.groups.map(({ trends }) => trends)].flatMap((one) => one.findings());
+    return [
+      ...halts.findings(),
+      ...reports.failures.findings(),
+      ...(reports.retries?.findings() ?? []),
+      ...Map.groupBy(ofQueues, ({ check }) => check)
+        .values()
+        .flatMap((same) => same.slice(0, 1)),
+    ];
+  },
 });

@@ -112,6 +112,14 @@ it.each([
   expect(await values('ready')).toEqual(['1']);
 });
 
+it('has the backlog of each queue', async () => {
+  const { telemetry, read } = endpoint();
+  await using mesh = await working(telemetry);
+  await mesh.coordination.tasks('invoices').add([{ input: 1 }, { input: 2 }, { input: 3, delayMs: 3_600_000 }]);
+  const backlog = async () => select(await read(), 'quorate_queue_backlog{quorate_queue="invoices"}');
+  await expect.poll(backlog, { timeout: 60_000 }).toEqual([2]);
+});
+
 /** Returns the values of the series that a PromQL selector matches. */
 function select(page: string, selector: string): number[] {
   const pairsOf = (text: string) => [...text.replace(/^\w+/, '__name__="$&"').matchAll(/(\w+)(=~|!=|=)"([^"]*)"/g)];

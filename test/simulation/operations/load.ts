@@ -43,7 +43,16 @@ type Program = Pick<Client, 'name' | 'process' | 'signal'>;
 
 export interface Pace {
   /** `homes` runs with the counter and `holdings` alone, each only if it is the busy one. */
-  readonly busy: WorkloadName | 'homes' | 'holdings' | 'payments' | 'books' | 'allocations' | 'trials' | 'none';
+  readonly busy:
+    | WorkloadName
+    | 'homes'
+    | 'holdings'
+    | 'payments'
+    | 'books'
+    | 'allocations'
+    | 'trials'
+    | 'halts'
+    | 'none';
   /** Below 1, it slows all workloads. Above 1, it quickens the busy one. */
   readonly speed?: number;
   /** Tasks, steps, entries of maps and saved states have up to this size. Without it, they have a few bytes. */
@@ -78,6 +87,7 @@ export class Load {
       books: {},
       allocations: {},
       trials: {},
+      halts: {},
       holdings: { holdings: () => holdings(record, this.takers) },
     };
     const chosen: { [name: string]: (record: Record, payloads: Payloads) => Workload } =

@@ -5,6 +5,7 @@ import { allocationScenarios } from './allocations-plan.ts';
 import { Stuck, untilWhole } from './calm.ts';
 import { Deployment } from './deployment.ts';
 import { diskScenarios } from './disks-plan.ts';
+import { haltScenarios } from './halts-plan.ts';
 import { homeScenarios } from './homes-plan.ts';
 import { Load } from './load.ts';
 import { coordinationParameters, seededRng } from './machine/product.ts';
@@ -52,6 +53,7 @@ export async function simulate(job: Job, assertRunsSound?: () => void): Promise<
           ...paymentScenarios,
           ...allocationScenarios,
           ...trialScenarios,
+          ...haltScenarios,
           ...yearScenarios,
           ...bookScenarios,
         }[name];

@@ -13,6 +13,7 @@ import { underLease } from '../../../protocols/store/store.ts';
 import type { StepContext } from '../calls.ts';
 import { encodeAbort, encodeFailure, tooLate } from '../failures.ts';
 import { longestBackoffMs } from '../journal/commands.ts';
+import type { Pending } from '../reporter.ts';
 import type { Activity } from './core/parking.ts';
 import type { OwnJournal } from './own-journal.ts';
 import { parentSpanIn } from './spans.ts';
@@ -43,6 +44,8 @@ export const noteAfterMs = 1_000;
 const maxHoldUps = 16;
 
 export class Attempts {
+  /** The attempts that nothing but their own code will end. */
+  readonly pending = new Set<Pending>();
   readonly #journal: OwnJournal;
   readonly #tenure: Tenure;
   /** Aborts when the run is handed over, or the tenure ends. */
@@ -73,6 +76,10 @@ export class Attempts {
 
   get isQueued(): boolean {
     return this.#queued > 0 && this.#withSlot === 0;
+  }
+
+  get isIdle(): boolean {
+    return this.#running.size === 0;
   }
 
   get hasSlot(): boolean {
@@ -259,10 +266,13 @@ export class Attempts {
     const context = new AttemptContext(key, token, attempt, unwanted, limit);
     const work = async (): Promise<unknown> => run(context);
     const traced = telemetry === undefined ? work : () => during(telemetry, () => this.#workOn(name, key), work);
+    const pending: Pending = { sort: job.isUndo ? 'undo' : 'step', name };
+    if (late === undefined && !job.isChild) this.pending.add(pending);
     let notes: string[] | undefined;
     const holdUp = (why: QuorateError): void => {
       context.signal.throwIfAborted();
       needless.throwIfAborted();
+      this.pending.delete(pending); // It waits for a home or a host, which may well be off.
       notes ??= [];
       if (notes.at(-1) === why.message || notes.length === maxHoldUps) return;
       notes.push(why.message);
@@ -310,6 +320,7 @@ export class Attempts {
       if (error !== abandoned) reports?.onThrown(this.#tenure, error, name);
       return { kind: 'failed', value: encodeFailure(error), tries: attempt, error, isFinal: hasReturned, left };
     } finally {
+      this.pending.delete(pending);
       late?.[Symbol.dispose]();
       unwanted.unlisten(linger);
       if (left === undefined) leave();

@@ -26,6 +26,7 @@ import {
 } from '../failures.ts';
 import { type Entry, isLargeValue, type Written } from '../journal/commands.ts';
 import type { Head } from '../journal/replies.ts';
+import type { Pending } from '../reporter.ts';
 import { Attempts } from './attempts.ts';
 import { checkChain } from './chain-limits.ts';
 import { Children } from './children.ts';
@@ -81,6 +82,8 @@ export class Execution implements Tenure {
   #freshSteps: string[] | undefined;
   /** The chain that the run has begun after its last long sleep. */
   #chainAfterRest: Chain | undefined;
+  /** The code that has neither made a call nor returned since the outcome with this index. */
+  #awaitedCode: (Pending & { readonly after: number }) | undefined;
   #stall: Alarm | undefined;
   #attempts: Attempts | undefined;
   #jobs: Jobs | undefined;
@@ -167,6 +170,7 @@ export class Execution implements Tenure {
 
   /** The input may have to be fetched, and the code receives nothing else before it. */
   async #beginCode(): Promise<void> {
+    this.run.reports?.running?.add(this);
     this.#reaction = Promise.resolve(this.journal.valueAt(0)).then((input) => {
       if (!this.isOver) void this.run.context.run(this.#runCode, this, input);
     });
@@ -274,6 +278,7 @@ export class Execution implements Tenure {
   }
 
   #release(reason: unknown): void {
+    this.run.reports?.running?.delete(this);
     this.over.abort(reason);
     this.journal.close();
     this.#attempts?.close(reason);
@@ -444,6 +449,15 @@ export class Execution implements Tenure {
 
   get occupation(): Occupation {
     return occupationOf(this.state, this.#activity);
+  }
+
+  pending(): Iterable<Pending> {
+    const { calls, end, isPaused, lastOutcome } = this.state;
+    if (this.#attempts?.isIdle === false) return this.#attempts.pending;
+    const waitsForOthers = calls.open.size > 0 || end !== undefined || isPaused || this.written() !== undefined;
+    if (waitsForOthers || this.halted.aborted) return [];
+    if (this.#awaitedCode?.after !== lastOutcome) this.#awaitedCode = { sort: 'code', after: lastOutcome };
+    return [this.#awaitedCode];
   }
 
   get rest(): Tenure['rest'] {

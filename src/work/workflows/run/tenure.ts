@@ -21,7 +21,7 @@ import type { Head, NextCall, Standing, WaitingCall } from '../journal/replies.t
 import type { AskingRound } from '../journal/rows/asked.ts';
 import type { Terms } from '../journal/rows/message.ts';
 import type { ReservedWorkflow } from '../journal/rows/part.ts';
-import type { RunReporter } from '../reporter.ts';
+import type { ReportedRun, RunReporter } from '../reporter.ts';
 import type { CallTerms } from './core/calls.ts';
 import type { Input, Verdict } from './core/messages.ts';
 import type { Gate, RunState, RunTerms } from './core/state.ts';
@@ -133,7 +133,7 @@ export interface Outcomes {
   expected(): Promise<void> | undefined;
 }
 
-export interface Tenure extends Pick<WaitingRun, 'rest'> {
+export interface Tenure extends Pick<WaitingRun, 'rest'>, Pick<ReportedRun, 'pending'> {
   readonly id: string;
   readonly run: OwnedRun;
   /** The release of the code: that of this node, or of the client that serves it. */

@@ -17,9 +17,11 @@ const paceSchema = v.object({
   queue: v.string(),
   /** The tasks that wait only for a worker or for a limit. */
   backlog: v.number(),
+  done: v.number(),
+  failed: v.number(),
   /** A task that a worker could take now, and stays the same until one does. */
   next: v.optional(v.object({ key: v.string(), version: v.number() })),
-  /** Whether a worker holds a task, and whether one waits for a task. */
+  /** Whether a worker holds a task instead of taking the next, and whether one waits for a task. */
   isBusy: v.boolean(),
   hasWaiters: v.boolean(),
   /** The versions of the running tasks, which change with each word of their workers. The first is that of `quietest`. */
@@ -31,7 +33,7 @@ const paceSchema = v.object({
 export type QueuePace = v.InferOutput<typeof paceSchema>;
 export const pacesPage = v.object({ queues: v.array(paceSchema), next: v.optional(v.string()) });
 
-/** Leaves out the queues in which no task is ready or running. */
+/** Leaves out the queues in which no task is ready, running, done or failed. */
 export function pacesAfter(rows: RowReader, after: string | undefined): v.InferOutput<typeof pacesPage> {
   const found: QueuePace[] = [];
   let passed = 0;
@@ -44,7 +46,7 @@ export function pacesAfter(rows: RowReader, after: string | undefined): v.InferO
       passed += 2 * numbers.length;
       return numbers.map(([, number]) => readTask(rows, number) as Task);
     };
-    if (backlog + count(lists.running) > 0) {
+    if (backlog + count(lists.running) + count(lists.done) + count(lists.failed) > 0) {
       const running = first(lists.running, maxRunning);
       const done = running.length === 0 ? [] : [lists.done, lists.needed].flatMap((list) => first(list, maxDone, true));
       const next = isPaused
@@ -53,8 +55,12 @@ export function pacesAfter(rows: RowReader, after: string | undefined): v.InferO
       found.push({
         queue,
         backlog,
+        done: count(lists.done) + count(lists.needed),
+        failed: count(lists.failed),
         next: next && { key: next.key, version: next.version },
-        isBusy: running.length > 0 || first(lists.asking, maxDone, true).some(({ holder }) => holder !== undefined),
+        isBusy:
+          running.length > 0 ||
+          first(lists.asking, next ? maxDone : 0, true).some(({ holder }) => holder !== undefined),
         hasWaiters: waiters > 0,
         running: running.map(({ version }) => version),
         quietest: running[0]?.key,
