@@ -37,8 +37,8 @@ export function ofHalted(causes: readonly HaltedWork[]): Finding[] {
   const found = [...named, ...(rest.length > 0 ? [`more is halted in ${[...new Set(rest)].join(', ')}`] : [])].join(
     '; ',
   );
-  const others = causes.length > 1 ? " 'quorate doctor' has advice for the others." : '';
-  return [{ ...warn('halted', printable(found), printable(wordsFor(oldest).advice + others)), halted: causes }];
+  const others = causes.length > 1 ? "'quorate doctor' has advice for each. For the first: " : '';
+  return [{ ...warn('halted', printable(found), printable(others + wordsFor(oldest).advice)), halted: causes }];
 }
 
 /** Joins the findings `halted` of the nodes of one process. */

@@ -36,14 +36,18 @@ export const reportsService = defineService({
     const inHomes: HomeCounts[] = [];
     const backlogs = (): Backlog[] => [...inHomes.map(({ backlog }) => backlog), beforeSlots];
     const halts = new HaltWatch({ clock, onError, logger: options.logger, running: reports.running });
+    const { root, own, hasRoot, isAlone } = homes;
     const watch = (home: Home, status: () => OrderingStatus): void => {
       const { store } = home;
-      inHomes.push(new HomeCounts({ clock, store, status, countsOpen: metrics !== undefined }));
+      const countRuns = (): void =>
+        void inHomes.push(new HomeCounts({ clock, store, status, countsOpen: metrics !== undefined }));
+      // A home has runs only once a kind has homes, but it may have queues before.
+      if (home === root) countRuns();
+      else homes.whenUsed(countRuns);
       halts.addGroup({ store, status, runs: () => later.workflows.at(home).reader });
     };
-    const { root, own, hasRoot, isAlone } = homes;
     if (hasRoot) watch(root, () => coordination.coordination.status());
-    if (own !== undefined && !isAlone) homes.whenUsed(() => watch(own, () => own.coordination.status()));
+    if (own !== undefined && !isAlone) watch(own, () => own.coordination.status());
     const stopCounting = every(clock, stepMs, () => {
       beforeSlots.add(queued());
       for (const counts of inHomes) void counts.look();
