@@ -75,7 +75,10 @@ function mapIn(json: unknown, inner: Inner): Map<unknown, unknown> | undefined {
     );
   }
   const map = new Map<unknown, unknown>();
-  for (const [at, [, value]] of json.entries()) map.set(keys[at], inner(value));
+  for (const [at, [, value]] of json.entries()) {
+    // JSON writes an undefined key as null, so a Map with both has null twice.
+    map.set(keys[at] === null && map.has(null) ? undefined : keys[at], inner(value));
+  }
   return map.size === json.length ? map : undefined;
 }
 

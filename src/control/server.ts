@@ -286,11 +286,15 @@ class ControlConnection {
     // Only the node's own user can open the socket.
     const answers = ask(mesh, op, input, { facts, signal, operator: userName() });
     try {
-      for (;;) {
+      for (let next = answers.next(); ; ) {
         // An operation that ignores its signal must not keep the request open.
-        const { done, value } = await untilAborted(answers.next(), signal);
+        const { done, value } = await untilAborted(next, signal);
         if (done) return;
-        await this.#send({ type: 'item', id, value: value as Value });
+        // The operation hears of a reply that cannot be encoded, and may go on without it.
+        next = this.#send({ type: 'item', id, value: value as Value }).then(
+          () => answers.next(),
+          (error: unknown) => answers.throw(error),
+        );
       }
     } finally {
       // Releases what the operation holds. The request has ended, so there is no caller to report a failure to.

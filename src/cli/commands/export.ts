@@ -13,12 +13,13 @@ import type { Input, Operation } from '../../control/operation.ts';
 import { chooseNode } from '../../control/shell/running-node.ts';
 import type { Terminal } from '../../control/shell/terminal.ts';
 import { paint, plural } from '../../control/text.ts';
-import { type ExportReply, exportReplies } from '../../features/transfer/control/export.ts';
+import { type ExportReply, exportReplies, unwritten } from '../../features/transfer/control/export.ts';
 import { problemWithArchiveUrl } from '../../storage/archive-url.ts';
 import type { CliCommand, CommandContext } from '../command.ts';
 import { encryptionKeyFile, keyIn } from '../encryption-key.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { machineModules, machinesIn } from './backup.ts';
+import { type Progress, showProgress } from './transfer-progress.ts';
 
 const ofArchive = {
   from: option('--from <url>', 'read this archive instead of a running node: s3://bucket/prefix, or a folder', {
@@ -35,17 +36,21 @@ const wrong = (message: string): QuorateError => new QuorateError('INVALID_ARGUM
 
 export function exportCommand(operation: Operation): CliCommand {
   const isOfAgents = 'fields' in operation.input;
+  // The command always shows its progress.
+  const { progress: _, ...fields } = operation.input;
   return {
     ...operation,
-    input: { ...operation.input, ...(isOfAgents && columnOptions), ...ofArchive },
+    input: { ...fields, ...(isOfAgents && columnOptions), ...ofArchive },
     async run(input: Given, context) {
       const { terminal, interrupted, json } = context;
       if (json && input.csv) throw wrong('Choose one format: --json or --csv.');
       const summary = new Summary(input.fields);
       try {
-        for await (const reply of repliesOf(operation, input, context)) {
+        using _progress = showProgress(context, () => summary.progress());
+        for await (const given of repliesOf(operation, input, context)) {
+          const [reply, text] = written(given, input);
           summary.add(reply);
-          terminal.out(textOf(reply, input));
+          terminal.out(text);
           const draining = terminal.drained?.();
           if (draining !== undefined) await untilAborted(draining, interrupted);
         }
@@ -72,7 +77,7 @@ async function* repliesOf(
     if (node !== undefined) throw wrong('Choose one source: a running node with --node, or an archive with --from.');
     return yield* exportReplies(
       from,
-      { ...input, mesh, ...keyIn(keyFile), machines: await machinesIn(load) },
+      { ...input, progress: true, mesh, ...keyIn(keyFile), machines: await machinesIn(load) },
       { signal },
     );
   }
@@ -81,10 +86,30 @@ async function* repliesOf(
       '--mesh, --load and --encryption-key-file are for --from. A running node has its own; choose it with --node.',
     );
   using client = (await chooseNode(node)).client;
-  yield* client.stream(name, input as Record<string, Value>, signal) as AsyncIterable<ExportReply>;
+  const ask = (fields: object) =>
+    client.stream(name, fields as Record<string, Value>, signal) as AsyncIterable<ExportReply>;
+  try {
+    yield* ask('at' in input ? { ...input, progress: true } : input);
+  } catch (error) {
+    // A node that does not know the field refuses it before it reads anything.
+    if (!isQuorateError(error, 'INVALID_ARGUMENT') || !('progress' in Object(error.data['fields']))) throw error;
+    yield* ask(input);
+  }
+}
+
+/** Returns a reply with its text, or what stands for it if that text would be longer than a string can be. */
+function written(reply: ExportReply, input: Given): readonly [ExportReply, string] {
+  try {
+    return [reply, textOf(reply, input)];
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error;
+    const line = unwritten(reply, error);
+    return [line, textOf(line, input)];
+  }
 }
 
 function textOf(reply: ExportReply, { fields, csv }: Given): string {
+  if (reply.type === 'progress') return '';
   // The hints keep the types of values that Python has stored.
   if (fields === undefined) return `${printableJson(writeWithHints(reply))}\n`;
   if (reply.type === 'row') return csv ? csvRow(fields.map((path) => reply.fields[path])) : `${toJson(reply.fields)}\n`;
@@ -111,6 +136,7 @@ class Summary {
   readonly #homes = new Map<string, string>();
   #at = '';
   #lastAgent = '';
+  #restoring: (ExportReply & { type: 'progress' }) | undefined;
 
   constructor(fields: readonly string[] | undefined) {
     this.#unseen = new Set(fields);
@@ -120,7 +146,21 @@ class Summary {
     return this.#counts.size === 0;
   }
 
+  get #counted(): string {
+    return [...this.#counts].map(([noun, count]) => plural(count, noun)).join(', ') || 'nothing';
+  }
+
+  progress(): Progress {
+    if (this.#restoring === undefined)
+      return { progress: Object.fromEntries(this.#counts), words: `Exported ${this.#counted} so far.` };
+    const { home, replayedTo } = this.#restoring;
+    const stage = replayedTo ? `its log is replayed up to ${replayedTo.toISOString()}` : 'copying its snapshot';
+    return { progress: { home, replayedTo }, words: `Restoring ${homesInWords([home])} from the archive: ${stage}.` };
+  }
+
   add(reply: ExportReply): void {
+    this.#restoring = reply.type === 'progress' ? reply : undefined;
+    if (reply.type === 'progress') return;
     if (reply.type === 'agent') {
       // An agent that was read again comes twice.
       if (reply.id === this.#lastAgent) return;
@@ -138,9 +178,8 @@ class Summary {
   }
 
   print(terminal: Terminal, json: boolean): void {
-    const counts = [...this.#counts].map(([noun, count]) => plural(count, noun)).join(', ');
     const notes = [
-      `Exported ${counts || 'nothing'}, as of ${this.#at}.`,
+      `Exported ${this.#counted}, as of ${this.#at}.`,
       ...[...this.#homes].flatMap(([home, at]) =>
         at === this.#at ? [] : `The data of ${homesInWords([home])} is as of ${at}.`,
       ),

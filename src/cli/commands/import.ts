@@ -10,8 +10,8 @@ import type { ImportLoss, ImportProblem, ImportReport } from '../../features/tra
 import type { CliCommand, CommandContext } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { readLines } from '../input.ts';
+import { showProgress } from './transfer-progress.ts';
 
-const progressEveryMs = 2_000;
 const maxShownLosses = 20;
 
 const unknownLosses =
@@ -40,12 +40,11 @@ async function run({ file = '-', ...options }: Input<Fields>, context: CommandCo
   const tell = (value: object, words: string): void => terminal.err(`${json ? toJson(value) : words}\n`);
   let sent = 0;
   let knowsLosses = true;
-  let shownAt = performance.now();
+  // Before the first batch, the command only waits for its input, which may be an export with its own progress.
+  using _ = showProgress(context, () =>
+    sent === 0 ? undefined : { progress: { lines: sent }, words: `${plural(sent, 'line')} so far.` },
+  );
   const send = sendingBy(async (lines) => {
-    if (sent > 0 && performance.now() - shownAt >= progressEveryMs) {
-      shownAt = performance.now();
-      tell({ progress: { lines: sent } }, paint.dim(`${plural(sent, 'line')} so far.`));
-    }
     sent += lines.length;
     const part = (await client.request(
       'import',

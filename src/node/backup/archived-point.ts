@@ -49,13 +49,14 @@ export function replayPoint(
   point: Point,
   rows: ChunkStore,
   machines: readonly DefinedStateMachine[],
-  { pace, ...buffers }: Pick<ReplayParts, 'pace'> & { readonly cacheBytes?: number } = {},
+  { pace, onBatch, ...buffers }: Pick<ReplayParts, 'pace' | 'onBatch'> & { readonly cacheBytes?: number } = {},
 ): Promise<Replayed> {
   const tree = new RowTree(rows, buffers);
   return replayArchive({
     ...point,
     tree,
     pace,
+    onBatch,
     withMachine: (begin) => withMachineForLog(reducersWith(machines), begin, { tree }),
   }).catch(explainReplay);
 }

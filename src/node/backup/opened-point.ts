@@ -33,13 +33,15 @@ export interface OpenedPoint extends StateReader, AsyncDisposable {
 export interface Opening {
   readonly machines: readonly DefinedStateMachine[];
   readonly signal?: AbortSignal | undefined;
+  /** Gets the date of each batch of the log, which is replayed after the rows of a snapshot are copied. */
+  readonly onBatch?: ((date: number) => void) | undefined;
 }
 
 /** The rows lie in a temporary folder. Its key is only in memory, so a killed process leaves nothing readable. */
 export async function openPoint(
   archive: ArchiveStores,
   point: Point,
-  { machines, signal }: Opening,
+  { machines, signal, onBatch }: Opening,
 ): Promise<OpenedPoint> {
   const { bulk } = withBulkShare(realClock);
   const pace = async (): Promise<void> => {
@@ -52,7 +54,7 @@ export async function openPoint(
     stores[Symbol.asyncDispose]().finally(() => rm(folder, { recursive: true, force: true }));
   try {
     await stores.fill({ batches: [] }, new Map([['rows', join(folder, 'rows')]]), new Cipher(randomBytes(keyBytes)));
-    const replayed = await replayPoint(point, stores.get('rows'), machines, { pace, cacheBytes });
+    const replayed = await replayPoint(point, stores.get('rows'), machines, { pace, onBatch, cacheBytes });
     const { machine, state } = replayed;
     await stores.get('rows').flush();
     // This begins the newest format, so that a point from before an upgrade answers today's queries.

@@ -176,7 +176,10 @@ it.each([
 it('state and list are of one moment, whatever is edited or deleted between their reads', async () => {
   const { mesh, orders } = await shop();
   const { client } = exportPartsOf(mesh).homes.root.store;
-  const reader = new AgentReader(client, { options: {}, withLists: true, finish: async (line) => line });
+  const reader = new AgentReader(
+    { client: client, options: {}, onFailure: (_, error) => Promise.reject(error) },
+    { withLists: true, finish: async (line) => line },
+  );
   const edits = fc.array(fc.record({ deletes: fc.boolean(), drops: fc.nat(2), adds: fc.nat(2) }), { maxLength: 2 });
   let list: string[] = [];
   let written = 0;

@@ -9,7 +9,7 @@ const ofApplication = { isTable: false, mayRead: (_: DataType, name: string): bo
 
 /**
  * Yields agents with their lists and alarms, documents, maps, counters and sequences, as lines for `importData`. It wakes
- * no agent. Lines of the type `omitted` say what is left out, and have `isMissing` if that is an absent home.
+ * no agent. Lines of the type `omitted` say what is left out, and have `isMissing` for an absent home, or an item that cannot be read.
  *
  * Throws `INVALID_CRITERIA`, and `NOT_FOUND` if there is no archive for `at`. See docs/operations/export.md.
  *

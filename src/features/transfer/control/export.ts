@@ -2,13 +2,17 @@
 
 import * as v from 'valibot';
 import type { Need, Principal } from '../../../base/access/access.ts';
+import { whenSettled } from '../../../base/catching.ts';
+import { isQuorateError } from '../../../base/errors.ts';
+import { realClock } from '../../../base/runtime/clock.ts';
+import { within } from '../../../base/runtime/waiting.ts';
 import type { Where } from '../../../base/selection/conditions.ts';
 import { conditionsOf, valuesOf } from '../../../base/selection/conditions.ts';
 import { ofAgents } from '../../../base/selection/vocabularies.ts';
 import { notGranted } from '../../../control/access/guard.ts';
 import { checkColumns, columnOptions, pickFields } from '../../../control/columns.ts';
 import type { CommandGroup } from '../../../control/command-group.ts';
-import { argument, names, option, text } from '../../../control/field.ts';
+import { argument, flag, names, option, text } from '../../../control/field.ts';
 import { isInternal } from '../../../control/internal-names.ts';
 import { type OperationContext, operation } from '../../../control/operation.ts';
 import * as replies from '../../../control/replies.ts';
@@ -16,11 +20,22 @@ import type { Mesh } from '../../../node/mesh.ts';
 import { needsOfAgents } from '../../selections/control/needs.ts';
 import { agentTerms, moment } from '../../selections/control/terms.ts';
 import { type ArchiveExportOptions, type DataType, dataTypes } from '../api/export.ts';
+import type { Restoring } from '../export/archived-source.ts';
 import { onlySchema, withIds } from '../export/input.ts';
+import { failed, itemOf } from '../export/source.ts';
 import type { ExportLine } from '../format/lines.ts';
 
-/** With `fields`, each agent comes as a row. */
-export type ExportReply = ExportLine | { readonly type: 'row'; readonly fields: Readonly<Record<string, unknown>> };
+/** With `fields`, each agent comes as a row. With `progress`, an archive's restore is reported before the first line. */
+export type ExportReply =
+  | ExportLine
+  | { readonly type: 'row'; readonly fields: Readonly<Record<string, unknown>> }
+  | ({ readonly type: 'progress' } & Restoring);
+
+const progressMs = 1_000;
+
+/** Returns the line that stands for a reply which cannot be written. */
+export const unwritten = (reply: ExportReply, error: unknown): ExportLine =>
+  failed(itemOf(reply.type === 'row' ? { type: 'agent', id: reply.fields['id'] } : { ...reply }), error);
 
 const columns = ['id', 'kind', 'key', 'home', 'subject', 'savedAt', 'stateVersion', 'state', 'input', 'alarms'];
 
@@ -43,7 +58,11 @@ function needsOfTerms(where: Where): Need[] {
 /** Yields what a command or a route replies. `from` is a mesh, or the location of an archive. */
 export async function* exportReplies(
   from: Mesh | string,
-  { fields, ...given }: ArchiveExportOptions & { readonly fields?: readonly string[] },
+  {
+    fields,
+    progress,
+    ...given
+  }: ArchiveExportOptions & { readonly fields?: readonly string[]; readonly progress?: boolean },
   { signal, client }: Pick<OperationContext, 'signal' | 'client'>,
 ): AsyncGenerator<ExportReply, void> {
   // A restore is much work, and shows what was deleted before the grant was given.
@@ -53,13 +72,31 @@ export async function* exportReplies(
   const options = { ...given, signal };
   const mayRead = (type: DataType, name: string): boolean =>
     !isInternal(name) && (client?.may(needOf(type, name)) ?? true);
-  const narrowing = { isTable: fields !== undefined, mayRead };
+  let restoring: Restoring | undefined;
+  const onRestoring = (latest: Restoring): void => {
+    restoring = latest;
+  };
+  const narrowing = { isTable: fields !== undefined, mayRead, onRestoring };
   const lines =
     typeof from === 'string' ? linesOfArchive(from, options, narrowing) : linesOfMesh(from, options, narrowing);
-  for await (const whole of lines) {
-    const line = client === undefined ? whole : shownTo(client, whole);
-    if (fields === undefined || line.type !== 'agent') yield line;
-    else yield { type: 'row', fields: pickFields({ ...line, key: line.id.slice(line.kind.length + 1) }, fields) };
+  try {
+    const first = lines.next();
+    const isBegun = whenSettled(first).then(() => true);
+    while (progress && !(await within(realClock, progressMs, isBegun)))
+      if (restoring !== undefined) yield { type: 'progress', ...restoring };
+    for (let next = await first; !next.done; next = await lines.next()) {
+      const line = client === undefined ? next.value : shownTo(client, next.value);
+      try {
+        if (fields === undefined || line.type !== 'agent') yield line;
+        else yield { type: 'row', fields: pickFields({ ...line, key: line.id.slice(line.kind.length + 1) }, fields) };
+      } catch (error) {
+        // The control socket throws here if a line is too deep or too large for it.
+        if (!isQuorateError(error, 'UNSUPPORTED_VALUE') && !isQuorateError(error, 'PAYLOAD_TOO_LARGE')) throw error;
+        yield unwritten(line, error);
+      }
+    }
+  } finally {
+    await lines.return();
   }
 }
 
@@ -71,6 +108,7 @@ function shownTo(client: Principal, line: ExportLine): ExportLine {
 }
 
 const at = option('--at <time>', "read this point from the archive: '2 hours ago', or an ISO time", moment);
+const progress = option('--progress', 'with `at`: send a line of the type `progress` each second of the restore', flag);
 const reply = replies.named('ExportLine', v.objectWithRest({ type: replies.text }, v.any()));
 
 const exportAgents = operation({
@@ -94,6 +132,7 @@ It wakes no agent. 'quorate agents import' reads the lines.
       schema: v.pipe(v.unknown(), v.transform(withIds), agentTerms.schema),
     }),
     at,
+    progress,
     fields: columnOptions.fields,
   },
   check: (input) => checkColumns(input, columns),
@@ -118,6 +157,7 @@ const exportAll = operation({
     only: option('--only <types>', `some of ${dataTypes.join(',')} (default: all)`, { ...names, schema: onlySchema }),
     prefix: option('--prefix <text>', 'only ids and names that start with this', text),
     at,
+    progress,
   },
   run: exportReplies,
 });

@@ -9,7 +9,7 @@ import { itemsOf, type ListPart } from '../../../agents/shared/lists/reading.ts'
 import { sizeOf } from '../../../agents/shared/states/commands.ts';
 import { loadState } from '../../../agents/shared/states/reading.ts';
 import { readVersioned } from '../../../agents/shared/states/stored-form.ts';
-import { ignorePromise, ignoring } from '../../../base/catching.ts';
+import { ignorePromise } from '../../../base/catching.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { stampToMs } from '../../../base/runtime/hlc.ts';
 import type { Value } from '../../../base/value.ts';
@@ -27,7 +27,7 @@ import {
 } from '../validator/export-queries.ts';
 import { inPortions, withoutUndefined } from './portions.ts';
 import { documentsOf, linesOfDocuments } from './shared-data.ts';
-import { missing, omitted } from './source.ts';
+import { itemOf, missing, omitted, type Reads } from './source.ts';
 
 type StoredList = StoredAgent['lists'][number];
 /** Completes a line, or resolves with undefined to leave it out. */
@@ -47,12 +47,14 @@ export async function* linesOfAgent(
   id: string,
   options: OrderingOptions = {},
 ): AsyncGenerator<ExportLine, void> {
-  const reader = new AgentReader(client, { options, withLists: true, finish: async (line) => line });
+  const reader = new AgentReader(
+    { client, options, onFailure: (_, error) => Promise.reject(error) },
+    { withLists: true, finish: async (line) => line },
+  );
   for await (const agents of reader.stored([id])) yield* reader.lines(agents);
 }
 
 interface Reading {
-  readonly options: OrderingOptions;
   readonly withLists: boolean;
   /** Chooses the documents that follow their agents. Default: none. */
   readonly wantsDocument?: ((name: string) => boolean) | undefined;
@@ -60,15 +62,17 @@ interface Reading {
 }
 
 export class AgentReader {
+  readonly #reads: Reads;
   readonly #client: CommandClient;
   readonly #options: OrderingOptions;
   readonly #withLists: boolean;
   readonly #wantsDocument: Reading['wantsDocument'];
   readonly #finish: Finish;
 
-  constructor(client: CommandClient, { options, withLists, wantsDocument, finish }: Reading) {
-    this.#client = client;
-    this.#options = options;
+  constructor(reads: Reads, { withLists, wantsDocument, finish }: Reading) {
+    this.#reads = reads;
+    this.#client = reads.client;
+    this.#options = reads.options;
     this.#withLists = withLists;
     this.#wantsDocument = wantsDocument;
     this.#finish = finish;
@@ -90,7 +94,7 @@ export class AgentReader {
     );
     for (const portion of inPortions(listed, ({ agent, documents }) => bytesOf(agent, documents))) {
       const loading = portion.map(({ agent, documents }) => {
-        const rest = linesOfDocuments(this.#client, documents, this.#options);
+        const rest = linesOfDocuments(this.#reads, documents);
         return { agent, line: this.#lineOf(agent), first: rest.next(), rest };
       });
       // Each failure is met when its agent's turn comes.
@@ -124,7 +128,10 @@ export class AgentReader {
             yield { type: 'items', id, list: list.name, from, items };
         return true;
       } catch (error) {
-        ignoring(isReleased)(error);
+        if (!isReleased(error)) {
+          yield await this.#reads.onFailure(itemOf({ type: 'agent', id }), error);
+          return false;
+        }
       }
       [agent] = (await Array.fromAsync(this.stored([id]))).flat();
     }

@@ -18,7 +18,14 @@ import { missing, type Source, type SourceHome } from './source.ts';
 
 const latest = Number.POSITIVE_INFINITY;
 
-export interface ArchiveRequest extends Opening {
+/** How far the restore of a home has got. `replayedTo` is set once its snapshot is copied. */
+export interface Restoring {
+  readonly home: string;
+  readonly replayedTo?: Date;
+}
+
+export interface ArchiveRequest extends Omit<Opening, 'onBatch'> {
+  readonly onRestoring?: ((progress: Restoring) => void) | undefined;
   /** A node's own home may have another archive than the root. That comes first. */
   readonly urls: readonly string[];
   readonly keys: EncryptionKeys | undefined;
@@ -122,7 +129,10 @@ export class ArchiveReader implements AsyncDisposable {
     const own = fitting.find(({ group }) => this.#request.running?.groups.includes(group));
     const { archive, definition } = own ?? (fitting[0] as LocatedGroup);
     const found = own ?? (await chooseGroup(archive, { mesh: definition.name, at }));
-    const point = await openPoint(archive, await pointOf(found, at), this.#request);
+    const { onRestoring } = this.#request;
+    onRestoring?.({ home });
+    const onBatch = (date: number): void => onRestoring?.({ home, replayedTo: new Date(date) });
+    const point = await openPoint(archive, await pointOf(found, at), { ...this.#request, onBatch });
     this.#opened.push(point);
     return point;
   }

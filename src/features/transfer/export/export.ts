@@ -1,6 +1,6 @@
 /** Puts the lines of an export together from any source. It reads on only when its own reader does. */
 import { homesInWords } from '../../../base/absent-homes.ts';
-import { messageOf } from '../../../base/errors.ts';
+import { isQuorateError, messageOf } from '../../../base/errors.ts';
 import { withoutStop } from '../../../base/reporting/printable.ts';
 import type { Condition } from '../../../base/selection/conditions.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
@@ -12,7 +12,7 @@ import { idsPage } from '../validator/export-queries.ts';
 import { AgentReader } from './agents.ts';
 import { withoutUndefined } from './portions.ts';
 import { documentsUnder, entriesUnder, numbersUnder } from './shared-data.ts';
-import { missing, omitted, type Source, type SourceHome } from './source.ts';
+import { failed, missing, omitted, type Reads, type Source, type SourceHome } from './source.ts';
 
 export interface Wanted {
   /** Selects agents with their documents, in place of `only` and `prefix`. */
@@ -83,8 +83,23 @@ export class Export {
     }
   }
 
+  #readsOf({ client }: SourceHome): Reads {
+    const options = this.#options;
+    return {
+      client,
+      options,
+      async onFailure(item, error) {
+        if (options.signal?.aborted || isQuorateError(error, 'STOPPED')) throw error;
+        // A lost value times out as an absent home does. Only this query tells them apart, by rejecting.
+        if (isRetryable(error)) await client.query({ kind: 'exports.agents', ids: [] }, options);
+        return failed(item, error);
+      },
+    };
+  }
+
   async *#allOf(home: SourceHome): Lines {
     const { client } = home;
+    const reads = this.#readsOf(home);
     const { only, prefix, mayRead } = this.#wanted;
     const options = this.#options;
     const hasFollowed = (owner: string | undefined): boolean =>
@@ -95,21 +110,15 @@ export class Export {
       if (type === 'agents') {
         for await (const { ids } of client.pages({ kind: 'exports.ids', prefix }, idsPage, ({ next }) => next, options))
           yield* this.#agents(home, ids);
-      } else if (type === 'documents') yield* this.#finishAll(home, documentsUnder(client, names, options));
-      else if (type === 'maps') yield* this.#finishAll(home, entriesUnder(client, names, options));
-      else
-        yield* this.#finishAll(
-          home,
-          numbersUnder(client, type === 'counters' ? 'counter' : 'sequence', names, options),
-        );
+      } else if (type === 'documents') yield* this.#finishAll(home, documentsUnder(reads, names));
+      else if (type === 'maps') yield* this.#finishAll(home, entriesUnder(reads, names));
+      else yield* this.#finishAll(home, numbersUnder(reads, type === 'counters' ? 'counter' : 'sequence', names));
     }
   }
 
   async *#agents(home: SourceHome, all: readonly string[]): Lines {
-    const { client } = home;
     const { conditions, only, isTable, mayRead } = this.#wanted;
-    const reader = new AgentReader(client, {
-      options: this.#options,
+    const reader = new AgentReader(this.#readsOf(home), {
       withLists: !isTable,
       wantsDocument: only.includes('documents') && !isTable ? (name) => mayRead('documents', name) : undefined,
       finish: (line) => this.#finish(home, line),
@@ -140,6 +149,7 @@ export class Export {
 
   /** Adds where and when a line is from. Resolves with undefined if its user has been erased since. */
   async #finish<Line extends ExportLine>({ name, at }: SourceHome, read: Line): Promise<Line | undefined> {
+    if (read.type === 'omitted') return read;
     const { present } = this.#source;
     const line = withoutUndefined({ ...read, home: name || undefined, at, ...(present && { revision: undefined }) });
     const kept = present === undefined ? line : await withoutErased(present, line, this.#options);

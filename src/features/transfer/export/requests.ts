@@ -15,14 +15,14 @@ import { kindAbove } from '../../../work/host-lists.ts';
 import { type ArchiveExportOptions, dataTypes, type ExportOptions } from '../api/export.ts';
 import type { ExportLine } from '../format/lines.ts';
 import { withUndefinedListed } from '../format/undefined.ts';
-import { ArchiveReader } from './archived-source.ts';
+import { ArchiveReader, type ArchiveRequest } from './archived-source.ts';
 import { Export, type Wanted } from './export.ts';
 import { onlySchema, withIds } from './input.ts';
 import { acrossLinks, homesOf, liveSource } from './live-source.ts';
 import { exportPartsOf } from './service.ts';
 
 /** What the caller decides beside the public options. */
-type Narrowing = Pick<Wanted, 'isTable' | 'mayRead'>;
+type Narrowing = Pick<Wanted, 'isTable' | 'mayRead'> & Pick<ArchiveRequest, 'onRestoring'>;
 
 const exportArguments = v.object({
   where: v.optional(v.unknown()),
@@ -63,6 +63,7 @@ export async function* linesOfMesh(
     machines: options.coordination.machines,
     at,
     signal,
+    onRestoring: narrowing.onRestoring,
     isNeeded: neededHomes(homes, wanted.conditions ?? []),
     running: {
       present: widestOf(homes).store.client,
@@ -89,6 +90,7 @@ export async function* linesOfArchive(
     machines,
     at,
     signal,
+    onRestoring: narrowing.onRestoring,
     isNeeded: homeTest(wanted.conditions ?? []),
   });
   yield* withUndefinedListed(new Export(await reader.source(), wanted, { signal }).lines());

@@ -10,6 +10,7 @@ import type { CommandClient } from '../../../protocols/store/store.ts';
 import type { ExportLine, LineOf } from '../format/lines.ts';
 import { documentsPage, entriesPage, numbersPage, type StoredDocument } from '../validator/export-queries.ts';
 import { inPortions } from './portions.ts';
+import { itemOf, type Reads } from './source.ts';
 
 export interface Names {
   readonly prefix: string;
@@ -38,27 +39,26 @@ export async function documentsOf(
   return (await Array.fromAsync(pages, ({ items }) => items.filter(({ owner }) => owner === id))).flat();
 }
 
-export async function* documentsUnder(
-  client: CommandClient,
-  { prefix, isWanted }: Names,
-  options: OrderingOptions,
-): AsyncGenerator<ExportLine[], void> {
+export async function* documentsUnder(reads: Reads, { prefix, isWanted }: Names): AsyncGenerator<ExportLine[], void> {
+  const { client, options } = reads;
   for await (const { items } of client.pages({ kind: 'exports.documents', prefix }, documentsPage, lastName, options))
     yield* linesOfDocuments(
-      client,
+      reads,
       items.filter(({ name, owner }) => isWanted(name, owner)),
-      options,
     );
 }
 
 export async function* linesOfDocuments(
-  client: CommandClient,
+  { client, options, onFailure }: Reads,
   documents: readonly StoredDocument[],
-  options: OrderingOptions,
 ): AsyncGenerator<ExportLine[], void> {
   for (const portion of inPortions(documents, ({ bytes }) => bytes)) {
-    const lines = await Promise.all(portion.map((document) => lineOfDocument(client, document, options)));
-    yield lines.filter((line) => line !== undefined);
+    const loading = portion.map((document) =>
+      lineOfDocument(client, document, options).catch((error: unknown) =>
+        onFailure(itemOf({ type: 'document', name: document.name }), error),
+      ),
+    );
+    yield (await Promise.all(loading)).filter((line) => line !== undefined);
   }
 }
 
@@ -81,9 +81,8 @@ async function lineOfDocument(
 }
 
 export async function* entriesUnder(
-  client: CommandClient,
+  { client, options, onFailure }: Reads,
   { prefix, isWanted }: Names,
-  options: OrderingOptions,
 ): AsyncGenerator<ExportLine[], void> {
   const pages = client.pages(
     { kind: 'exports.entries', prefix },
@@ -98,8 +97,13 @@ export async function* entriesUnder(
     const wanted = items.filter(({ map }) => isWanted(map));
     for (const portion of inPortions(wanted, ({ value }) => valueBytes(value))) {
       const loading = portion.map(async ({ map, key, subject, value, version }): Promise<ExportLine[]> => {
-        const entry = await new MapReader<Value>(client, map).loaded(key, [value, version], options);
-        return entry ? [{ type: 'entry', map, key, subject, value: entry.value, revision: String(entry.version) }] : [];
+        const named = { type: 'entry', map, key } as const;
+        try {
+          const entry = await new MapReader<Value>(client, map).loaded(key, [value, version], options);
+          return entry ? [{ ...named, subject, value: entry.value, revision: String(entry.version) }] : [];
+        } catch (error) {
+          return [await onFailure(itemOf(named), error)];
+        }
       });
       yield (await Promise.all(loading)).flat();
     }
@@ -107,10 +111,9 @@ export async function* entriesUnder(
 }
 
 export async function* numbersUnder(
-  client: CommandClient,
+  { client, options }: Reads,
   type: 'counter' | 'sequence',
   { prefix, isWanted }: Names,
-  options: OrderingOptions,
 ): AsyncGenerator<ExportLine[], void> {
   for await (const { items } of client.pages(
     { kind: 'exports.numbers', of: type, prefix },

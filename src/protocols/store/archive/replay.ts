@@ -41,6 +41,8 @@ export interface ReplayParts {
   readonly withMachine: <T>(begin: (machine: CoordinationMachine) => T) => Promise<T>;
   /** Is awaited before each block and batch, so that a node in this process can go on. It throws to end the replay. */
   readonly pace?: (() => Promise<void>) | undefined;
+  /** Gets the date of each batch that has been applied. */
+  readonly onBatch?: ((date: number) => void) | undefined;
 }
 
 export interface Replayed {
@@ -176,6 +178,7 @@ class Replay {
       if (batch.time + batch.dateOffset > at) return false;
       const signers = state.membership.current;
       executeBatch(state, batch, definition.parameters);
+      this.#parts.onBatch?.(batch.time + batch.dateOffset);
       (state.application as CoordinationMachine).takeEvents();
       while (tree.spill());
       if (state.membership.current.epoch === this.#signers.awaitedEpoch) {
