@@ -1,16 +1,27 @@
 /**
  * What an operator's questions and changes cost in a large store, and what they cost the application's calls.
  *
- *   npm run bench -- operate [--json] [--runs 1000000 --failed 5000 --agents 100000 --store FOLDER]
+ *   npm run bench -- operate [--json] [--runs 1000000 --failed 5000 --agents 100000 --tasks 1000000 --store FOLDER]
+ *
+ * With `--runs 0`, it measures only the tasks.
  */
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { exportData } from '../src/admin.ts';
 import type { Mesh } from '../src/index.ts';
 import { benchArguments, labelOf, quantile, report, timed } from './harness.ts';
-import { fill, openStore, payment, tenthOfOrders } from './operate/store.ts';
+import { fill, fillTasks, openStore, payment, tenthOfOrders } from './operate/store.ts';
 import { Place } from './peers/place.ts';
 
-const options = benchArguments({ runs: 1_000_000, failed: 5_000, agents: 100_000, rounds: 5, seconds: 3, store: '' });
+const options = benchArguments({
+  runs: 1_000_000,
+  failed: 5_000,
+  agents: 100_000,
+  tasks: 1_000_000,
+  rounds: 5,
+  seconds: 3,
+  store: '',
+});
 const callers = 8;
 
 async function countFailed(mesh: Mesh): Promise<void> {
@@ -85,26 +96,41 @@ async function exportHeapMB(mesh: Mesh, prefix: string, agents: number): Promise
   return most / 1e6;
 }
 
-const { runs, failed, agents } = options;
-if (!Number.isInteger(runs / failed) || !Number.isInteger(agents / 10)) {
-  console.error('--runs must be a multiple of --failed, and --agents a multiple of 10.');
+async function measureRuns(folder: string): Promise<Record<string, number | null>> {
+  await fill(folder, options);
+
+  // A new node has none of the store's pages in its cache.
+  await using mesh = await openStore(folder);
+  const figures: Record<string, number | null> = {};
+  figures['countFailedMs'] = await timed(() => countFailed(mesh));
+  figures['countFailedAgainMs'] = await timed(() => countFailed(mesh));
+  figures['scanMs'] = await timed(async () => {
+    figures['runs'] = (await scan(mesh)).total;
+    assert(figures['runs'] >= runs, 'Runs have expired, or were deleted to make room. Use a new store.');
+  });
+  figures[`exportHeapMBAt${labelOf(agents / 10)}`] = await exportHeapMB(mesh, tenthOfOrders, agents / 10);
+  figures['exportMs'] = await timed(async () => {
+    figures[`exportHeapMBAt${labelOf(agents)}`] = await exportHeapMB(mesh, 'order/', agents);
+  });
+  return { ...figures, failed, ...(await compareCalls(mesh)), pauseMs: await pauseMsOf(mesh) };
+}
+
+/** The tasks have a store of their own, so that they change no other figure. */
+async function countTasksMs(folder: string): Promise<number> {
+  await fillTasks(folder, options);
+  await using fresh = await openStore(folder);
+  return await timed(async () => {
+    const { total, groups } = await fresh.tasks.select('state=failed').count({ by: ['queue', 'error'] });
+    assert.deepEqual([total, groups.length], [options.failed, 1]);
+  });
+}
+
+const { runs, failed, agents, tasks } = options;
+if (![runs / failed, tasks / failed, agents / 10].every(Number.isInteger)) {
+  console.error('--runs and --tasks must be multiples of --failed, and --agents a multiple of 10.');
   process.exit(2);
 }
 await using scratch = new Place();
 const folder = options.store || scratch.folder;
-await fill(folder, options);
-
-// A new node has none of the store's pages in its cache.
-await using mesh = await openStore(folder);
-const figures: Record<string, number | null> = {};
-figures['countFailedMs'] = await timed(() => countFailed(mesh));
-figures['countFailedAgainMs'] = await timed(() => countFailed(mesh));
-figures['scanMs'] = await timed(async () => {
-  figures['runs'] = (await scan(mesh)).total;
-  assert(figures['runs'] >= runs, 'Runs have expired, or were deleted to make room. Use a new store.');
-});
-figures[`exportHeapMBAt${labelOf(agents / 10)}`] = await exportHeapMB(mesh, tenthOfOrders, agents / 10);
-figures['exportMs'] = await timed(async () => {
-  figures[`exportHeapMBAt${labelOf(agents)}`] = await exportHeapMB(mesh, 'order/', agents);
-});
-report('operate', { ...figures, failed, ...(await compareCalls(mesh)), pauseMs: await pauseMsOf(mesh) }, options.json);
+const ofRuns = runs === 0 ? {} : await measureRuns(folder);
+report('operate', { ...ofRuns, countTasksMs: await countTasksMs(join(folder, 'tasks')) }, options.json);

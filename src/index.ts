@@ -135,6 +135,8 @@ export type {
   BulkRerunOptions,
   BulkVerb,
   RunChanges,
+  ScheduleChanges,
+  TaskChanges,
 } from './features/bulk/api/changes.ts';
 export type { ChainOptions, Chains, RunInTree, RunTree, RunTreeOptions } from './features/chains/api/chains.ts';
 export type { Crew, CrewGrant, Crews } from './features/links/api/crews.ts';
@@ -189,15 +191,19 @@ export type {
 export { schulze } from './features/rounds/rules/schulze.ts';
 export type { AgentPageOptions, AgentSelection, SelectedAgent } from './features/selections/api/agents.ts';
 export type { RunFields, RunPageOptions, RunSelection, SelectedRun } from './features/selections/api/runs.ts';
+export type { ScheduleSelection, SelectedSchedule } from './features/selections/api/schedules.ts';
 export type {
   ScanOptions,
+  SelectedItem,
   Selection,
   SelectionCount,
   SelectionCountOptions,
   SelectionGroup,
   SelectionPage,
   SelectionPageOptions,
+  UnreadableItems,
 } from './features/selections/api/selection.ts';
+export type { SelectedTask, TaskSelection } from './features/selections/api/tasks.ts';
 export type { HomeChannels, HomeGroup, HomeStatus, MeshHomes } from './node/health/mesh-homes.ts';
 export type { Mesh, MeshEvents } from './node/mesh.ts';
 export type { CoordinationOptions, MeshOptions, OpenTelemetryApi } from './node/options.ts';

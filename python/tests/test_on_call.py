@@ -72,3 +72,35 @@ async def test_an_outage_is_paused_rerun_and_repaired(mesh, name, command):
         await command(f"agents delete --where kind={name}")
         assert json.loads(await command("agents import --json", exported))["created"] == 2
         assert [await ada.total(), await bob.total()] == [11, 12]
+
+
+async def test_tasks_approvals_and_schedules_are_selected_by_their_input(mesh, name):
+    async def count(sort, where):
+        return (await mesh.request(f"{sort}/count", where=where))["total"]
+
+    @quorate.workflow(name)
+    async def refund(flow, order: dict):
+        return (await flow.approve("pay")).by
+
+    mesh.host(refund)
+    async with mesh.serving():
+        runs = []
+        for tenant in ["acme", "bell"]:
+            await mesh.tasks(name).add({"tenant": tenant}, key=tenant)
+            await mesh.schedules.set(f"{name}-{tenant}", {"tenant": tenant}, every=3600, queue=name)
+            runs.append(await mesh.workflows.start(name, {"tenant": tenant}))
+
+        where = {"queue": name, "input.tenant": "acme"}
+        cancelled = await mesh.request("tasks/cancel-each", where=where)
+        page = await mesh.request("tasks/select", where=f"queue={name} open=true", fields=["input.tenant"])
+        assert [item["fields"] for item in page["items"]] == [{"input.tenant": "bell"}]
+        assert (await mesh.request("tasks/retry-each", where={"change": cancelled["id"]}))["done"] == 1
+
+        assert (await mesh.request("schedules/delete-each", where=where))["done"] == 1
+        assert await count("schedules", {"queue": name}) == 1
+
+        while await count("workflows", f"workflow={name} approval=pay") < 2:
+            await asyncio.sleep(0.05)
+        await mesh.request("workflows/approve-each", where=f"workflow={name} input.tenant=acme", by="ada")
+        assert await runs[0].result() == "ada"
+        assert await count("workflows", f"workflow={name} approval=pay") == 1

@@ -27,10 +27,13 @@ LEFT_OUT = {
         watch storage monitors limits/resume export agents/export import
         agents/pause agents/unpause agents/call-each agents/delete-each
         workflows/cancel-each workflows/rerun-each workflows/pause-each workflows/resume-each workflows/delete-each
+        workflows/approve-each tasks/retry-each tasks/cancel-each tasks/delete-each tasks/answer-each
+        schedules/pause-each schedules/resume-each schedules/delete-each
         validators/list validators/add validators/remove validators/replace
         tasks/pause tasks/resume tasks/groups tasks/limit""",
     "They show an operator what goes on.": """
         agents/select agents/count workflows/select workflows/count workflows/tree workflows/progress
+        tasks/select tasks/count schedules/select schedules/count
         agents/paused log
         agents/kinds agents/saved agents/inspect breakers/list limits/list lock/show lock/list streams/list
         streams/subscriptions tasks/list tasks/questions workflows/show workflows/steps workflows/input""",

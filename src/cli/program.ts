@@ -28,6 +28,7 @@ import { mcp } from './commands/mcp.ts';
 import { repo } from './commands/repo.ts';
 import { restore } from './commands/restore.ts';
 import { listRuns, searchAgents } from './commands/select.ts';
+import { listQuestions, listSchedules, listTasks } from './commands/select-work.ts';
 import { top } from './commands/top.ts';
 import { up } from './commands/up.ts';
 import { verify } from './commands/verify.ts';
@@ -50,6 +51,9 @@ function commandsOf(operation: Operation): readonly CliCommand[] {
   if (operation.name === 'export' || operation.name === 'agents export') return [exportCommand(operation)];
   if (operation.name === 'import') return importCommands(operation);
   if (operation.name === 'tasks add') return [addTasks(operation)];
+  if (operation.name === 'tasks list') return [listTasks(operation)];
+  if (operation.name === 'tasks questions') return [listQuestions(operation)];
+  if (operation.name === 'schedules list') return [listSchedules(operation)];
   return operation.text === undefined ? [] : [asking(operation)];
 }
 

@@ -5,7 +5,7 @@ import { leftOutInWords, otherHomes, type SiteLeftOut } from '../base/links/left
 import type { Vocabulary } from '../base/selection/conditions.ts';
 import { maxSelected } from '../base/selection/conditions.ts';
 import type { Value } from '../base/value.ts';
-import { csvRow } from '../control/columns.ts';
+import { cellsOf, csvRow } from '../control/columns.ts';
 import { preview, toJson } from '../control/json.ts';
 import { given, type Reader } from '../control/operation.ts';
 import { quote } from '../control/shell/join-line.ts';
@@ -13,19 +13,18 @@ import { readable } from '../control/shell/readable.ts';
 import { chooseNode } from '../control/shell/running-node.ts';
 import { paint, plural, table } from '../control/text.ts';
 import type { WithAbsent } from '../features/selections/control/operations.ts';
-import type { SelectionCount, SelectionPage, Where } from '../index.ts';
+import type { SelectedItem, SelectionCount, SelectionPage, UnreadableItems, Where } from '../index.ts';
 import type { CommandContext } from './command.ts';
 import { exitCodes } from './exit-codes.ts';
+import { ProgressLines } from './progress.ts';
 
-/** How runs or agents are asked for and shown. */
-export interface View<Item> {
-  readonly group: 'workflows' | 'agents';
+/** How the items of one sort are asked for and shown. */
+export interface View<Item extends SelectedItem> {
   readonly noun: string;
   readonly vocabulary: Vocabulary;
   /** Further input of the operation that reads a page. */
   readonly pageInput: object;
   readonly codeIfEmpty: number;
-  cellsOf(item: Item, fields: readonly string[]): readonly unknown[];
   table(items: readonly Item[], reader: Reader): string;
   json(page: WithAbsent<SelectionPage<Item>>): readonly unknown[];
 }
@@ -42,9 +41,10 @@ export interface Shown {
   readonly timeoutMs?: number;
 }
 
-interface Job<Item> extends Shown, Pick<CommandContext, 'terminal' | 'json'> {
+interface Job<Item extends SelectedItem> extends Shown, Pick<CommandContext, 'terminal' | 'json'> {
   readonly view: View<Item>;
   readonly reader: Reader;
+  readonly progress: ProgressLines;
   ask<Reply>(verb: 'select' | 'count', input: object): Promise<Reply>;
   /** Tells what the output lacks: in words, or with `--json` as data. */
   note(text: string, data?: object): void;
@@ -54,7 +54,7 @@ export const usualLimit = 100;
 const maxCellLength = 200;
 
 /** Resolves with the exit code. */
-export async function showSelection<Item>(
+export async function showSelection<Item extends SelectedItem>(
   view: View<Item>,
   where: Where,
   shown: Shown,
@@ -65,7 +65,10 @@ export async function showSelection<Item>(
   using client = (await chooseNode(context.node)).client;
   const absent = new Set<string>();
   const leftOut = new Map<string, SiteLeftOut>();
+  const unreadable: UnreadableItems[] = [];
+  using progress = new ProgressLines(context);
   const job: Job<Item> = {
+    progress,
     ...shown,
     view,
     terminal,
@@ -73,7 +76,10 @@ export async function showSelection<Item>(
     reader: { self: client.greeting.node, nameOf: client.nameOf },
     async ask<Reply>(verb: string, more: object) {
       const input = given({ where, timeoutMs, ...more }) as Record<string, Value>;
-      const reply = (await client.request(`${view.group} ${verb}`, input, interrupted)) as WithAbsent<Reply>;
+      const name = `${view.vocabulary.sort} ${verb}`;
+      const asked = verb === 'count' ? progress.request(client, name, input) : client.request(name, input, interrupted);
+      const reply = (await asked) as WithAbsent<Reply> & Pick<SelectionCount, 'unreadable'>;
+      if (reply.unreadable !== undefined) unreadable.push(reply.unreadable);
       for (const home of reply.absent ?? []) absent.add(home);
       for (const why of reply.sitesLeftOut ?? []) leftOut.set(why.site, why);
       return reply;
@@ -85,7 +91,12 @@ export async function showSelection<Item>(
     },
   };
   const code = await (count || countBy ? showCount(job) : showItems(job));
-  if (absent.size === 0) return code;
+  for (const { count: all, items } of unreadable) {
+    if (json) job.note('', { unreadable: { count: all, items } });
+    for (const { id, error } of items) job.note(`Left out: ${id} cannot be read. ${error}`);
+    if (all > items.length) job.note(`Left out: ${plural(all - items.length, `further unreadable ${view.noun}`)}.`);
+  }
+  if (absent.size === 0) return unreadable.length === 0 ? code : exitCodes.failure;
   const homes = [...absent];
   const sitesLeftOut = [...leftOut.values()];
   const silent = otherHomes(homes, sitesLeftOut);
@@ -93,10 +104,10 @@ export async function showSelection<Item>(
   if (silent.length > 0)
     job.note(`The validators of ${homesInWords(silent)} did not answer, so ${view.noun}s may be missing.`);
   for (const line of leftOutInWords(sitesLeftOut)) job.note(`Left out. ${line}`);
-  return homes.every((home) => without?.includes(home)) ? code : exitCodes.failure;
+  return unreadable.length === 0 && homes.every((home) => without?.includes(home)) ? code : exitCodes.failure;
 }
 
-async function showCount<Item>({
+async function showCount<Item extends SelectedItem>({
   view,
   countBy: by,
   csv,
@@ -123,13 +134,16 @@ async function showCount<Item>({
   return exitCodes.ok;
 }
 
-async function showItems<Item>(job: Job<Item>): Promise<number> {
+async function showItems<Item extends SelectedItem>(job: Job<Item>): Promise<number> {
   const { view, fields, csv, json, terminal, limit = csv ? Number.POSITIVE_INFINITY : usualLimit } = job;
   // A table needs all its rows for the widths of its columns. The other forms are printed page by page.
   const held: Item[] = [];
-  const rowOf = (item: Item) => withDates(view, fields ?? [], view.cellsOf(item, fields ?? []));
-  const objectOf = (item: Item) =>
-    Object.fromEntries(view.cellsOf(item, fields ?? []).map((cell, at) => [fields?.[at], cell]));
+  const valuesOf = (item: Item): unknown[] =>
+    (fields ?? []).map((field) =>
+      item.fields && field in item.fields ? item.fields[field] : cellsOf(item, [field])[0],
+    );
+  const rowOf = (item: Item) => withDates(view, fields ?? [], valuesOf(item));
+  const objectOf = (item: Item) => Object.fromEntries(valuesOf(item).map((cell, at) => [fields?.[at], cell]));
   let header = csvRow(fields ?? []);
   let [after, found] = [job.after, 0];
   do {
@@ -142,6 +156,7 @@ async function showItems<Item>(job: Job<Item>): Promise<number> {
     header = '';
     after = page.next;
     found += page.items.length;
+    job.progress.set(`${plural(found, view.noun)} found`);
   } while (after !== undefined && found < limit);
   if (held.length > 0) terminal.out(fields ? tableOf(fields, held.map(rowOf)) : view.table(readable(held), job.reader));
   if (after !== undefined)
@@ -151,7 +166,7 @@ async function showItems<Item>(job: Job<Item>): Promise<number> {
 }
 
 function withDates(
-  { vocabulary }: Pick<View<unknown>, 'vocabulary'>,
+  { vocabulary }: Pick<View<never>, 'vocabulary'>,
   fields: readonly string[],
   cells: readonly unknown[],
 ): unknown[] {

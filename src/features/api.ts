@@ -9,6 +9,8 @@ import type { PauseDetails, Pauses, WorkflowPauses } from './pauses/api/pauses.t
 import type { Rounds, RoundsFlow } from './rounds/api/rounds.ts';
 import type { SelectsAgents } from './selections/api/agents.ts';
 import type { SelectsRuns } from './selections/api/runs.ts';
+import type { SelectsSchedules } from './selections/api/schedules.ts';
+import type { SelectsTasks } from './selections/api/tasks.ts';
 
 /** The verbs that features add to `MeshFlow`. */
 export interface FeatureFlow extends MessagesFlow, RoundsFlow, AllocationFlow {}
@@ -22,6 +24,9 @@ export interface FeatureWorkflows extends Chains, SelectsRuns, BulkProgress, Wor
 /** The methods that features add to `Agents`. Their services assign them when they start. */
 export interface FeatureAgents extends Pauses, SelectsAgents {}
 
+/** The methods that features add to `mesh.schedules`. Their services assign them when they start. */
+export interface FeatureSchedules extends SelectsSchedules {}
+
 /** The fields that features add to `AgentDetails`, by `AgentPlugin.detailsOf`. */
 export interface FeatureAgentDetails extends PauseDetails {}
 
@@ -34,6 +39,13 @@ export interface FeatureMesh {
    * for (const { id } of await mesh.rounds.list({ subject: 'ada' })) await mesh.rounds.answer(id, 'yes', { subject: 'ada' });
    */
   readonly rounds: Rounds;
+  /**
+   * Finds, counts and changes tasks across queues. To add tasks or work on them, use `coordination.tasks`.
+   *
+   * @example
+   * const { groups } = await mesh.tasks.select('state=failed').count({ by: ['queue', 'error'] });
+   */
+  readonly tasks: SelectsTasks;
   /**
    * Invites sites and partners, which may do only what they were granted, and lists them. See docs/guide/sites.md.
    *

@@ -2,6 +2,7 @@
 
 import type { CommandGroup } from '../control/command-group.ts';
 import { bulkChanges } from './bulk/control/operations.ts';
+import { withProgress } from './bulk/control/progress.ts';
 import { chains } from './chains/control/operations.ts';
 import { crews } from './links/control/crews.ts';
 import { enrolment } from './links/control/enrolment.ts';
@@ -24,5 +25,6 @@ export const featureGroups: readonly CommandGroup[] = [
   ...selections,
   chains,
   ...bulkChanges,
+  { name: withProgress.name, section: 'work', operations: [withProgress] },
   pauses,
 ];

@@ -15,7 +15,7 @@ import {
 import { messagesService } from './messages/service.ts';
 import { pausesService } from './pauses/service.ts';
 import { roundsService } from './rounds/service.ts';
-import { selectionsService } from './selections/service.ts';
+import { scheduleSelectionsService, selectionsService } from './selections/service.ts';
 import { exportsService } from './transfer/export/service.ts';
 import { importsService } from './transfer/import/service.ts';
 
@@ -26,5 +26,12 @@ export const featureServices = {
   afterVariables: [hubMirrorsService],
   beforeWorkers: [selectionsService, bulkService],
   afterWorkers: [pausesService, chainsService, expiryService, messagesService],
-  last: [roundsService, exportsService, importsService, hubDocumentsService, linkTrafficService],
+  last: [
+    scheduleSelectionsService,
+    roundsService,
+    exportsService,
+    importsService,
+    hubDocumentsService,
+    linkTrafficService,
+  ],
 } as const;

@@ -15,7 +15,7 @@ import { runtimeProblem } from '../base/runtimes.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import { version } from '../base/version.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
-import type { FeatureMesh } from '../features/api.ts';
+import type { FeatureMesh, FeatureSchedules } from '../features/api.ts';
 import { withOwnName } from '../features/options.ts';
 import type { MeshLibp2p } from '../p2p/libp2p-options.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
@@ -91,7 +91,7 @@ export interface Mesh<Custom = Record<string, Value>, Services = Record<string, 
    * @example
    * await mesh.schedules.set('digest', { cron: '0 8 * * 1-5', timeZone: 'Europe/Berlin', workflow: 'digest' });
    */
-  readonly schedules: Schedules;
+  readonly schedules: Schedules & FeatureSchedules;
   /**
    * Durable streams and topics, which any node reads from an offset, live.
    *

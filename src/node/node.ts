@@ -19,7 +19,7 @@ import { Lifecycle } from '../base/runtime/lifecycle.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import { version } from '../base/version.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
-import type { FeatureMesh } from '../features/api.ts';
+import type { FeatureMesh, FeatureSchedules } from '../features/api.ts';
 import type { MeshLibp2p } from '../p2p/libp2p-options.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
 import type { Documents } from '../protocols/documents/documents.ts';
@@ -219,8 +219,12 @@ export class Node<Custom> {
     return this.#running.rounds;
   }
 
-  get schedules(): Schedules {
-    return this.#running.schedules;
+  get tasks(): FeatureMesh['tasks'] {
+    return this.#running.tasks;
+  }
+
+  get schedules(): Schedules & FeatureSchedules {
+    return this.#running.schedules as Schedules & FeatureSchedules;
   }
 
   get operationsLog(): OperationsLog {

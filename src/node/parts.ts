@@ -160,6 +160,7 @@ export interface MeshParts<Custom> extends PlatformReport {
   readonly runReadings?: () => RunReadings | undefined;
   readonly workflows: Workflows;
   readonly rounds: FeatureMesh['rounds'];
+  readonly tasks: FeatureMesh['tasks'];
   readonly schedules: Schedules;
   readonly streams: Streams;
   readonly access: Access;

@@ -19,7 +19,7 @@ const ofAllNames = [
   'workflows/select',
   'workflows/count',
   'agents/call-each',
-  ...['cancel', 'rerun', 'pause', 'resume', 'delete'].map((verb) => `workflows/${verb}-each`),
+  ...['cancel', 'rerun', 'pause', 'resume', 'delete', 'approve'].map((verb) => `workflows/${verb}-each`),
   'tasks/questions',
   'lock/list',
   'export',

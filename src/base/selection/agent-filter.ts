@@ -1,4 +1,4 @@
-/** Decides whether an agent meets the conditions of a selection. Pure. */
+/** Decides whether an agent, or another item, meets the conditions of a selection. Pure. */
 
 import type { Value } from '../value.ts';
 import type { Condition } from './conditions.ts';
@@ -15,16 +15,18 @@ export function prefixOf(conditions: readonly Condition[]): string {
 /** Returns a test for an object with those fields of a `SelectedAgent` that the conditions name. */
 export function agentFilter(conditions: readonly Condition[]): (agent: { readonly id: string }) => boolean {
   const prefix = prefixOf(conditions);
-  const tests = conditions.filter(([[field]]) => field !== 'prefix').map(testOf);
+  if (conditions.some(([[field]]) => field === 'change'))
+    throw invalidCriteria(['change needs the operations log of a running mesh; remove that term']);
+  const tests = conditions.filter(([[field]]) => field !== 'prefix').map((one) => testOf(one, one[0][0] === 'state'));
   return (agent) => agent.id.startsWith(prefix) && tests.every((holds) => holds(agent));
 }
 
-function testOf([path, value, op]: Condition): (agent: object) => boolean {
-  const isState = path[0] === 'state';
-  const passes = fieldTest(op, isState ? comparable(value) : value);
-  return (agent) => {
-    const found = readPath(agent, path);
-    if (!isState) return passes(found);
+/** `isData`: the path leads into a value of the application, such as a state or an input. */
+export function testOf([path, value, op]: Condition, isData: boolean): (item: object) => boolean {
+  const passes = fieldTest(op, isData ? comparable(value) : value);
+  return (item) => {
+    const found = readPath(item, path);
+    if (!isData) return passes(found);
     // `state.cents!=0` must not select the agents of kinds that have no cents.
     return (found !== undefined || op !== 'notIn') && passes(comparable(found));
   };

@@ -12,7 +12,7 @@ import type { Value } from '../value.ts';
 import { comparisonsOf, fieldTest, invalidCriteria, type Operator, type Path } from './criteria.ts';
 
 /**
- * Which runs or agents to select. All conditions must hold.
+ * Which runs, agents, tasks or schedules to select. All conditions must hold.
  *
  * - A text has terms between spaces: `kind=payment state=failed since=1h`. The term `all` selects everything.
  * - An object has the form of `Criteria`: `{ kind: 'payment', depth: { gte: 3 } }`.
@@ -36,8 +36,13 @@ export const maxSelected = 1_000;
 /** A list names the allowed values. `data` is any value of the application, and a term may name a path in it. */
 type FieldType = 'text' | 'number' | 'boolean' | 'time' | 'data' | readonly string[];
 
-/** The fields of runs, or those of agents. */
+/** What can be selected. Each is also the first word of its commands. */
+export const sorts = ['workflows', 'agents', 'tasks', 'schedules'] as const;
+export type Sort = (typeof sorts)[number];
+
+/** The fields of one sort. */
 export interface Vocabulary {
+  readonly sort: Sort;
   /** With its article, for messages. */
   readonly noun: string;
   readonly fields: Readonly<Record<string, FieldType>>;
@@ -45,6 +50,8 @@ export interface Vocabulary {
   readonly adviceFor?: (name: string) => string;
   /** The field that `since` and `until` compare. */
   readonly time: string;
+  /** The fields, besides `home`, whose values can name a linked site. */
+  readonly placedBy: readonly string[];
 }
 
 /** Equality is always written as `in` or `notIn`, with a list. */
@@ -121,7 +128,7 @@ export function refuseSites(conditions: readonly Condition[]): void {
 }
 
 export function fieldProblem(
-  { noun, fields, adviceFor }: Omit<Vocabulary, 'time'>,
+  { noun, fields, adviceFor }: Pick<Vocabulary, 'noun' | 'fields' | 'adviceFor'>,
   [field = '', ...rest]: Path,
 ): string | undefined {
   const names = Object.keys(fields);
@@ -184,6 +191,8 @@ function checked([path, given, op]: Condition, vocabulary: Vocabulary, now: numb
   const mayBeEmpty = isList && (type === 'data' || name === 'home');
   if (values.length === 0 || (values.includes('') && !mayBeEmpty))
     refuse(`${name} has an empty value; for a field without a value, use null`);
+  if (name === 'change' && (!isList || values.includes(null)))
+    refuse('change takes = or !=, and the id of a bulk change');
   const isChoice = type === 'boolean' || typeof type === 'object';
   if (isChoice && !isList) refuse(`${name} can only be compared with = and !=`);
   if (op === 'contains' && type !== 'text' && type !== 'data') refuse(`${name} is no text; compare it with <, > or =`);

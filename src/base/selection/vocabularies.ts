@@ -1,8 +1,15 @@
 /** The fields that terms can name. */
 
-import type { Vocabulary } from './conditions.ts';
+import type { Sort, Vocabulary } from './conditions.ts';
+
+const ofAll = { home: 'text', site: 'data', change: 'text' } as const;
+
+/** These choose items, and are no values of them. */
+export const onlyForTerms: readonly string[] = ['site', 'change', 'prefix'];
 
 export const ofRuns: Vocabulary = {
+  sort: 'workflows',
+  placedBy: ['id', 'agent'],
   noun: 'a run',
   time: 'changedAt',
   fields: {
@@ -21,8 +28,11 @@ export const ofRuns: Vocabulary = {
     release: 'text',
     origin: 'text',
     depth: 'number',
-    home: 'text',
-    site: 'data',
+    input: 'data',
+    approval: 'text',
+    question: 'data',
+    ...ofAll,
+    askedAt: 'time',
     startedAt: 'time',
     changedAt: 'time',
     endedAt: 'time',
@@ -53,6 +63,8 @@ export const ofRegistry: Pick<Vocabulary, 'noun' | 'fields'> = {
 };
 
 export const ofAgents: Vocabulary = {
+  sort: 'agents',
+  placedBy: ['id', 'prefix'],
   noun: 'an agent',
   time: 'savedAt',
   adviceFor: (name) => `a field of your own is custom.${name} or state.${name}`,
@@ -61,9 +73,68 @@ export const ofAgents: Vocabulary = {
     key: 'text',
     /** A start of the id. */
     prefix: 'text',
-    home: 'text',
-    site: 'data',
+    ...ofAll,
     savedAt: 'time',
     state: 'data',
   },
+};
+
+export const ofTasks: Vocabulary = {
+  sort: 'tasks',
+  placedBy: ['queue'],
+  noun: 'a task',
+  time: 'changedAt',
+  adviceFor: (name) => `a field of its input is input.${name}`,
+  fields: {
+    id: 'text',
+    queue: 'text',
+    key: 'text',
+    state: ['waiting', 'ready', 'running', 'asking', 'done', 'failed', 'cancelled'],
+    open: 'boolean',
+    group: 'text',
+    subject: 'text',
+    priority: 'number',
+    failures: 'number',
+    error: 'text',
+    input: 'data',
+    question: 'text',
+    ...ofAll,
+    askedAt: 'time',
+    addedAt: 'time',
+    changedAt: 'time',
+  },
+};
+
+export const ofSchedules: Vocabulary = {
+  sort: 'schedules',
+  // A delayed message waits where it was sent, so its agent says nothing of the site.
+  placedBy: [],
+  noun: 'a schedule, an alarm or a delayed message',
+  time: 'changedAt',
+  fields: {
+    id: 'text',
+    type: ['schedule', 'alarm', 'message'],
+    name: 'text',
+    state: ['active', 'paused', 'stalled', 'ended'],
+    agent: 'text',
+    kind: 'text',
+    action: 'text',
+    workflow: 'text',
+    queue: 'text',
+    from: 'text',
+    cron: 'text',
+    everyMs: 'number',
+    delayMs: 'number',
+    input: 'data',
+    ...ofAll,
+    nextAt: 'time',
+    changedAt: 'time',
+  },
+};
+
+export const vocabularies: Readonly<Record<Sort, Vocabulary>> = {
+  workflows: ofRuns,
+  agents: ofAgents,
+  tasks: ofTasks,
+  schedules: ofSchedules,
 };

@@ -11,7 +11,7 @@ import { readable } from '../../control/shell/readable.ts';
 import { chooseNode } from '../../control/shell/running-node.ts';
 import { paint } from '../../control/text.ts';
 import type { BulkReport } from '../../features/bulk/api/changes.ts';
-import { bulkOnAgents, bulkOnRuns } from '../../features/bulk/control/operations.ts';
+import { bulkChanges } from '../../features/bulk/control/operations.ts';
 import {
   describeControls,
   describeCounts,
@@ -21,6 +21,7 @@ import {
 import type { Value } from '../../index.ts';
 import type { CliCommand, CommandContext } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
+import { ProgressLines } from '../progress.ts';
 
 const pollMs = 250;
 
@@ -36,9 +37,11 @@ function withChange(error: unknown, id: string): unknown {
 async function runChange({ name }: Operation, input: Input<Fields>, context: CommandContext): Promise<number> {
   const { node, terminal, json, interrupted } = context;
   using client = (await chooseNode(node)).client;
-  const ask = async (operation: string, fields: Record<string, Value>): Promise<BulkReport> =>
-    (await client.request(operation, fields, interrupted)) as unknown as BulkReport;
-  let report = await ask(name, { ...input, wait: false });
+  const begin = async (): Promise<BulkReport> => {
+    using progress = new ProgressLines(context);
+    return (await progress.request(client, name, { ...(input as Record<string, Value>), wait: false })) as BulkReport;
+  };
+  let report = await begin();
   const { id = '' } = report;
   let shown: string | undefined;
   while (input['wait'] !== false && isUnderWay(report)) {
@@ -48,9 +51,9 @@ async function runChange({ name }: Operation, input: Input<Fields>, context: Com
       terminal.err(`${paint.dim(shown === undefined ? `The change has begun. ${describeControls(id)}` : counts)}\n`);
     shown = counts;
     await pause(realClock, pollMs, interrupted);
-    report = await ask('workflows progress', { id }).catch((error: unknown) => {
+    report = (await client.request('workflows progress', { id }, interrupted).catch((error: unknown) => {
       throw withChange(error, id);
-    });
+    })) as unknown as BulkReport;
   }
   terminal.out(json ? `${toJson(report)}\n` : describeReport(readable(report)));
   return exitCodes[outcomeOfReport(report) ?? 'ok'];
@@ -90,34 +93,59 @@ If the only term is 'kind', this also covers the future agents of that kind.
   run: (input, context) => runChange(operation, input, context),
 });
 
-/** Adds `--where` to a command that changes one run or agent, if there is an operation that changes many. */
+const isArgument = ({ usage }: Field): boolean => !usage.startsWith('--');
+
+/** Adds `--where` to a command that changes one item, if there is an operation that changes many. */
 export function withWhere(single: CliCommand): CliCommand {
-  const bulk = [...bulkOnRuns, ...bulkOnAgents].find(({ name }) => name === `${single.name}-each`);
+  const bulk = bulkChanges.flatMap(({ operations }) => operations).find(({ name }) => name === `${single.name}-each`);
   if (bulk === undefined) return single;
-  const { id } = single.input;
+  const words = Object.entries(single.input).filter(([, field]) => isArgument(field));
+  /** The arguments that name the item, which `--where` replaces. */
+  const naming = words.filter(([name]) => !(name in bulk.input));
+  const optional = ([name, field]: (typeof words)[number]) => {
+    const help = name in bulk.input ? field.help : `${field.help}; leave it out with --where`;
+    return [name, field.isRequired ? argument(`[${field.usage.slice(1, -1)}]`, help, field) : field] as const;
+  };
   const fields: Fields = {
     ...single.input,
-    ...(id && { id: argument('[id]', `${id.help}; leave it out with --where`, id) }),
     ...bulk.input,
+    ...Object.fromEntries(words.map(optional)),
     where: optionalWhere(bulk),
   };
   return {
     ...single,
     input: fields,
-    // Commander gives `--no-wait` a default, and a list of ids an empty one. Neither was typed.
-    arrange: ({ wait, ids, ...typed }) => ({ ...typed, ...(!wait && { wait }), ...(ids?.toString() && { ids }) }),
+    arrange({ wait, ...given }) {
+      // Commander gives `--no-wait` a default, and a list an empty one. Neither was typed.
+      const typed = Object.fromEntries(
+        Object.entries(given).filter(([, word]) => !Array.isArray(word) || word.length > 0),
+      );
+      const filled = words.filter(([name]) => typed[name] !== undefined);
+      const shared = words.filter(([name]) => name in bulk.input);
+      // In `tasks answer yes --where …`, the first word is the answer.
+      if (typed['where'] !== undefined && filled.length === shared.length) {
+        const moved = filled.map(([name], at) => [shared[at]?.[0], typed[name]] as const);
+        for (const [name] of filled) delete typed[name];
+        Object.assign(typed, Object.fromEntries(moved));
+      }
+      return { ...typed, ...(!wait && { wait }) };
+    },
     check(input) {
       const isBulk = 'where' in input;
       const stray = Object.keys(input).find((name) => !(name in (isBulk ? bulk : single).input));
-      const word = stray && fields[stray]?.usage.replace(/ .*/, '').replace(/^\[.*/, 'An id');
+      const word =
+        stray &&
+        (stray.startsWith('id') ? 'An id' : fields[stray]?.usage.replace(/ .*/, '').replace(/^\[(\w+).*/, 'The $1'));
       if (word) throw refused(`${word} ${isBulk ? 'cannot be combined with' : 'needs'} --where. Nothing was changed.`);
-      if (id && !isBulk && !('id' in input)) throw refused('Give an id, or --where with terms.');
+      const missing = naming.filter(([name, { isRequired }]) => isRequired && !isBulk && !(name in input));
+      const wanted = missing.map(([name, { usage }]) => (name === 'id' ? 'an id' : usage)).join(' and ');
+      if (wanted) throw refused(`Give ${wanted}, or --where with terms.`);
       checkInput(isBulk ? bulk : single, input);
     },
     run(input, context) {
       if ('where' in input) return runChange(bulk, input, context);
       // An id may look like a term, so this is not refused.
-      if (!context.json && readTerm(String(input['id'] ?? input['ids'])))
+      if (!context.json && readTerm(String(input[naming[0]?.[0] ?? ''])))
         context.terminal.err(`${paint.yellow('This is taken as an id. For a term, put --where before it.')}\n`);
       return single.run(input, context);
     },

@@ -1,16 +1,16 @@
 /**
- * `quorate workflows list` and `quorate agents search`. A line that their own operations can answer goes to those, which
+ * The commands that list runs, agents, tasks and schedules. A line that their own operations can answer goes to those, which
  * also work during an upgrade, and search linked sites. Every other line is a selection.
  */
 
 import * as v from 'valibot';
 import { attempt } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
-import { fieldProblem } from '../../base/selection/conditions.ts';
+import { fieldProblem, type Vocabulary } from '../../base/selection/conditions.ts';
 import { comparisonsOf } from '../../base/selection/criteria.ts';
-import { ofAgents, ofRegistry, ofRuns } from '../../base/selection/vocabularies.ts';
+import { ofAgents, ofRegistry, ofRuns, onlyForTerms } from '../../base/selection/vocabularies.ts';
 import { readTerm, splitTerms } from '../../base/terms.ts';
-import { cellsOf, checkColumns, columnOptions } from '../../control/columns.ts';
+import { checkColumns, columnOptions } from '../../control/columns.ts';
 import { parseTerms } from '../../control/criteria-syntax.ts';
 import { argument, flag, names, option, wholeFrom } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
@@ -26,7 +26,7 @@ import { exitCodes } from '../exit-codes.ts';
 import { asking } from '../operation-command.ts';
 import { type Shown, showSelection, usualLimit, type View } from '../selection-output.ts';
 
-const selectionOptions = {
+export const selectionOptions = {
   ...timeOptions,
   count: option('--count', 'print only how many match', flag),
   countBy: option('--count-by <fields>', 'count by the values of these fields, the largest group first', names),
@@ -34,23 +34,30 @@ const selectionOptions = {
   limit: option('--limit <n>', 'maximum number of rows (default 100; --fields with --csv prints all)', wholeFrom(1)),
 };
 
-const hasOnly = (input: object, fields: object): boolean => Object.keys(input).every((field) => field in fields);
+export const hasOnly = (input: object, fields: object): boolean => Object.keys(input).every((field) => field in fields);
 
-function refuse(text: string): never {
+export function refuse(text: string): never {
   throw new QuorateError('INVALID_ARGUMENT', text);
 }
 
-function checkShown(shown: Shown & { readonly oldestFirst?: boolean }, json: boolean, known: object): void {
+export function checkShown(
+  shown: Shown & { readonly oldestFirst?: boolean },
+  json: boolean,
+  vocabulary: Vocabulary,
+): void {
   const { count, countBy, fields, csv, after, limit } = shown;
   if (csv && json) refuse('--csv and --json are two forms of output. Choose one.');
   if ((count || countBy) && (fields || after || shown.oldestFirst))
     refuse('A count lists nothing, so leave out --fields, --after and --oldest-first.');
   if (count && !countBy && (csv || limit)) refuse('--count prints one number, so leave out --csv and --limit.');
-  if (!countBy)
-    checkColumns(
-      shown,
-      Object.keys(known).filter((field) => field !== 'site'),
-    );
+  const known = Object.keys(vocabulary.fields).filter((field) => !onlyForTerms.includes(field));
+  if (!countBy) checkColumns(shown, known);
+}
+
+/** Returns the fields that a page has only on request. */
+export function loadedOf(fields: readonly string[] = []): readonly string[] | undefined {
+  const loaded = fields.filter((field) => /^(input|approval|question|askedAt)(\.|$)/.test(field));
+  return loaded.length === 0 ? undefined : loaded;
 }
 
 export const listRuns = command({
@@ -62,6 +69,7 @@ export const listRuns = command({
   quorate workflows list kind=payment state=failed 'error~timed out'
   quorate workflows list state=failed --since 1h --count-by error,release
   quorate workflows list site=true state=stuck --count-by home
+  quorate workflows list approval=refund input.tenant=acme --count
   quorate workflows list agent=order/17 --fields id,state,startedAt --csv`,
   input: {
     where: argument('[terms...]', `conditions on ${Object.keys(ofRuns.fields).join(', ')}`, runTerms),
@@ -72,16 +80,14 @@ export const listRuns = command({
   },
   run(input, context) {
     if (hasOnly(input, runList.input)) return listNewest(input, context);
-    checkShown(input, context.json, ofRuns.fields);
+    checkShown(input, context.json, ofRuns);
     const { where = 'all', workflow, agent, open, owed, state, since, until } = input;
     if (input.subject !== undefined) refuse('--subject is only for a plain list. Write the term subject=ID instead.');
     const view: View<SelectedRun> = {
-      group: 'workflows',
       noun: 'run',
       vocabulary: ofRuns,
-      pageInput: { oldestFirst: input.oldestFirst },
+      pageInput: { oldestFirst: input.oldestFirst, fields: loadedOf(input.fields) },
       codeIfEmpty: exitCodes.ok,
-      cellsOf,
       table: describeRuns,
       json: ({ items }) => items,
     };
@@ -139,16 +145,14 @@ export const searchAgents = command({
   run({ where: words = [], ...input }, context) {
     if (hasOnly(input, search.input) && isSearch(words))
       return asking(search).run({ ...input, where: parseTerms(words) }, context);
-    checkShown(input, context.json, ofAgents.fields);
+    checkShown(input, context.json, ofAgents);
     const where = v.parse(agentTerms.schema, agentTerms.parse(...words) ?? 'all');
     const { prefix, home, since, until } = input;
     const view: View<SelectedAgent> = {
-      group: 'agents',
       noun: 'agent',
       vocabulary: ofAgents,
       pageInput: { fields: input.fields },
       codeIfEmpty: exitCodes.noMatch,
-      cellsOf: (agent, fields) => fields.map((field) => agent.fields?.[field]),
       table: describeAgents,
       json: ({ items, ...rest }) => [{ agents: items, indexing: [], ...rest }],
     };

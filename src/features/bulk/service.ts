@@ -7,7 +7,7 @@ import { widestOf } from '../../work/homes/homes.ts';
 import type { LoadSites } from '../selections/node/sites.ts';
 import type { NodeBulkChanges } from './node/bulk-changes.ts';
 import { eraseBulkChanges } from './node/erasure.ts';
-import { addChanges, agentChanges, type BulkRequest, runChanges } from './node/methods.ts';
+import { type BulkRequest, methodsOf } from './node/methods.ts';
 import type { Sites } from './node/sites.ts';
 import { watchUnserved } from './node/unserved.ts';
 import type { BulkParts } from './node/verbs/verb.ts';
@@ -36,8 +36,7 @@ export const bulkService = defineService({
     };
     const bulk: Bulk = { load };
     const change = async (request: BulkRequest) => (await load()).change(request);
-    addChanges(parts.workflows, (where) => runChanges(change, where));
-    addChanges(parts.agents, (where) => agentChanges(change, where));
+    parts.selections.methodsOf = (sort, where) => methodsOf(change, sort, where);
     parts.workflows.progress = async (id, options) =>
       (await load()).progress(id, checkCall('progress', orderingArguments, options));
     const stopWatching = watchUnserved(widestOf(parts.homes), async () => (await load()).serve());

@@ -56,6 +56,7 @@ const guards = guardsOf<ChannelCommand | MessageCommand | CutCommand>({
   'channels.adopt': ({ leftovers }, sender) => ofNames(leftovers.flatMap(namesInLeftover), sender),
   // The reducer checks the hosts of each message.
   'channels.discardSent': open,
+  'channels.discardDelayed': open,
   'channels.dismiss': open,
   'channels.retry': open,
   // The reducer takes these only from validators.

@@ -139,6 +139,22 @@ it('selects and counts runs and agents', async () => {
   }
 });
 
+it('selects and changes tasks and approvals', async () => {
+  await mesh.coordination.tasks('selected').add({ key: 'k', input: { n: 1 } });
+  const where = 'queue=selected input.n=1';
+  const { items: found } = await api.ok('tasks/select', { where, fields: ['input.n'] });
+  expect(found).toMatchObject([{ fields: { 'input.n': 1 } }]);
+  expect(await api.ok('tasks/count', { where })).toMatchObject({ total: 1 });
+  for (const verb of ['cancel', 'delete'])
+    expect(await api.ok(`tasks/${verb}-each`, { where })).toMatchObject({ done: 1 });
+  for (const [route, more] of Object.entries({
+    'tasks/retry': {},
+    'tasks/answer': { answer: 1 },
+    'workflows/approve': {},
+  }))
+    expect(await api.ok(`${route}-each`, { where: 'input.n=1', dryRun: true, ...more })).toMatchObject({ done: 0 });
+});
+
 it('imports and exports', async () => {
   const line = { type: 'agent', id: 'note/a', kind: 'note', state: { text: 'hi' } };
   expect(await api.ok('import', { lines: [line] })).toMatchObject({ created: 1 });

@@ -2,7 +2,9 @@
 
 import type { Attribution } from '../../../base/access/attribution.ts';
 import type { SiteLeftOut } from '../../../base/links/left-out.ts';
+import type { Value } from '../../../base/value.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
+import type { Approval } from '../../../work/workflows/calls.ts';
 
 /**
  * A *bulk change* is a run of the built-in workflow `quorate.bulk`. It goes on if this process ends, and
@@ -69,6 +71,8 @@ export interface RunChanges {
   resume(options?: BulkPauseOptions): Promise<BulkReport>;
   /** Deletes those that have ended, except owed messages and the runs that open work needs. */
   delete(options?: BulkDeleteRunsOptions): Promise<BulkReport>;
+  /** Answers each open approval that matches, unless it is asked after this call. */
+  approve(decision: boolean | Approval, options?: BulkOptions): Promise<BulkReport>;
 }
 
 /** These change the selected agents, awake or asleep, in the order of their ids. */
@@ -81,7 +85,33 @@ export interface AgentChanges {
   delete(options?: BulkDeleteAgentsOptions): Promise<BulkReport>;
 }
 
-export type BulkVerb = `workflows ${keyof RunChanges}` | `agents ${keyof AgentChanges}`;
+export interface TaskChanges {
+  /**
+   * Retries the failed tasks. If a term names their `state` or a `change`, it also adds cancelled tasks again. If `state`
+   * names running ones, it takes those from their workers.
+   */
+  retry(options?: BulkOptions): Promise<BulkReport>;
+  /** Cancels those that are open or have failed, and the tasks that depend on them. */
+  cancel(options?: BulkOptions): Promise<BulkReport>;
+  /** Deletes those that have ended, unless an open task needs their result. */
+  delete(options?: BulkOptions): Promise<BulkReport>;
+  /** Answers each open question that matches, unless it is asked after this call. */
+  answer(answer: Value, options?: BulkOptions): Promise<BulkReport>;
+}
+
+export interface ScheduleChanges {
+  /** Pauses schedules and alarms. An alarm stays paused when its agent sets it again. Messages are skipped. */
+  pause(options?: BulkOptions): Promise<BulkReport>;
+  resume(options?: BulkOptions): Promise<BulkReport>;
+  /** Deletes schedules and alarms, and gives up messages that are not due yet. It cannot be undone. */
+  delete(options?: BulkOptions): Promise<BulkReport>;
+}
+
+export type BulkVerb =
+  | `workflows ${keyof RunChanges}`
+  | `agents ${keyof AgentChanges}`
+  | `tasks ${keyof TaskChanges}`
+  | `schedules ${keyof ScheduleChanges}`;
 
 export interface BulkReport {
   /** The id of the change's run. A dry run has none, nor has a pause that names only kinds or ids. */
@@ -106,6 +136,8 @@ export interface BulkReport {
   readonly sitesLeftOut?: readonly SiteLeftOut[] | undefined;
   /** Sentences about what else the change does, or does not cover. */
   readonly notes: readonly string[];
+  /** The command that undoes the change, if there is one. In code, select `change=ID`. */
+  readonly undo?: string | undefined;
 }
 
 export interface BulkGroup {

@@ -1,9 +1,10 @@
 /**
- * The operations that change selected runs and agents. A client's grant is checked once, and must cover all that its
+ * The operations that change what is selected. A client's grant is checked once, and must cover all that its
  * terms could match. `cli/commands/bulk.ts` has their commands.
  */
 
-import type { Need } from '../../../base/access/access.ts';
+import * as v from 'valibot';
+import type { Need, Principal } from '../../../base/access/access.ts';
 import type { Where } from '../../../base/selection/conditions.ts';
 import { notGranted } from '../../../control/access/guard.ts';
 import type { CommandGroup } from '../../../control/command-group.ts';
@@ -19,19 +20,21 @@ import {
   timeout,
 } from '../../../control/field.ts';
 import { attributed } from '../../../control/logged.ts';
-import {
-  type Fields,
-  type Input,
-  needs,
-  type Operation,
-  type OperationContext,
-  operation,
-} from '../../../control/operation.ts';
+import { allNames, type Fields, type Input, needs, type Operation, operation } from '../../../control/operation.ts';
+import { userName } from '../../../control/user-name.ts';
 import type { Mesh } from '../../../node/mesh.ts';
-import { managingAllRuns, needsOfAgents } from '../../selections/control/needs.ts';
-import { agentTerms, runTerms, timeOptions, withFields } from '../../selections/control/terms.ts';
+import { managingAllRuns, managingQueues, needsOfAgents } from '../../selections/control/needs.ts';
+import type { WatchedContext } from '../../selections/control/operations.ts';
+import {
+  agentTerms,
+  runTerms,
+  scheduleTerms,
+  taskTerms,
+  timeOptions,
+  withFields,
+} from '../../selections/control/terms.ts';
 import type { BulkOptions, BulkReport } from '../api/changes.ts';
-import { describeReport, outcomeOfReport, reportSchema } from './report-text.ts';
+import { describeCounts, describeReport, outcomeOfReport, reportSchema } from './report-text.ts';
 
 const common = {
   ...timeOptions,
@@ -45,13 +48,20 @@ type Common = Input<typeof common> & { readonly where: Where };
 
 const ofRuns = requiredOption('--where <terms...>', 'all runs that match, as in kind=payment state=failed', runTerms);
 const ofAgents = requiredOption('--where <terms...>', "all agents that match: kind=order 'state.cents<0'", agentTerms);
+const ofTasks = requiredOption('--where <terms...>', 'all tasks that match: queue=mail input.tenant=acme', taskTerms);
+const ofSchedules = requiredOption(
+  '--where <terms...>',
+  "all schedules, alarms and delayed messages that match: type=alarm 'everyMs<5000'",
+  scheduleTerms,
+);
 const includeOwed = option('--include-owed', 'also delete owed messages, which then never take effect', flag);
 
 function optionsFor(
-  { signal, operator, reason, client }: OperationContext,
+  { signal, operator, reason, client, onProgress: tell }: WatchedContext,
   perSecond: number | undefined,
 ): BulkOptions {
-  if (client === undefined) return { signal, by: operator, reason };
+  const onProgress = tell && ((report: BulkReport) => tell(describeCounts(report)));
+  if (client === undefined) return { signal, by: operator, reason, onProgress };
   const most = client.limits.requestsPerSecond;
   if (perSecond !== undefined && perSecond > most)
     throw notGranted(`This token allows ${most} requests a second. Lower --per-second.`);
@@ -60,7 +70,12 @@ function optionsFor(
 
 function bulkOperation<Own extends Fields>(
   { input, ...declared }: Pick<Operation<Own>, 'name' | 'summary' | 'access' | 'input' | 'largeField'>,
-  change: (mesh: Mesh, where: Where, options: BulkOptions & Omit<Input<Own>, 'where'>) => Promise<BulkReport>,
+  change: (
+    mesh: Mesh,
+    where: Where,
+    options: BulkOptions & Omit<Input<Own>, 'where' | 'by'>,
+    given: Input<Own>,
+  ) => Promise<BulkReport>,
 ): Operation {
   return attributed(
     operation<Own, BulkReport>({
@@ -70,7 +85,7 @@ function bulkOperation<Own extends Fields>(
       run(mesh, given, context) {
         const { where, since, until, ...rest } = given as unknown as Common;
         const options = { ...rest, ...optionsFor(context, rest.perSecond) } as BulkOptions & Input<Own>;
-        return change(mesh, withFields(where, { since, until }), options);
+        return change(mesh, withFields(where, { since, until }), options, given);
       },
     }),
   );
@@ -107,7 +122,7 @@ const calling = {
   ],
 };
 
-export const bulkOnAgents: readonly Operation[] = [
+const bulkOnAgents: readonly Operation[] = [
   bulkOperation(
     {
       name: 'agents call-each',
@@ -131,7 +146,66 @@ export const bulkOnAgents: readonly Operation[] = [
   }),
 ];
 
-export const bulkOnRuns: readonly Operation[] = [
+const approving = bulkOperation(
+  {
+    name: 'workflows approve-each',
+    summary: 'answer all open approvals that match',
+    access: {
+      help: '`manage` and `approve` on all `runs`',
+      confine: <Asked extends { readonly where: Where }>(asked: Asked, { subject }: Principal): Asked => ({
+        ...managingAllRuns.confine(asked),
+        by: subject,
+      }),
+      needs: (): [Need, Need] => [...managingAllRuns.needs(), { verb: 'approve', resource: 'runs', name: allNames }],
+    },
+    input: {
+      where: ofRuns,
+      reject: option('--reject', 'reject instead of approving', flag),
+      by: overHttp(option('--by <name>', 'who decides (default: your user name)', text, userName), {
+        help: 'who decides',
+        schema: v.optional(text.schema, 'an HTTP client'),
+      }),
+      note: option('--note <text>', 'the reason for the decision', text),
+    },
+  },
+  ({ workflows }, where, { reject, note, ...options }, { by }) =>
+    workflows.select(where).approve({ approved: !reject, by, ...(note && { note }) }, options),
+);
+
+const onTasks = (verb: 'retry' | 'cancel' | 'delete', summary: string): Operation =>
+  bulkOperation(
+    { name: `tasks ${verb}-each`, summary, access: managingQueues, input: { where: ofTasks } },
+    ({ tasks }, where, options) => tasks.select(where)[verb](options),
+  );
+
+const bulkOnTasks: readonly Operation[] = [
+  onTasks('retry', 'retry all failed tasks that match'),
+  onTasks('cancel', 'cancel all tasks that match'),
+  onTasks('delete', 'delete all ended tasks that match'),
+  bulkOperation(
+    {
+      name: 'tasks answer-each',
+      summary: 'answer the open questions of all tasks that match',
+      access: managingQueues,
+      input: { answer: argument('<answer>', 'JSON, or plain text', json), where: ofTasks },
+    },
+    ({ tasks }, where, { answer, ...options }) => tasks.select(where).answer(answer, options),
+  ),
+];
+
+const onSchedules = (verb: 'pause' | 'resume' | 'delete'): Operation =>
+  bulkOperation(
+    {
+      name: `schedules ${verb}-each`,
+      summary: `${verb} all ${verb === 'delete' ? 'schedules, alarms and delayed messages' : 'schedules and alarms'} that match`,
+      access: 'administration',
+      input: { where: ofSchedules },
+    },
+    ({ schedules }, where, options) => schedules.select(where)[verb](options),
+  );
+
+const bulkOnRuns: readonly Operation[] = [
+  approving,
   onRuns('cancel'),
   onRuns('rerun', {
     askAgain: option('--ask-again', 'repeat the last rounds, votes or auctions that lacked answers', flag),
@@ -164,4 +238,6 @@ export const bulkOnRuns: readonly Operation[] = [
 export const bulkChanges: readonly CommandGroup[] = [
   { name: 'agents', section: 'agents', operations: bulkOnAgents },
   { name: 'workflows', section: 'workflows', operations: bulkOnRuns },
+  { name: 'tasks', section: 'work', operations: bulkOnTasks },
+  { name: 'schedules', section: 'work', operations: (['pause', 'resume', 'delete'] as const).map(onSchedules) },
 ];

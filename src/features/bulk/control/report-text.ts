@@ -28,6 +28,7 @@ export const reportSchema = named(
     absent: list(text),
     sitesLeftOut,
     notes: list(text),
+    undo: v.optional(text),
   }),
 );
 
@@ -60,6 +61,7 @@ export function describeReport(report: BulkReport): string {
     isUnderWay(report) && describeControls(id),
     isCutShort(report) && paint.yellow(`The change ${id} is ${state}, and has left out all later items.`),
     problem,
+    report.undo && `To undo it: ${report.undo}`,
   ];
   return `${lines.filter(Boolean).join('\n')}\n`;
 }

@@ -6,6 +6,7 @@ import { overloadedForMs } from '../../../base/load/overloaded.ts';
 import { backoffDelay } from '../../../base/runtime/backoff.ts';
 import { type Clock, delay } from '../../../base/runtime/clock.ts';
 import { widestOf } from '../../../work/homes/homes.ts';
+import { noOperator } from '../../selections/node/changes.ts';
 import type { Progress } from './order.ts';
 import { failed, type Outcome, withItem } from './outcomes.ts';
 import { skipFor } from './verbs/runs.ts';
@@ -65,15 +66,17 @@ export class Batch {
 
   async #plan(item: Item): Promise<Outcome> {
     const { source, plan } = verbs[this.#parts.order.verb];
-    await source.permit(this.#parts, item, this.#parts.starter);
+    await source.permit?.(this.#parts, item, this.#parts.starter);
     return plan(item, this.#parts);
   }
 
   async #apply(item: Item, plan: Outcome): Promise<Outcome> {
     const { id, order, operationsLog } = this.#parts;
-    const { verb, by, reason } = order;
+    const { verb, by = noOperator, reason } = order;
     const outcome = (await verbs[verb].apply(item, this.#parts)) ?? plan;
-    if (!verbs[verb].skipsItemLog) await operationsLog.record({ verb, target: item.id, by, reason, partOf: id });
+    // The term `change` finds the items by these entries.
+    if (!verbs[verb].skipsItemLog && outcome.outcome !== 'skipped')
+      await operationsLog.record({ verb, target: item.id, by, reason, partOf: id });
     return outcome;
   }
 
@@ -94,8 +97,8 @@ export class Batch {
   }
 }
 
-/** The stop of this node and a bug are no failures of an item, so they are thrown again. */
+/** The stop of this node is no failure of an item, so it is thrown again. Any other error must not end the change. */
 export function outcomeOfError(error: unknown): Outcome {
-  if (!isQuorateError(error) || error.code === 'STOPPED') throw error;
+  if (isQuorateError(error, 'STOPPED')) throw error;
   return skipFor(error) ?? failed(reasonOf(error));
 }

@@ -5,9 +5,10 @@ import { reportUnless } from '../../../base/catching.ts';
 import { checkCall, functionOf, numberFrom } from '../../../base/checks/arguments.ts';
 import { attributionOptions } from '../../../base/checks/attribution.ts';
 import { copyPayload } from '../../../base/encoding/payload-copy.ts';
+import { QuorateError } from '../../../base/errors.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { pause } from '../../../base/runtime/clock.ts';
-import { conditionsOf } from '../../../base/selection/conditions.ts';
+import { type Condition, conditionsOf, valuesOf } from '../../../base/selection/conditions.ts';
 import { isUnderWay } from '../../../base/under-way.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import {
@@ -25,7 +26,7 @@ import { widestOf } from '../../../work/homes/homes.ts';
 import type { MeshFlow } from '../../../work/workflows/mesh-flow.ts';
 import { inRun } from '../../../work/workflows/run/tenure.ts';
 import { mayNameSites } from '../../selections/node/sites.ts';
-import type { BulkOptions, BulkReport } from '../api/changes.ts';
+import type { BulkOptions, BulkReport, BulkVerb } from '../api/changes.ts';
 import { bulkWorkflow } from '../validator/part.ts';
 import { bulkRules } from '../validator/rules.ts';
 import { changeForHub } from './change-for-hub.ts';
@@ -49,6 +50,8 @@ const maxOrderBytes = 256 * 1024;
 /** The workflow stays served for this long without a run, so that a change stays here when it continues as new. Milliseconds. */
 const lingerMs = 5_000;
 const pollMs = 250;
+/** The fields that came with `bulkRules.allSorts`. */
+const newFields = ['input', 'change', 'approval', 'question', 'askedAt'];
 
 const commonOptions = {
   ...attributionOptions,
@@ -76,16 +79,20 @@ export class NodeBulkChanges {
 
   async change(request: BulkRequest): Promise<BulkReport> {
     const { order: asked, isDry, wait, onProgress, signal } = this.#checkRequest(request);
-    const { conditions } = asked;
-    const hub = mayNameSites(conditions) ? await this.#parts.loadSites({ signal }) : undefined;
-    const { own, sites }: Reach = (await hub?.reachOf(conditions, { signal })) ?? { own: conditions };
+    const { source, narrow } = verbs[asked.verb];
+    const conditions = [...asked.conditions, ...(narrow?.(asked.conditions, this.#store.clock.wallNow()) ?? [])];
+    if (!isDry) await this.#requireFormat(asked.verb, conditions, signal);
+    const hub = mayNameSites(conditions, source.vocabulary) ? await this.#parts.loadSites({ signal }) : undefined;
+    const { own, sites }: Reach = (await hub?.reachOf(source.vocabulary, conditions, { signal })) ?? {
+      own: conditions,
+    };
     const order = {
       ...asked,
       conditions: own ?? conditions,
       ...(sites && { sites: { names: sites.names, conditions } }),
     };
     encodedWithin(maxOrderBytes, 'A bulk change with its terms and input', order);
-    let progress = own === undefined ? noProgress(order) : await this.#beginHere(order, isDry, signal);
+    let progress = own === undefined ? noProgress(order) : await this.#beginHere(order, isDry, { onProgress, signal });
     if (hub && sites) {
       progress = { ...progress, sites: { begun: 0, open: [] }, sitesLeftOut: sites.leftOut };
       progress = isDry ? await hub.advance(order, progress, undefined, signal) : { ...progress, total: undefined };
@@ -125,12 +132,24 @@ export class NodeBulkChanges {
   }
 
   /** Returns the first progress in this mesh's own homes. For a dry run or a named pause, that is also the last. */
-  async #beginHere(order: Order, isDry: boolean, signal: AbortSignal | undefined): Promise<Progress> {
+  async #beginHere(order: Order, isDry: boolean, { onProgress, signal }: BulkOptions): Promise<Progress> {
     const context = { ...this.#parts, order };
     const targets = namedTargetsOf(order);
     if (targets !== undefined) return changePauses(context, targets, { isDry, signal });
     await verbs[order.verb].check?.(context);
-    return isDry ? dryRun(context, signal) : prepare(context, { isDry, signal });
+    if (!isDry) return prepare(context, { isDry, signal });
+    return dryRun(context, signal, (progress) => onProgress?.(reportOf(order, 'planned', progress)));
+  }
+
+  /** Any validator may take a change over, so all must know its verb and its terms. */
+  async #requireFormat(verb: BulkVerb, conditions: readonly Condition[], signal?: AbortSignal): Promise<void> {
+    const isNew =
+      /^(tasks|schedules) /.test(verb) ||
+      conditions.some(([[field = '']]) => newFields.includes(field)) ||
+      valuesOf(conditions, 'workflow')?.includes(bulkWorkflow);
+    if (!isNew || (await this.#store.client.supports(bulkRules.allSorts, { signal }))) return;
+    const text = `The validators cannot make this change yet (${verb}): it needs every validator to run this release. Nothing was changed. Upgrade and start the remaining validators; 'quorate doctor' names them.`;
+    throw new QuorateError('WRONG_VERSION', text, { reason: 'not-upgraded' });
   }
 
   progress(id: string, options?: OrderingOptions): Promise<BulkReport> {

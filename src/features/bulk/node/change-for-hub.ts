@@ -22,8 +22,8 @@ export async function changeForHub(given: Context, { id, after, pace, scope, sig
     return advance(parts, { ...noProgress(order), after, perSecond }, 1);
   }
   const first = await prepare(context, { isDry: false, signal });
-  const { items, next } = await selectionOf(context).page({ after: first.after, limit: 1, signal });
+  const { items, next, unreadable } = await selectionOf(context).page({ after: first.after, limit: 1, signal });
   // Most sites of a fleet have nothing to change. They take one turn, and write nothing.
-  const isUntouched = items.length === 0 && next === undefined && first.notes.length === 0;
+  const isUntouched = items.length === 0 && next === undefined && !unreadable && first.notes.length === 0;
   return isUntouched ? { ...first, after: undefined } : first;
 }

@@ -1,7 +1,7 @@
 /** The changing methods of selections. They only pass their arguments on, because the code behind them loads on demand. */
 
-import type { Where } from '../../../base/selection/conditions.ts';
-import type { AgentChanges, BulkOptions, BulkReport, BulkVerb, RunChanges } from '../api/changes.ts';
+import type { Sort, Where } from '../../../base/selection/conditions.ts';
+import type { BulkOptions, BulkReport, BulkVerb } from '../api/changes.ts';
 
 export interface BulkRequest {
   readonly verb: BulkVerb;
@@ -11,36 +11,36 @@ export interface BulkRequest {
   readonly beside?: object;
 }
 
-type Change = (request: BulkRequest) => Promise<BulkReport>;
+/** The names of the arguments that come before the options. */
+const argumentsOf: Readonly<Record<BulkVerb, readonly string[]>> = {
+  'workflows cancel': [],
+  'workflows rerun': [],
+  'workflows pause': [],
+  'workflows resume': [],
+  'workflows delete': [],
+  'workflows approve': ['decision'],
+  'agents call': ['action', 'input'],
+  'agents pause': [],
+  'agents unpause': [],
+  'agents delete': [],
+  'tasks retry': [],
+  'tasks cancel': [],
+  'tasks delete': [],
+  'tasks answer': ['answer'],
+  'schedules pause': [],
+  'schedules resume': [],
+  'schedules delete': [],
+};
 
-const method =
-  (change: Change, where: Where, verb: BulkVerb, beside: object = {}) =>
-  (options?: BulkOptions): Promise<BulkReport> =>
-    change({ verb, where, options, beside });
-
-export const runChanges = (change: Change, where: Where): RunChanges => ({
-  cancel: method(change, where, 'workflows cancel'),
-  rerun: method(change, where, 'workflows rerun'),
-  pause: method(change, where, 'workflows pause'),
-  resume: method(change, where, 'workflows resume'),
-  delete: method(change, where, 'workflows delete'),
-});
-
-export const agentChanges = (change: Change, where: Where): AgentChanges => ({
-  call: (action, input, options) => method(change, where, 'agents call', { action, input })(options),
-  pause: method(change, where, 'agents pause'),
-  unpause: method(change, where, 'agents unpause'),
-  delete: method(change, where, 'agents delete'),
-});
-
-/** Makes `owner.select` return selections that also have these methods. */
-export function addChanges(
-  owner: { select: (where: Where) => { readonly where: Where } },
-  methodsFor: (where: Where) => object,
-): void {
-  const { select } = owner;
-  owner.select = (where) => {
-    const selection = select(where);
-    return { ...selection, ...methodsFor(selection.where) };
-  };
+export function methodsOf(change: (request: BulkRequest) => Promise<BulkReport>, sort: Sort, where: Where): object {
+  const own = Object.entries(argumentsOf).filter(([verb]) => verb.startsWith(`${sort} `));
+  return Object.fromEntries(
+    own.map(([verb, names]) => [
+      verb.slice(sort.length + 1),
+      (...given: unknown[]) => {
+        const beside = Object.fromEntries(names.map((name, at) => [name, given[at]]));
+        return change({ verb: verb as BulkVerb, where, options: given[names.length] as BulkOptions, beside });
+      },
+    ]),
+  );
 }

@@ -1,6 +1,8 @@
 /** What a bulk change stores: its order, which never changes, and its progress. */
 import type { SiteLeftOut } from '../../../base/links/left-out.ts';
-import type { Condition } from '../../../base/selection/conditions.ts';
+import type { Condition, Sort, Vocabulary } from '../../../base/selection/conditions.ts';
+import { vocabularies } from '../../../base/selection/vocabularies.ts';
+import type { Approval } from '../../../work/workflows/calls.ts';
 import type {
   BulkCallOptions,
   BulkDeleteAgentsOptions,
@@ -27,9 +29,13 @@ export interface Order extends Omit<AllOptions, 'dryRun' | 'wait' | 'onProgress'
   readonly perSecond: number;
   readonly action?: string;
   readonly input?: unknown;
+  readonly decision?: boolean | Approval;
+  readonly answer?: unknown;
   /** Sets two equal orders apart. */
   readonly nonce: string;
 }
+
+export const vocabularyOf = ({ verb }: Pick<Order, 'verb'>): Vocabulary => vocabularies[verb.split(' ')[0] as Sort];
 
 /** The result of each step. */
 export interface Progress {

@@ -1,4 +1,5 @@
 /** Counts what has become of the items of a bulk change. Pure, and bounded however many items and reasons there are. */
+import type { UnreadableItems } from '../../selections/api/selection.ts';
 import type { BulkGroup, BulkReport } from '../api/changes.ts';
 
 export type Outcome = Pick<BulkGroup, 'outcome' | 'reason'>;
@@ -14,6 +15,17 @@ const maxExamples = 3;
 /** Returns the groups with one item more. */
 export const withItem = (groups: readonly BulkGroup[], id: string, outcome: Outcome): BulkGroup[] =>
   withGroup(groups, { ...outcome, count: 1, examples: [id] });
+
+/** Items that cannot be read count as failed, because they may match. */
+export function withUnreadable(
+  groups: readonly BulkGroup[],
+  unreadable: UnreadableItems | undefined,
+): readonly BulkGroup[] {
+  const { count = 0, items = [] } = unreadable ?? {};
+  const named = items.reduce((all, { id, error }) => withItem(all, id, failed(`it cannot be read: ${error}`)), groups);
+  const unnamed = { ...failed('it cannot be read'), count: count - items.length, examples: [] };
+  return unnamed.count > 0 ? withGroup(named, unnamed) : named;
+}
 
 export function withGroup(groups: readonly BulkGroup[], added: BulkGroup): BulkGroup[] {
   const { outcome, reason: given, count } = added;

@@ -2,7 +2,7 @@
 
 import { outcomeOfError } from './batch.ts';
 import type { Order, Progress } from './order.ts';
-import { type Outcome, withItem } from './outcomes.ts';
+import { type Outcome, withItem, withUnreadable } from './outcomes.ts';
 import type { Context, Item } from './verbs/verb.ts';
 import { selectionOf, verbs } from './verbs/verbs.ts';
 
@@ -24,10 +24,14 @@ export async function prepare(
   return { after, total: undefined, groups: [], notes, absent: [...absent], perSecond };
 }
 
-export async function dryRun(context: Context, signal: AbortSignal | undefined): Promise<Progress> {
+export async function dryRun(
+  context: Context,
+  signal: AbortSignal | undefined,
+  onPage?: (progress: Progress) => void,
+): Promise<Progress> {
   const { source, plan } = verbs[context.order.verb];
   const planOf = async (item: Item): Promise<Outcome> => {
-    await source.permit(context, item, context.policies.self);
+    await source.permit?.(context, item, context.policies.self);
     return plan(item, context);
   };
   const first = await prepare(context, { isDry: true, signal });
@@ -35,11 +39,17 @@ export async function dryRun(context: Context, signal: AbortSignal | undefined):
   const absent = new Set(first.absent);
   let { after, groups, total = 0 } = first;
   while (after !== undefined) {
-    const { items, next } = await selection.page({ after, signal, onAbsent: (home) => void absent.add(home) });
+    const { items, next, unreadable } = await selection.page({
+      after,
+      signal,
+      onAbsent: (home) => void absent.add(home),
+    });
     const plans = await Promise.all(items.map((item) => planOf(item).catch(outcomeOfError)));
     for (const [index, { id }] of items.entries()) groups = withItem(groups, id, plans[index] as Outcome);
-    total += items.length;
+    groups = withUnreadable(groups, unreadable);
+    total += items.length + (unreadable?.count ?? 0);
     after = next;
+    if (after !== undefined) onPage?.({ ...first, groups });
   }
   return { ...first, after, groups, total, absent: [...absent] };
 }

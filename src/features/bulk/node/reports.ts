@@ -1,20 +1,58 @@
 /** Makes the report of a bulk change from the journal of its run. */
+import { ignoring } from '../../../base/catching.ts';
 import { QuorateError } from '../../../base/errors.ts';
+import { termFor } from '../../../base/terms.ts';
 import { explainThrown } from '../../../base/thrown.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import type { WorkflowEvent, WorkflowRun } from '../../../work/workflows/workflows.ts';
-import type { BulkReport } from '../api/changes.ts';
+import type { BulkReport, BulkVerb } from '../api/changes.ts';
 import { bulkWorkflow } from '../validator/part.ts';
 import type { Order, Progress } from './order.ts';
 import { totalsOf } from './outcomes.ts';
 import type { BulkInput } from './run-id.ts';
 
-export function reportOf({ verb, terms }: Order, state: BulkReport['state'], progress: Progress): BulkReport {
+const opposites: Partial<Record<BulkVerb, BulkVerb>> = {
+  'workflows cancel': 'workflows rerun',
+  'workflows pause': 'workflows resume',
+  'workflows resume': 'workflows pause',
+  'agents pause': 'agents unpause',
+  'agents unpause': 'agents pause',
+  'tasks cancel': 'tasks retry',
+  'schedules pause': 'schedules resume',
+  'schedules resume': 'schedules pause',
+};
+
+/** A shell needs no quotes for these. */
+const plainWords = /^[\w=,./ :-]+$/;
+
+/** A pause of named targets has no id. Its own terms undo it, unless some of the targets were in that state before. */
+function undoOf({ verb, terms, whole }: Order, { id, state, done, skipped }: BulkReport): string | undefined {
+  const opposite = opposites[verb];
+  if (opposite === undefined || state === 'planned' || done === 0) return undefined;
+  if (id === undefined && (skipped > 0 || terms.endsWith('…'))) return undefined;
+  const where = id === undefined ? terms : termFor('change', id);
+  const typed = plainWords.test(where) ? where : `'${where.replaceAll("'", `'\\''`)}'`;
+  return `quorate ${opposite} --where ${typed}${whole ? ' --whole' : ''}`;
+}
+
+export function reportOf(order: Order, state: BulkReport['state'], progress: Progress, id?: string): BulkReport {
+  const { verb, terms } = order;
   const { groups, total, sites, sitesLeftOut } = progress;
   const absent = [...progress.absent, ...(sitesLeftOut ?? []).map(({ site }) => site)];
   const open = sites?.open.map(({ site }) => site).join(', ');
   const notes = open ? [...progress.notes, `Begun and not finished at: ${open}.`] : progress.notes;
-  return { verb, terms, state, total, ...totalsOf(groups), notes, absent, ...(sitesLeftOut && { sitesLeftOut }) };
+  const counted = { verb, terms, state, total, ...totalsOf(groups), notes, absent };
+  const report = { ...(id && { id }), ...counted, ...(sitesLeftOut && { sitesLeftOut }) };
+  const undo = undoOf(order, report);
+  return undo === undefined ? report : { ...report, undo };
+}
+
+/** Resolves with the linked sites that a change has asked. One that is gone, or is none, has asked none. */
+export async function sitesOfChange(run: WorkflowRun, options: OrderingOptions): Promise<readonly string[]> {
+  const status = await run.status({ largeValues: false, ...options }).catch(ignoring('NOT_FOUND', 'INVALID_ARGUMENT'));
+  if (status?.workflow !== bulkWorkflow) return [];
+  const [started] = await run.history({ first: 1, ...options });
+  return ((started as WorkflowEvent).value as unknown as BulkInput).order.sites?.names ?? [];
 }
 
 export async function readReport(run: WorkflowRun, options?: OrderingOptions): Promise<BulkReport> {
@@ -30,5 +68,5 @@ export async function readReport(run: WorkflowRun, options?: OrderingOptions): P
   const latest = steps.findLast((step) => step.state === 'done')?.result as Progress | undefined;
   const error = state === 'failed' ? steps.at(-1)?.error : undefined;
   const problem = state === 'waiting' ? undefined : (reason ?? delay?.message ?? (error && explainThrown(error)));
-  return { id, ...reportOf(order, state, latest ?? progress), problem };
+  return { ...reportOf(order, state, latest ?? progress, id), problem };
 }

@@ -1,6 +1,6 @@
 /** A bulk change across links. The hub has the run, and asks each site for one page at a time, which is a *turn*. */
 import type { SiteLeftOut } from '../../../base/links/left-out.ts';
-import type { Condition } from '../../../base/selection/conditions.ts';
+import type { Condition, Vocabulary } from '../../../base/selection/conditions.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import type { Scope, SiteReaders } from '../../selections/node/sites.ts';
 import type { OpenSite, Order, Progress } from './order.ts';
@@ -14,7 +14,7 @@ export interface Reach {
 }
 
 export interface Sites extends SiteReaders {
-  reachOf(conditions: readonly Condition[], options: OrderingOptions): Promise<Reach>;
+  reachOf(of: Vocabulary, conditions: readonly Condition[], options: OrderingOptions): Promise<Reach>;
   /** Gives sites their turns for a while. `id` is that of the change's run, and undefined for a dry run. */
   advance(order: Order, before: Progress, id: string | undefined, signal: AbortSignal | undefined): Promise<Progress>;
 }

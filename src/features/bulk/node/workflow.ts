@@ -14,6 +14,7 @@ import type { MeshFlow } from '../../../work/workflows/mesh-flow.ts';
 import { Batch, type BatchParts } from './batch.ts';
 import { readBulkFacts } from './facts.ts';
 import type { Progress } from './order.ts';
+import { withUnreadable } from './outcomes.ts';
 import { type BulkInput, idOf } from './run-id.ts';
 import type { BulkParts } from './verbs/verb.ts';
 import { selectionOf } from './verbs/verbs.ts';
@@ -67,8 +68,8 @@ async function begin(parts: BatchParts, before: Progress): Promise<Progress> {
   const late = (): Error => new QuorateError('TIMED_OUT', 'The count would delay the change.');
   using deadline = new Deadline(widestOf(homes).store.clock, countMs, late);
   const counted = selectionOf(parts).count({ after: before.after, signal: firstOf(signal, deadline.signal) });
-  const total = (await counted.catch(ignoring('TIMED_OUT', 'NO_QUORUM')))?.total;
-  return { ...before, total };
+  const { total, unreadable } = (await counted.catch(ignoring('TIMED_OUT', 'NO_QUORUM'))) ?? {};
+  return { ...before, total: total === undefined ? undefined : total + (unreadable?.count ?? 0) };
 }
 
 async function advanceSites({ loadSites, order, id, signal }: BatchParts, before: Progress): Promise<Progress> {
@@ -81,7 +82,7 @@ export async function advance(parts: BatchParts, before: Progress, attempt: numb
   const { signal } = parts;
   const absent = new Set(before.absent);
   const isPatient = absent.size === 0 && attempt <= patientAttempts;
-  const { items, next } = await selectionOf(parts).page({
+  const { items, next, unreadable } = await selectionOf(parts).page({
     after: before.after,
     limit: Math.min(maxBatch, Math.ceil(before.perSecond)),
     signal,
@@ -90,5 +91,6 @@ export async function advance(parts: BatchParts, before: Progress, attempt: numb
   const changed = await new Batch(parts, before).change(items);
   // A cancelled change still reports its last items. Any other abort must not move the cursor past the rest.
   if (!isQuorateError(signal.reason, 'WORKFLOW_FAILED')) signal.throwIfAborted();
-  return { ...before, ...changed, after: next, absent: [...absent] };
+  const groups = withUnreadable(changed.groups, unreadable);
+  return { ...before, ...changed, groups, after: next, absent: [...absent] };
 }

@@ -5,9 +5,10 @@ import { name, since } from '../../../protocols/store/declare.ts';
 import type { JournalPart } from '../../../work/workflows/journal/rows/change.ts';
 import { findRun } from '../../../work/workflows/journal/rows/run.ts';
 import { free } from '../../../work/workflows/journal/rows/tables.ts';
+import { bulkWorkflow } from '../../selections/validator/queries.ts';
 import { bulkRules } from './rules.ts';
 
-export const bulkWorkflow = 'quorate.bulk';
+export { bulkWorkflow };
 export const bulkTopic = 'journal/bulk';
 /** A digest, which in a client's change stands where `clientRunIdOf` has the key. */
 const ids = /^(?:bulk-[\da-f]{24}|~[^:]+:[\da-f]{24}:quorate\.bulk)$/;

@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { refusalReasons } from '../../../base/reporting/link-refusals.ts';
 import type { Value } from '../../../base/value.ts';
 import { namedQuery } from '../../../protocols/coordination/primitives/named.ts';
-import { name, since, whole } from '../../../protocols/store/declare.ts';
+import { bytes, name, since, whole } from '../../../protocols/store/declare.ts';
 import { defineRefusals } from '../../../protocols/store/store.ts';
 import { rootName } from '../../../work/homes/names.ts';
 import { bounceReasons, message } from '../../../work/workflows/journal/rows/message.ts';
@@ -195,6 +195,8 @@ export const commands = v.variant('kind', [
     from: home,
     before: v.optional(whole()),
   }),
+  /** Gives up a message that is still delayed. Answers whether it was. */
+  v.strictObject({ kind: since(11, v.literal('channels.discardDelayed')), parcel: whole(), from: home }),
   /** Gives back the overdue calls to a unit whose kind the mesh does not know (`unknown-kinds.ts`). */
   v.strictObject({ kind: v.literal('channels.return'), unit: name, from: home }),
   /** Takes a batch that begins at the cursor, and answers with the cursor. */
@@ -315,6 +317,13 @@ export const queries = v.variant('kind', [
   namedQuery('channels.named'),
   /** The first delayed messages from and to an agent. */
   v.strictObject({ kind: since(10, v.literal('channels.delayedOf')), agent: name }),
+  /** A page of the delayed calls to the agents whose ids begin with `prefix`. Answered with `delayedPage`. */
+  v.strictObject({
+    kind: since(11, v.literal('channels.scanDelayed')),
+    prefix: v.union([v.literal(''), name]),
+    after: v.optional(v.strictTuple([name, whole()])),
+    inputs: v.boolean(),
+  }),
   /** Whether `channels.return` would find a call at this date. */
   v.strictObject({ kind: v.literal('channels.overdue'), unit: name, date: whole() }),
   v.strictObject({ kind: v.literal('channels.units'), after: v.optional(name) }),
@@ -362,6 +371,19 @@ export const rowsPage = v.object({
   bytes: whole(),
 });
 export type RowsPage = v.InferOutput<typeof rowsPage>;
+
+export const delayedPage = v.object({
+  messages: v.array(
+    v.object({
+      ...v.entriesFromList(['id', 'agent', 'action', 'run'], v.string()),
+      parcel: whole(),
+      sender: v.optional(v.string()),
+      delay: v.tuple([v.number(), v.number()]),
+      input: v.optional(bytes()),
+    }),
+  ),
+  next: v.optional(v.tuple([v.string(), whole()])),
+});
 
 /** How many messages are held back, and the unit and date of the oldest. */
 export const heldState = v.object({ backlog: whole(), unit: name, since: whole() });

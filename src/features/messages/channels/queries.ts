@@ -15,6 +15,7 @@ import { refusalAhead, summaryOfAside } from './refused.ts';
 import { largeBacklogs, roomOfLink } from './room.ts';
 import { cursors, delayed, heads, held, heldByAge, heldCount, losses, noParcel, parcels, sent } from './rows.ts';
 import { nextStep } from './sealing.ts';
+import { scanDelayed } from './selecting.ts';
 import { overdueCalls } from './unknown-kinds.ts';
 
 const maxScanned = 1_000;
@@ -52,6 +53,8 @@ export function answerTo(query: ChannelQuery, rows: RowReader, fill: Fill): Valu
       return pageOfDelayed(rows, query);
     case 'channels.delayedOf':
       return delayedOf(rows, query.agent);
+    case 'channels.scanDelayed':
+      return scanDelayed(rows, query);
     case 'channels.overdue':
       return overdueCalls(rows, query.unit, query.date).length > 0;
     case 'channels.units':

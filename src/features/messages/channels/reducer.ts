@@ -47,6 +47,7 @@ import { answerTo, stateOf } from './queries.ts';
 import type { Expiry } from './reading-rows.ts';
 import { checkExpiry, noteCrossing } from './readings.ts';
 import { cursors, heads, losses, mustBeHeld, ofGroup } from './rows.ts';
+import { discardDelayed } from './selecting.ts';
 import {
   abandon,
   acknowledge,
@@ -91,6 +92,8 @@ export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery>
         return done(discard(context, command));
       case 'channels.discardSent':
         return discardSent(context, command);
+      case 'channels.discardDelayed':
+        return discardDelayed(context, command);
       case 'channels.skip':
         return done(skip(context, command));
       case 'channels.dismiss':

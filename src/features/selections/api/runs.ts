@@ -3,11 +3,12 @@
 import type { Where } from '../../../base/selection/conditions.ts';
 import type { WorkflowStatus } from '../../../work/workflows/status.ts';
 import type { RunChanges } from '../../bulk/api/changes.ts';
-import type { Selection, SelectionPageOptions } from './selection.ts';
+import type { SelectedItem, Selection, SelectionPageOptions } from './selection.ts';
 
 export interface SelectsRuns {
   /**
-   * Selects runs of all homes by the fields of `RunFields`. Throws `INVALID_CRITERIA` for a term that is empty or mistyped.
+   * Selects runs of all homes by the fields of `RunFields`, by `input.*`, and by an open `approval` with its
+   * `question.*` and `askedAt`. Throws `INVALID_CRITERIA` for a term that is empty or mistyped.
    *
    * @example
    * const { groups } = await mesh.workflows.select('state=failed since=1h').count({ by: ['error', 'release'] });
@@ -17,9 +18,11 @@ export interface SelectsRuns {
 
 export interface RunSelection extends Selection<SelectedRun, RunPageOptions>, RunChanges {}
 
-export interface SelectedRun extends Omit<WorkflowStatus, keyof RunFields>, RunFields {
+export interface SelectedRun extends Omit<WorkflowStatus, keyof RunFields>, RunFields, Pick<SelectedItem, 'fields'> {
   /** What would be lost with an ended run, besides its history. @internal */
   readonly keptFor: 'debt' | 'dependent' | 'key' | undefined;
+  /** The ids of the open approvals that match, if a term names `approval`, `question` or `askedAt`. @internal */
+  readonly approvalIds?: readonly string[];
 }
 
 export interface RunPageOptions extends SelectionPageOptions {

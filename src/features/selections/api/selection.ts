@@ -20,12 +20,30 @@ export interface ScanOptions {
 export interface SelectionPageOptions extends ScanOptions {
   /** The most items in the page, up to 1,000. Default 100. */
   readonly limit?: number | undefined;
+  /** Fields to read into the `fields` of each item, such as `input.tenant` or all of `state`. Default: none. */
+  readonly fields?: readonly string[] | undefined;
+}
+
+/** What the items of all sorts have. */
+export interface SelectedItem {
+  /** That of the root is ''. */
+  readonly home: string;
+  /** The values of the page's `fields`, by path. */
+  readonly fields?: { readonly [path: string]: Value };
+}
+
+/** The items that a scan has left out, because their state, input or error could not be read. They may match. */
+export interface UnreadableItems {
+  readonly count: number;
+  /** The first 100. */
+  readonly items: readonly { readonly id: string; readonly error: string }[];
 }
 
 export interface SelectionPage<Item> {
   readonly items: readonly Item[];
   /** Set if more may match: pass it as `after`. A long scan ends a page early, so even an empty one may have it. */
   readonly next: string | undefined;
+  readonly unreadable?: UnreadableItems | undefined;
 }
 
 export interface SelectionCountOptions extends ScanOptions {
@@ -33,15 +51,17 @@ export interface SelectionCountOptions extends ScanOptions {
   readonly by?: readonly string[] | undefined;
   /** The most groups in the result, up to 1,000. Default 100. */
   readonly limit?: number | undefined;
+  /** Called again and again with the total so far. */
+  readonly onProgress?: ((total: number) => void) | undefined;
 }
 
 export interface SelectionGroup {
   /** The value of each field of `by`, or null where it has none. */
   readonly values: { readonly [field: string]: Value };
   readonly count: number;
-  /** The id of one member. Of runs, it is the one that has changed last. */
+  /** The id of one member. Except for agents, it is the one that has changed last. */
   readonly example: string;
-  /** For runs: when that one has changed. */
+  /** Except for agents: when that one has changed. */
   readonly latestAt: number | undefined;
 }
 
@@ -53,11 +73,13 @@ export interface SelectionCount {
   readonly others: number;
   /** False if there were too many groups to hold. A group may then have more members among `others`. */
   readonly isExact: boolean;
+  readonly unreadable?: UnreadableItems | undefined;
 }
 
 /**
- * The runs or agents that match some conditions. It holds no items: each use reads them anew, in small pages. Its
+ * The runs, agents, tasks or schedules that match some conditions. It holds no items: each use reads them anew, in small pages. Its
  * methods reject with `NO_QUORUM` if a home does not answer, and with `INVALID_CRITERIA` for a name that looks mistyped.
+ * A loop over it yields all that it can read, and then throws `WRONG_VERSION` if items were unreadable.
  */
 export interface Selection<Item, PageOptions = SelectionPageOptions> extends AsyncIterable<Item> {
   /** The conditions as plain data, with fixed times. They mean the same later, and on any node. */

@@ -2,10 +2,11 @@
 
 import type { Need, Verbs } from '../../../base/access/access.ts';
 import { prefixOf } from '../../../base/selection/agent-filter.ts';
-import { type Condition, conditionsOf, type Where } from '../../../base/selection/conditions.ts';
-import { ofAgents, ofRuns } from '../../../base/selection/vocabularies.ts';
+import { type Condition, conditionsOf, valuesOf, type Where } from '../../../base/selection/conditions.ts';
+import { ofAgents, ofRuns, ofTasks } from '../../../base/selection/vocabularies.ts';
 import { notGranted } from '../../../control/access/guard.ts';
 import { allNames } from '../../../control/operation.ts';
+import { withFields } from './terms.ts';
 
 /** Terms such as `site.release` would reveal the list of links, which no grant covers. */
 function refuseSiteFields(conditions: readonly Condition[]): void {
@@ -14,7 +15,7 @@ function refuseSiteFields(conditions: readonly Condition[]): void {
     throw notGranted(`The term ${path.join('.')} is for administration. Name sites with home=NAME, or site=true.`);
 }
 
-/** Terms, counts and cursors tell of the runs of all users, and errors are only for those who manage a run. */
+/** Terms, counts and cursors tell of the runs of all users, and errors and inputs are only for those who manage a run. */
 export const managingAllRuns = {
   confine<Asked extends { readonly where: Where }>(asked: Asked): Asked {
     refuseSiteFields(conditionsOf(asked.where, ofRuns, 0));
@@ -22,6 +23,22 @@ export const managingAllRuns = {
   },
   needs: (): [Need] => [{ verb: 'manage', resource: 'runs', name: allNames }],
   help: '`manage` on all `runs`',
+};
+
+/** Whoever manages a queue may list its tasks with their inputs, and change them. */
+export const managingQueues = {
+  confine<Asked extends { readonly where: Where }>(asked: Asked): Asked {
+    refuseSiteFields(conditionsOf(asked.where, ofTasks, 0));
+    // A2A keeps the messages of all its clients there, so even a grant of all queues leaves it out.
+    return { ...asked, where: withFields(asked.where, { queue: { neq: 'a2a' } }) };
+  },
+  needs({ where }: { readonly where: Where }): [Need, ...Need[]] {
+    const queues = valuesOf(conditionsOf(where, ofTasks, 0), 'queue') ?? [allNames];
+    return queues.map((queue): Need => ({ verb: 'manage', resource: 'tasks', name: String(queue ?? allNames) })) as [
+      Need,
+    ];
+  },
+  help: '`manage` on `tasks` for the queues in the term `queue`, or else for all',
 };
 
 /** Returns what a client needs to use a verb on selected agents, and to read these fields of them. */

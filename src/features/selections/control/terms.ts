@@ -1,11 +1,12 @@
-/** The input fields with which operations select runs and agents. */
+/** The input fields with which operations select. */
 
 import * as v from 'valibot';
 import { momentProblem, parseMoment } from '../../../base/moments.ts';
 import type { Where } from '../../../base/selection/conditions.ts';
 import { conditionsOf, type Vocabulary } from '../../../base/selection/conditions.ts';
-import { ofAgents, ofRuns } from '../../../base/selection/vocabularies.ts';
+import { ofAgents, ofRuns, ofSchedules, ofTasks } from '../../../base/selection/vocabularies.ts';
 import { splitTerms } from '../../../base/terms.ts';
+import type { Value } from '../../../base/value.ts';
 import { criteria, type Kind, option } from '../../../control/field.ts';
 
 const isJson = (given: unknown): boolean => typeof given === 'string' && /^\s*[[{]/.test(given);
@@ -31,6 +32,8 @@ function termsOf(vocabulary: Vocabulary): Kind<Where> {
 
 export const runTerms = termsOf(ofRuns);
 export const agentTerms = termsOf(ofAgents);
+export const taskTerms = termsOf(ofTasks);
+export const scheduleTerms = termsOf(ofSchedules);
 
 /** Milliseconds since 1970. */
 export const moment: Kind<number> = {
@@ -44,10 +47,7 @@ export const timeOptions = {
 };
 
 /** Adds a condition for each of these fields that has a value. */
-export function withFields(
-  where: Where,
-  fields: Readonly<Record<string, string | number | boolean | undefined>>,
-): Where {
+export function withFields(where: Where, fields: Readonly<Record<string, Value>>): Where {
   const added = Object.entries(fields).flatMap(([field, value]) => (value === undefined ? [] : [{ [field]: value }]));
   if (added.length === 0) return where;
   return [...(typeof where === 'string' ? splitTerms(where) : [where].flat()), ...added];

@@ -1,7 +1,7 @@
 /** What selections know of links: a hub asks its sites, and a site answers within its offer. */
 import type { Condition, Vocabulary } from '../../../base/selection/conditions.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
-import type { ScanOptions, SelectionCount, SelectionPage } from '../api/selection.ts';
+import type { ScanOptions, SelectionCount, SelectionCountOptions, SelectionPage } from '../api/selection.ts';
 
 /** What a site lets its hub operate. */
 export interface Scope {
@@ -11,6 +11,10 @@ export interface Scope {
   hasKind(kind: string): boolean;
   hasAgent(id: string): boolean;
   hasRun(id: string): boolean;
+  hasQueue(queue: string): boolean;
+  /** Whether the hub may see the input and the questions of a run. */
+  showsValues(run: string): Promise<boolean>;
+  mayApprove(run: string): boolean;
   mayCall(agent: string, action: string): boolean;
 }
 
@@ -18,8 +22,10 @@ export interface Scope {
 export interface SelectionReader<Item> {
   start(options: ScanOptions): Promise<string>;
   page(options: ScanOptions & { readonly limit: number }): Promise<SelectionPage<Item>>;
-  count(options: ScanOptions & { readonly limit: number; readonly by: readonly string[] }): Promise<SelectionCount>;
+  count(options: Counting): Promise<SelectionCount>;
 }
+
+export type Counting = SelectionCountOptions & { readonly limit: number; readonly by: readonly string[] };
 
 export interface SiteReaders {
   /** The reader covers the hub's own homes, and the sites that the conditions name. */
@@ -39,7 +45,5 @@ export interface Extent {
   readonly scope?: Scope | undefined;
 }
 
-const naming: readonly unknown[] = ['site', 'home', 'id', 'agent', 'prefix'];
-
-export const mayNameSites = (conditions: readonly Condition[]): boolean =>
-  conditions.some(([[field]]) => naming.includes(field));
+export const mayNameSites = (conditions: readonly Condition[], { placedBy }: Vocabulary): boolean =>
+  conditions.some(([[field = '']]) => ['site', 'home', 'change', ...placedBy].includes(field));

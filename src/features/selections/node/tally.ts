@@ -1,9 +1,10 @@
 /** Counts items by the values of some fields, in bounded memory. Pure. */
 
 import { encodeValue } from '../../../base/encoding/codec.ts';
-import { invalidCriteria, type Path, readPath } from '../../../base/selection/criteria.ts';
+import { type Path, readPath } from '../../../base/selection/criteria.ts';
 import type { Value } from '../../../base/value.ts';
-import type { SelectionCount, SelectionGroup } from '../api/selection.ts';
+import type { SelectionCount, SelectionGroup, UnreadableItems } from '../api/selection.ts';
+import { bothUnreadable } from './unreadable.ts';
 
 /**
  * Groups that one count holds. Beyond that, it folds the smaller half into `others`, and is no longer exact.
@@ -11,6 +12,7 @@ import type { SelectionCount, SelectionGroup } from '../api/selection.ts';
  */
 const maxGroups = 20_000;
 export const maxValuesBytes = 1_024;
+const tooLarge = `Its values take over ${maxValuesBytes} bytes. Count by smaller fields.`;
 
 export interface Counted {
   readonly id: string;
@@ -25,21 +27,31 @@ export class Tally {
   #groups = new Map<string, Group>();
   #total = 0;
   #isExact = true;
+  #unreadable: UnreadableItems | undefined;
 
   constructor(paths: readonly Path[], capacity = maxGroups) {
     this.#paths = paths;
     this.#capacity = capacity;
   }
 
+  get total(): number {
+    return this.#total;
+  }
+
+  leaveOut(unreadable: UnreadableItems | undefined): void {
+    this.#unreadable = bothUnreadable(this.#unreadable, unreadable);
+  }
+
   add(item: Counted): void {
-    this.#total += 1;
-    if (this.#paths.length === 0) return;
+    const { id, changedAt } = item;
     const values = this.#paths.map((path) => readPath(item, path) ?? null);
-    this.#addGroup(values, { count: 1, example: item.id, latestAt: item.changedAt });
+    if (values.length === 0 || this.#addGroup(values, { count: 1, example: id, latestAt: changedAt })) this.#total += 1;
+    else this.leaveOut({ count: 1, items: [{ id, error: tooLarge }] });
   }
 
   /** Adds a count of other items by the same fields. */
-  merge({ total, groups, isExact }: SelectionCount): void {
+  merge({ total, groups, isExact, unreadable }: SelectionCount): void {
+    this.leaveOut(unreadable);
     this.#total += total;
     this.#isExact &&= isExact;
     for (const group of groups) {
@@ -48,13 +60,16 @@ export class Tally {
     }
   }
 
-  #addGroup(values: readonly Value[], { count, example, latestAt }: Omit<Group, 'values'>): void {
-    const key = keyOf(values, example);
+  /** Returns false if the values are too large to name a group. */
+  #addGroup(values: readonly Value[], { count, example, latestAt }: Omit<Group, 'values'>): boolean {
+    const bytes = encodeValue(values);
+    if (bytes.length > maxValuesBytes) return false;
+    const key = Buffer.from(bytes).toString('latin1');
     const group = this.#groups.get(key);
     if (group !== undefined) {
       group.count += count;
       if ((latestAt ?? 0) > (group.latestAt ?? 0)) Object.assign(group, { example, latestAt });
-      return;
+      return true;
     }
     // Refusing new groups instead would hide a large one that the scan meets late.
     if (this.#groups.size === this.#capacity) {
@@ -63,21 +78,17 @@ export class Tally {
     }
     const named = Object.fromEntries(this.#paths.map((path, at) => [path.join('.'), values[at]]));
     this.#groups.set(key, { values: named, count, example, latestAt });
+    return true;
   }
 
   result(limit: number): SelectionCount {
     const groups = this.#largest(limit).map(([, group]) => group);
     const others = this.#paths.length === 0 ? 0 : groups.reduce((left, { count }) => left - count, this.#total);
-    return { total: this.#total, groups, others, isExact: this.#isExact };
+    const unreadable = this.#unreadable;
+    return { total: this.#total, groups, others, isExact: this.#isExact, ...(unreadable && { unreadable }) };
   }
 
   #largest(count: number): [string, Group][] {
     return [...this.#groups].sort(([, a], [, b]) => b.count - a.count).slice(0, count);
   }
-}
-
-function keyOf(values: readonly Value[], id: string): string {
-  const bytes = encodeValue(values);
-  if (bytes.length <= maxValuesBytes) return Buffer.from(bytes).toString('latin1');
-  throw invalidCriteria([`the values of '${id}' take over ${maxValuesBytes} bytes; count by smaller fields`]);
 }

@@ -21,10 +21,8 @@ import {
   workflowNames,
 } from '../../../work/workflows/journal/rows/walks.ts';
 import { byOrigin } from '../../chains/validator/chains.ts';
-import type { RunFacts, SelectQuery } from './queries.ts';
+import { maxKeys, type RunFacts, type SelectQuery } from './queries.ts';
 
-/** The most ids, agents or workflows that one query looks up. */
-const maxKeys = 64;
 /** A history can only be read backwards. For the oldest first, one of up to this length is read whole. */
 const maxReversed = 256;
 

@@ -3,6 +3,10 @@
 import * as v from 'valibot';
 import { bytes, integer, since, whole } from '../../../protocols/store/declare.ts';
 
+export const bulkWorkflow = 'quorate.bulk';
+/** The most ids, agents or workflows that one query looks up. */
+export const maxKeys = 64;
+
 const maybeText = v.optional(v.string());
 
 /** The fields of a run that the validators can compare. Errors are grouped by the reader, whose rules may change. */
@@ -45,6 +49,11 @@ const select = v.strictObject({
   heads: v.optional(whole(1)),
   /** Gives only these facts of each run. */
   fields: v.optional(v.pipe(v.array(field), v.maxLength(32))),
+  inputs: since(11, v.optional(v.literal(true))),
+  /** Asks for the open approvals too. With `required`, runs without one are left out. */
+  approvals: since(11, v.optional(v.picklist(['required', 'optional']))),
+  /** Includes the runs of bulk changes. */
+  bulk: since(11, v.optional(v.literal(true))),
 });
 export type SelectQuery = v.InferOutput<typeof select>;
 
@@ -65,6 +74,9 @@ export const selectedSchema = v.object({
       facts: v.record(field, v.optional(plain)),
       error: v.optional(bytes()),
       head: v.optional(v.any()),
+      input: v.optional(bytes()),
+      /** Each has its id, name and date, and its question if that is short. The oldest comes first. */
+      approvals: v.optional(v.array(v.tuple([v.string(), v.string(), v.number(), v.optional(bytes())]))),
     }),
   ),
   /** The last run that was passed, unless the range has ended. */

@@ -111,6 +111,9 @@ it("runs the commands that a site's findings advise, and shows no bid", async ()
   expect(bids).toHaveLength(2);
   for (const { id } of bids)
     expect((await quorate(`workflows show ${id}`)).err).toContain('its steps stay at the site');
+  const inputsAt = async (node: typeof hub, terms: string) =>
+    (await node.workflows.select(`${terms} action=answers.bid input!=null`).count()).total;
+  expect([await inputsAt(a, 'all'), await inputsAt(hub, 'home=a')]).toEqual([1, 0]);
 
   const { id } = await a.agents.get(till, 'a').wait.start();
   for (const verb of ['pause', 'resume', 'cancel']) await says(`workflows ${verb} ${id}`, id);

@@ -1,9 +1,11 @@
 /** The verbs that change selected runs. */
 
 import * as v from 'valibot';
+import { ignoring } from '../../../../base/catching.ts';
 import { invalid } from '../../../../base/checks/arguments.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { storedRunId } from '../../../../base/reporting/run-names.ts';
+import { valuesOf } from '../../../../base/selection/conditions.ts';
 import { ofRuns } from '../../../../base/selection/vocabularies.ts';
 import { termFor } from '../../../../base/terms.ts';
 import { givenName, parseReply, unwrap } from '../../../../protocols/store/store.ts';
@@ -12,9 +14,19 @@ import { isProtected } from '../../../../work/workflows/handles/cleanup.ts';
 import { silentMs } from '../../../../work/workflows/journal/commands.ts';
 import type { SelectedRun } from '../../../selections/api/runs.ts';
 import type { ScanOptions } from '../../../selections/api/selection.ts';
-import { done, type Outcome, skipped } from '../outcomes.ts';
+import { bulkWorkflow } from '../../validator/part.ts';
+import { done, failed, type Outcome, skipped } from '../outcomes.ts';
 import { hasStep, isRepeatedByAsker, rerunIdOf, stemsFromChange } from './reruns.ts';
-import { type BulkParts, endsSoon, flag, onlyValuesOf, outcomeOfRun, type Source, type Verb } from './verb.ts';
+import {
+  askedBefore,
+  type BulkParts,
+  endsSoon,
+  flag,
+  onlyValuesOf,
+  outcomeOfRun,
+  type Source,
+  type Verb,
+} from './verb.ts';
 
 const ownerSchema = v.object({ agent: v.optional(v.string()) });
 
@@ -94,11 +106,20 @@ const cancel: Verb<SelectedRun> = {
   },
 };
 
+/** Few events follow a pause: the ends of the steps that were running, and signals. */
+const eventsSincePause = 100;
+
 const pause: Verb<SelectedRun> = {
   source,
   options: { whole: flag },
-  // A run that shows as paused may only be held by its agent's pause, so it gets one of its own too.
-  plan: ({ open }) => (open ? done() : skipped(refusals.ended)),
+  async plan({ id, open, state }, { workflows }) {
+    if (!open) return skipped(refusals.ended);
+    if (state !== 'paused') return done();
+    // It may only be held by the pause of its agent or workflow. An earlier pause of its own must outlast an undo.
+    const events = await workflows.get(id).history({ last: eventsSincePause, largeValues: false });
+    const latest = events.findLast(({ what, name }) => (what === 'pause' || what === 'resume') && name === undefined);
+    return latest?.what === 'pause' ? skipped('it is paused already') : done();
+  },
   apply: ({ id }, { workflows }) => workflows.get(id).pause(),
 };
 
@@ -122,6 +143,7 @@ const rerun: Verb<SelectedRun> = {
   },
   async plan(run, context) {
     const { state, open, owed, rerunAs } = run;
+    if (run.workflow === bulkWorkflow) return skipped('it is a bulk change; give its command again');
     if (rerunAs !== undefined) return skipped(refusals['was-rerun']);
     if (open && state !== 'stuck') return skipped(refusals.open);
     if (state === 'done') return skipped('it has succeeded');
@@ -129,7 +151,9 @@ const rerun: Verb<SelectedRun> = {
       return skipped('its parent or caller has failed too; rerun that, which repeats this one');
     const { from } = context.order;
     if (from !== undefined && !(await hasStep(run, from, context))) return skipped(`it has no step named '${from}'`);
-    const isRepeat = !context.order.again && (await stemsFromChange(run, context));
+    // The runs of one change cannot be the reruns of this one.
+    const { again = valuesOf(context.order.conditions, 'change') !== undefined } = context.order;
+    const isRepeat = !again && (await stemsFromChange(run, context));
     if (isRepeat) return skipped('it is the rerun of an earlier change; for another try, add --again');
     return owed || open ? done() : done(notOwed);
   },
@@ -164,7 +188,34 @@ const remove: Verb<SelectedRun> = {
   apply: ({ id }, { workflows }) => workflows.get(id).delete(),
 };
 
+const maybeText = v.optional(v.string('must be text'));
+const decision = v.union(
+  [v.boolean(), v.strictObject({ approved: v.boolean(), by: maybeText, note: maybeText })],
+  'must be true, false or an object such as { approved: true }',
+);
+
+const approve: Verb<SelectedRun> = {
+  source,
+  options: { decision },
+  narrow: askedBefore,
+  plan: ({ id }, { scope }) => (scope?.mayApprove(id) === false ? failed("the site's offer lacks 'approve'") : done()),
+  async apply({ id, approvalIds = [] }, { workflows, order, scope }) {
+    const given = typeof order.decision === 'object' ? order.decision : { approved: order.decision === true };
+    // A site does not take the hub's word for a name of its own.
+    const by = scope === undefined ? (given.by ?? order.by) : order.by;
+    const answer = { ...given, ...(by !== undefined && { by }) };
+    const answered = approvalIds.map(async (question) => {
+      const approving = workflows.get(id).approve(question, answer);
+      return approving.then(() => true, ignoring('NOT_FOUND', isEnded));
+    });
+    return (await Promise.all(answered)).includes(true) ? done() : skipped('it no longer asks that');
+  },
+};
+
+const isEnded = (error: unknown): boolean => isQuorateError(error) && error.data['reason'] === 'ended';
+
 export const runVerbs = {
+  'workflows approve': approve,
   'workflows cancel': cancel,
   'workflows rerun': rerun,
   'workflows pause': pause,

@@ -39,7 +39,7 @@ export interface Source<Of extends Item> {
   /** The pages come in the order in which the items are changed. */
   select(context: Context, where: Where): Pick<Selection<Of>, 'start' | 'page' | 'count'>;
   /** Throws `NOT_PERMITTED` if the `hosts` of a kind keep that node from changing the item. */
-  permit(parts: BulkParts, item: Of, node: NodeId): Promise<void> | void;
+  permit?(parts: BulkParts, item: Of, node: NodeId): Promise<void> | void;
 }
 
 export interface Verb<Of extends Item = Item> {
@@ -48,6 +48,8 @@ export interface Verb<Of extends Item = Item> {
   readonly options?: v.ObjectEntries;
   /** Set if the operations log gets no entry for each item. */
   readonly skipsItemLog?: boolean;
+  /** Returns conditions that the verb adds to the operator's, once. `now` is the date of the order. */
+  narrow?(conditions: readonly Condition[], now: number): Condition[];
   /** Throws if the order looks mistyped. */
   check?(context: Context): Promise<void>;
   /** Runs before the items are fixed, and returns notes for the report. A dry run must change nothing. */
@@ -55,7 +57,7 @@ export interface Verb<Of extends Item = Item> {
   /** Says whether the item is to be changed or skipped. It changes nothing, and is all that a dry run does. */
   plan(item: Of, context: Context): Outcome | Promise<Outcome>;
   /** Must be safe to repeat. It returns an outcome if that may differ from the plan. */
-  apply(item: Of, context: Context): Promise<Outcome> | Promise<void>;
+  apply(item: Of, context: Context): Promise<Outcome | undefined> | Promise<void>;
 }
 
 export const flag = v.optional(v.boolean('must be true or false'));
@@ -63,6 +65,9 @@ export const flag = v.optional(v.boolean('must be true or false'));
 /** Returns the values of a field, if the conditions ask for nothing else. */
 export const onlyValuesOf = (conditions: readonly Condition[], field: string): string[] | undefined =>
   conditions.length === 1 ? valuesOf(conditions, field)?.filter((value) => typeof value === 'string') : undefined;
+
+/** Keeps an answer from a question that its sender cannot have seen, such as the one that follows an answered one. */
+export const askedBefore = (_: unknown, now: number): Condition[] => [[['askedAt'], now, 'lte']];
 
 export const reasonOf = (error: unknown): string => errorGroupOf(describeThrown(error));
 

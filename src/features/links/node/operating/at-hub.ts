@@ -3,7 +3,6 @@ import { QuorateError } from '../../../../base/errors.ts';
 import { leftOutInWords } from '../../../../base/links/left-out.ts';
 import type { Operand, OperatedSite } from '../../../../base/links/operations.ts';
 import { whereOf } from '../../../../base/selection/conditions.ts';
-import { ofRuns } from '../../../../base/selection/vocabularies.ts';
 import type { Sites } from '../../../bulk/node/sites.ts';
 import { errorFromPeer } from '../calls/errors.ts';
 import { ChangeStep } from './change-step.ts';
@@ -22,12 +21,11 @@ export function sitesOf(parts: OperatingParts): HubSites {
   return {
     reachOf: (...asked) => reachOf(parts, ...asked),
     async readerOf(vocabulary, conditions, options) {
-      const of = vocabulary === ofRuns ? 'workflows' : 'agents';
-      const reach = await reachOf(parts, conditions, options);
+      const of = vocabulary.sort;
+      const reach = await reachOf(parts, vocabulary, conditions, options);
       const own = reach.own && parts.selections[of]({}, whereOf(reach.own));
       if (own !== undefined && reach.sites === undefined) return own;
       return new FleetReader(parts, {
-        of,
         vocabulary,
         conditions,
         own,

@@ -1,17 +1,21 @@
 /** Serves the operators of the hub, within the site's offer. A site loads this with their first request. */
+
+import { allows } from '../../../../base/access/grant.ts';
 import { ignoring } from '../../../../base/catching.ts';
 import { encodeValue } from '../../../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import type { Operand } from '../../../../base/links/operations.ts';
 import { subjectFrom } from '../../../../base/links/users.ts';
+import type { Sort } from '../../../../base/selection/conditions.ts';
 import { invalidCriteria } from '../../../../base/selection/criteria.ts';
 import { describeThrown } from '../../../../base/thrown.ts';
 import { answersPrefix } from '../../../../work/workflows/journal/rows/asked.ts';
 import type { WorkflowStatus } from '../../../../work/workflows/workflows.ts';
 import type { BulkVerb } from '../../../bulk/api/changes.ts';
 import { verbs } from '../../../bulk/node/verbs/verbs.ts';
-import type { SelectionCount, SelectionPage } from '../../../selections/api/selection.ts';
+import type { SelectionCount, SelectionPage, UnreadableItems } from '../../../selections/api/selection.ts';
 import type { Scope } from '../../../selections/node/sites.ts';
+import { bothUnreadable } from '../../../selections/node/unreadable.ts';
 import type { LinkGrant } from '../../api/mesh-links.ts';
 import type { LinkContext } from '../../wire/links.ts';
 import { errorForPeer } from '../calls/errors.ts';
@@ -39,20 +43,22 @@ export class OperatorRequest {
   }
 
   async page({ of, where, after, limit, options }: InputOf<typeof readPage>): Promise<SelectionPage<object>> {
-    const selection = this.#parts.selections[of]({ scope: this.#scope() }, where);
+    const selection = this.#parts.selections[of]({ scope: this.#scope(of) }, where);
     const items: object[] = [];
     let next = after;
+    let unreadable: UnreadableItems | undefined;
     do {
       const range = { after: next, limit: limit - items.length, signal: this.#context.signal };
       const page = await selection.page({ ...options, ...range }).catch(this.#withoutHints);
       items.push(...page.items);
       next = page.next;
+      unreadable = bothUnreadable(unreadable, page.unreadable);
     } while (next !== undefined && items.length < limit && encodeValue(items).length < fullPageBytes);
-    return { items, next };
+    return { items, next, ...(unreadable && { unreadable }) };
   }
 
   count({ of, where, after, limit, options }: InputOf<typeof readPage>): Promise<SelectionCount> {
-    const selection = this.#parts.selections[of]({ scope: this.#scope() }, where);
+    const selection = this.#parts.selections[of]({ scope: this.#scope(of) }, where);
     return selection.count({ ...options, after, limit, signal: this.#context.signal }).catch(this.#withoutHints);
   }
 
@@ -83,7 +89,7 @@ export class OperatorRequest {
       by: subjectFrom(peer.name, by),
       reason,
     };
-    const turn = { id, after, pace, signal, scope: this.#scope(user) };
+    const turn = { id, after, pace, signal, scope: this.#scope(verbs[verb as BulkVerb].source.vocabulary.sort, user) };
     const changes = await bulk.load();
     return changes.changeForHub({ verb: verb as BulkVerb, where, options }, turn).catch(this.#withoutHints);
   }
@@ -110,7 +116,11 @@ export class OperatorRequest {
   }
 
   /** A change for a `user` is that of a client, which may call only what a kind opens to clients. */
-  #scope(user?: string): Scope {
+  #scope(sort: Sort, user?: string): Scope {
+    const offer = { ...this.#offer, subject: '' };
+    const manages = (name?: string): boolean => allows(offer, { verb: 'manage', resource: 'tasks', name });
+    // Consent for the agents does not cover the inputs of tasks.
+    if (sort === 'tasks' && !manages()) throw notGranted("The site's offer lacks 'manage' on tasks. Ask its operator.");
     const client = clientOf(this.#parts, this.#context.peer, { user, isForClient: user !== undefined });
     const hasAgent = (id: string): boolean => this.#isInHome(id) && operates(this.#offer, id);
     return {
@@ -118,6 +128,9 @@ export class OperatorRequest {
       hasKind: (kind) => operates(this.#offer, `${kind}/`),
       hasAgent,
       hasRun: (id) => hasAgent(ownerOf(id)),
+      hasQueue: (queue) => queue.startsWith(`zone/${this.#parts.links.site}/`) && manages(queue),
+      showsValues: async (id) => !(await this.#worksOnAnswer(id)),
+      mayApprove: (id) => allows(offer, { verb: 'approve', resource: 'agents', name: ownerOf(id) }),
       mayCall: (name, part) => client.may({ verb: 'call', resource: 'agents', name, part }),
     };
   }
@@ -127,11 +140,16 @@ export class OperatorRequest {
     const isHere = (name: string): boolean =>
       sort === 'home' ? name === this.#parts.links.site : this.#isInHome(name);
     if (!covers(this.#offer, operand) || !names.every(isHere)) throw notGranted(noConsent);
-    if (sort === 'values') for (const id of names) await this.#refuseAnswer(id);
+    for (const id of sort === 'values' ? names : []) {
+      if (await this.#worksOnAnswer(id))
+        throw notGranted(
+          "This run works on an answer in a round, so its steps stay at the site. 'quorate workflows list' shows its state and error.",
+        );
+    }
   }
 
   /** The steps of an answer in a round, and of the runs that it has asked, may hold a sealed bid. */
-  async #refuseAnswer(run: string): Promise<void> {
+  async #worksOnAnswer(run: string): Promise<boolean> {
     const options = { largeValues: false, signal: this.#context.signal };
     const askers = new Set([run]);
     for (const id of askers) {
@@ -139,13 +157,11 @@ export class OperatorRequest {
         .get(id)
         .status(options)
         .catch(ignoring('NOT_FOUND'));
-      if (status?.workflow.includes(`.${answersPrefix}`))
-        throw notGranted(
-          "This run works on an answer in a round, so its steps stay at the site. 'quorate workflows list' shows its state and error.",
-        );
+      if (status?.workflow.includes(`.${answersPrefix}`)) return true;
       for (const asker of [status?.parent, status?.caller, status?.askedBy, status?.rerunOf])
         if (asker !== undefined && this.#parts.homes.linkOf(asker) === undefined) askers.add(asker);
     }
+    return false;
   }
 
   /** The suggestion for a mistyped name may be a name outside the offer. */

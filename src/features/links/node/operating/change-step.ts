@@ -7,14 +7,14 @@ import { delay } from '../../../../base/runtime/clock.ts';
 import { Deadline, firstOf, untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { Where } from '../../../../base/selection/conditions.ts';
 import type { BulkGroup } from '../../../bulk/api/changes.ts';
-import type { OpenSite, Order, Progress } from '../../../bulk/node/order.ts';
+import { type OpenSite, type Order, type Progress, vocabularyOf } from '../../../bulk/node/order.ts';
 import { withGroup } from '../../../bulk/node/outcomes.ts';
 import { mayPass } from '../calls/peers.ts';
 import { askInTurns, maxSitesAsked } from '../calls/search.ts';
 import { leftOutFor } from './failures.ts';
 import type { OperatingParts } from './parts.ts';
 import { whereAt } from './reach.ts';
-import { turnFrom } from './replies.ts';
+import { speakerOf, turnFrom } from './replies.ts';
 import { giveTurn } from './requests.ts';
 
 /**
@@ -107,7 +107,10 @@ export class ChangeStep {
     using late = new Deadline(peers.clock, Math.max(0, siteTurnMs - waitedMs), silence);
     const over = firstOf(stepEnd, late.signal);
     try {
-      const turn = turnFrom({ site, has: (id) => homes.linkOf(id) === site }, await this.#ask(place, perSecond, over));
+      const turn = turnFrom(
+        speakerOf(homes, site, vocabularyOf(this.#order).sort),
+        await this.#ask(place, perSecond, over),
+      );
       this.#groups = turn.groups.reduce(withGroup, this.#groups);
       for (const note of turn.notes.slice(0, maxNotesOfTurn))
         if (this.#notes.size < maxNotes) this.#notes.add(`At ${site}: ${note}`);
@@ -136,7 +139,7 @@ export class ChangeStep {
       if (after !== undefined && waitedMs > 0) this.#notes.add(uncounted);
       await peers.whenBack(site, over);
       over.throwIfAborted();
-      const where = whereAt(site, sites?.conditions ?? conditions) as Where;
+      const where = whereAt(site, vocabularyOf(this.#order), sites?.conditions ?? conditions) as Where;
       const input = { verb, where, options, id: this.#id, user: subject, by, reason, after, pace, perSecond };
       answer = peers.ask(site, giveTurn, input, { timeoutMs: siteTurnMs });
       keepNewest(sentTurns, key, answer, maxSentTurns);

@@ -10,18 +10,18 @@ import type { Condition, Vocabulary, Where } from '../../../../base/selection/co
 import type { Reach } from '../../../bulk/node/sites.ts';
 import type { ScanOptions, SelectionCount, SelectionPage } from '../../../selections/api/selection.ts';
 import { maxPageBytes, pathOf } from '../../../selections/node/scan.ts';
-import type { SelectionReader } from '../../../selections/node/sites.ts';
+import type { Counting, SelectionReader } from '../../../selections/node/sites.ts';
 import { Tally } from '../../../selections/node/tally.ts';
+import { bothUnreadable } from '../../../selections/node/unreadable.ts';
 import { askInTurns, maxSitesAsked } from '../calls/search.ts';
 import { type Cursor, type Place, readCursor, writeCursor } from './cursor.ts';
 import { leftOutFor } from './failures.ts';
 import type { OperatingParts } from './parts.ts';
 import { whereAt } from './reach.ts';
-import { countFrom, type Item, pageFrom, type Speaker } from './replies.ts';
+import { countFrom, type Item, pageFrom, type Speaker, speakerOf } from './replies.ts';
 import { readCount, readPage } from './requests.ts';
 
 export interface Selected {
-  readonly of: 'workflows' | 'agents';
   readonly vocabulary: Vocabulary;
   readonly conditions: readonly Condition[];
   readonly own: SelectionReader<Item> | undefined;
@@ -53,14 +53,15 @@ export class FleetReader implements SelectionReader<Item> {
   }
 
   async page(options: PageOptions): Promise<SelectionPage<Item>> {
-    const { own, of, vocabulary } = this.#selected;
+    const { own, vocabulary } = this.#selected;
     for (const field of options.fields ?? []) pathOf(field, vocabulary);
     const { cursor, queue } = await this.#resume(options);
     const here = cursor.own === undefined ? undefined : await own?.page({ ...options, after: cursor.own });
-    if (here?.next !== undefined) return { items: here.items, next: writeCursor({ ...cursor, own: here.next }) };
+    if (here?.next !== undefined) return { ...here, next: writeCursor({ ...cursor, own: here.next }) };
 
     const items = [...(here?.items ?? [])];
     let { last } = cursor;
+    let unreadable = here?.unreadable;
     let bytes = encodeValue(items).length;
     // In one round, no site has two turns. So a quick one cannot crowd out the others.
     while (queue.length > 0 && items.length < options.limit && bytes < maxPageBytes) {
@@ -69,9 +70,11 @@ export class FleetReader implements SelectionReader<Item> {
       for (const [place, page] of await this.#round(queue, { ...options, limit: options.limit - items.length })) {
         const [site] = place;
         if (site > last) last = site;
-        if (page === undefined || page.items.length === 0) continue;
-        if (items.length + page.items.length > options.limit || bytes >= maxPageBytes) unserved.push(place);
+        if (page === undefined) continue;
+        const isTooMuch = items.length + page.items.length > options.limit || bytes >= maxPageBytes;
+        if (page.items.length > 0 && isTooMuch) unserved.push(place);
         else {
+          unreadable = bothUnreadable(unreadable, page.unreadable);
           items.push(...page.items);
           bytes += encodeValue(page.items).length;
           if (page.next !== undefined) served.push([site, page.next]);
@@ -81,9 +84,10 @@ export class FleetReader implements SelectionReader<Item> {
       queue.unshift(...unserved);
     }
     const age = ({ startedAt = 0 }: Item): number => (options.oldestFirst ? startedAt : -startedAt);
-    items.sort((a, b) => (of === 'agents' ? byText(a.id, b.id) : age(a) - age(b)));
+    items.sort((a, b) => (vocabulary.sort === 'workflows' ? age(a) - age(b) : byText(a.id, b.id)));
     const open = queue.filter(([site]) => site <= last);
-    return { items, next: queue.length === 0 ? undefined : writeCursor({ last, open }) };
+    const next = queue.length === 0 ? undefined : writeCursor({ last, open });
+    return { items, next, ...(unreadable && { unreadable }) };
   }
 
   /** Asks sites for a share of a page each, until that is full. The result has them in the order of the queue. */
@@ -94,7 +98,7 @@ export class FleetReader implements SelectionReader<Item> {
     const ask = async (place: Place): Promise<void> => {
       pages.set(place, undefined);
       const page = await this.#ask(place, readPage, { ...options, limit }, (speaker, sent) =>
-        pageFrom(speaker, sent, this.#selected.of, limit),
+        pageFrom(speaker, sent, this.#selected.vocabulary.sort, limit),
       );
       pages.set(place, page);
       found += page?.items.length ?? 0;
@@ -103,17 +107,20 @@ export class FleetReader implements SelectionReader<Item> {
     return pages;
   }
 
-  async count(given: Limited & { readonly by: readonly string[] }): Promise<SelectionCount> {
+  async count({ onProgress, ...given }: Counting): Promise<SelectionCount> {
     const { own, vocabulary } = this.#selected;
     const options = { ...given, limit: Math.max(given.limit, leastGroups) };
     const { by, limit } = options;
     const tally = new Tally(by.map((field) => pathOf(field, vocabulary)));
     const { cursor, queue } = await this.#resume(options);
     // Otherwise a group that one home has folded into `others` may be among the groups of another.
-    const areApart = queue.length + (own ? 1 : 0) === 1 || by.some((field) => ['home', 'id', 'agent'].includes(field));
-    const add = (part: SelectionCount | undefined): void =>
-      part && tally.merge({ ...part, isExact: part.isExact && (areApart || part.others === 0) });
-    if (cursor.own !== undefined) add(await own?.count({ ...options, after: cursor.own }));
+    const areApart =
+      queue.length + (own ? 1 : 0) === 1 || by.some((field) => ['home', ...vocabulary.placedBy].includes(field));
+    const add = (part: SelectionCount | undefined): void => {
+      if (part !== undefined) tally.merge({ ...part, isExact: part.isExact && (areApart || part.others === 0) });
+      onProgress?.(tally.total);
+    };
+    if (cursor.own !== undefined) add(await own?.count({ ...options, onProgress, after: cursor.own }));
     await askInTurns(queue, async (place) =>
       add(await this.#ask(place, readCount, options, (speaker, sent) => countFrom(speaker, sent, by, limit))),
     );
@@ -144,11 +151,11 @@ export class FleetReader implements SelectionReader<Item> {
     check: (speaker: Speaker, sent: unknown) => Reply,
   ): Promise<Reply | undefined> {
     const { peers, homes } = this.#parts;
-    const { of, conditions } = this.#selected;
-    const input = { of, where: whereAt(site, conditions) as Where, after, limit, options };
+    const { vocabulary, conditions } = this.#selected;
+    const input = { of: vocabulary.sort, where: whereAt(site, vocabulary, conditions) as Where, after, limit, options };
     try {
       const sent = await peers.ask(site, request, input, { signal, timeoutMs });
-      return check({ site, has: (id) => homes.linkOf(id) === site }, sent);
+      return check(speakerOf(homes, site, vocabulary.sort), sent);
     } catch (error) {
       report([leftOutFor(peers, site, error, signal)], { onAbsent });
       return undefined;

@@ -3,11 +3,14 @@ import * as v from 'valibot';
 import { numberFrom, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { encodeValue } from '../../../../base/encoding/codec.ts';
 import { QuorateError } from '../../../../base/errors.ts';
+import type { Sort } from '../../../../base/selection/conditions.ts';
 import { thrownIn } from '../../../../base/thrown.ts';
 import type { Value } from '../../../../base/value.ts';
+import type { Homes } from '../../../../work/homes/homes.ts';
 import type { Progress } from '../../../bulk/node/order.ts';
 import type { SelectionCount, SelectionPage } from '../../../selections/api/selection.ts';
 import { maxValuesBytes } from '../../../selections/node/tally.ts';
+import { maxUnreadable } from '../../../selections/node/unreadable.ts';
 import { listOf } from '../../wire/shapes.ts';
 import { searchedFields, statusReply } from '../calls/requests.ts';
 import { oneLine } from './failures.ts';
@@ -15,8 +18,14 @@ import { fullPageBytes } from './requests.ts';
 
 export interface Speaker {
   readonly site: string;
-  /** Whether an agent or a run is at that site. */
+  /** Whether an item may be at that site. */
   has(id: string): boolean;
+}
+
+export function speakerOf(homes: Pick<Homes, 'linkOf'>, site: string, sort: Sort): Speaker {
+  if (sort === 'tasks') return { site, has: (id) => id.startsWith(`zone/${site}/`) };
+  // A delayed message is named after its receiver, which may be anywhere.
+  return { site, has: (id) => sort === 'schedules' || homes.linkOf(id) === site };
 }
 
 export interface Item {
@@ -35,13 +44,23 @@ const values = v.record(
   v.custom<Value>(() => true),
 );
 
+const cursor = v.optional(v.pipe(v.string(), v.maxLength(4_096)));
+const failure = v.optional(v.pipe(v.unknown(), v.transform(thrownIn)));
+const ofAll = { ...v.entriesFromList(['id', 'home'], name), fields: v.optional(values) };
+const unreadable = v.optional(
+  v.object({ count: amount, items: listOf(v.object({ id: name, error: line }), maxUnreadable) }),
+);
+
 const items = {
   workflows: v.object({
     ...statusReply.entries,
     ...v.entriesFromList(['agent', 'kind', 'action', 'subject', 'error', 'release', 'keptFor', 'reason'], maybeText),
     ...v.entriesFromList(['parent', 'rerunOf', 'rerunAs', 'caller', 'askedBy', 'topic'], maybeText),
     ...v.entriesFromList(['open', 'owed', 'rerun', 'child'], v.boolean()),
-    ...v.entriesFromList(['id', 'origin', 'home'], name),
+    ...ofAll,
+    origin: name,
+    approval: maybeText,
+    askedAt: v.optional(time),
     ...v.entriesFromList(['startedAt', 'changedAt'], time),
     endedAt: v.optional(time),
     depth: amount,
@@ -49,16 +68,34 @@ const items = {
       v.object({ kind: name, message: maybeText, run: maybeText, until: v.optional(time), needsRepair: v.boolean() }),
     ),
     isOwed: v.optional(v.literal(true)),
-    failure: v.optional(v.pipe(v.unknown(), v.transform(thrownIn))),
+    failure,
     sent: v.optional(v.array(name)),
   }),
   agents: v.object({
     ...searchedFields,
-    ...v.entriesFromList(['id', 'home'], name),
+    ...ofAll,
     node: statusReply.entries.node,
     key: maybeText,
     savedAt: v.optional(time),
-    fields: v.optional(values),
+  }),
+  tasks: v.object({
+    ...ofAll,
+    ...v.entriesFromList(['queue', 'key', 'state'], name),
+    ...v.entriesFromList(['group', 'subject', 'error', 'question', 'questionId'], maybeText),
+    ...v.entriesFromList(['addedAt', 'changedAt'], time),
+    askedAt: v.optional(time),
+    open: v.boolean(),
+    priority: v.number(),
+    failures: amount,
+    failure,
+  }),
+  schedules: v.object({
+    ...ofAll,
+    ...v.entriesFromList(['type', 'state'], name),
+    ...v.entriesFromList(['name', 'agent', 'kind', 'action', 'from', 'cron'], maybeText),
+    ...v.entriesFromList(['everyMs', 'delayMs'], v.optional(v.pipe(v.number(), v.finite()))),
+    nextAt: v.optional(numberFrom(0, Number.MAX_SAFE_INTEGER)),
+    changedAt: time,
   }),
 };
 
@@ -71,30 +108,32 @@ function parsed<T>(schema: v.GenericSchema<unknown, T>, sent: unknown): T {
   return result.success ? result.output : malformed('cannot be read');
 }
 
-type Naming = { readonly [Field in 'id' | 'agent' | 'home']?: unknown };
+type Naming = { readonly [Field in 'id' | 'agent' | 'queue' | 'home']?: unknown };
 
-function checkNames({ site, has }: Speaker, { id, agent, home = site }: Naming): void {
+function checkNames({ site, has }: Speaker, { id, agent, queue, home = site }: Naming): void {
   const isOwn = (given: unknown): boolean =>
     given === undefined || given === null || (typeof given === 'string' && has(given));
-  if (home !== site || !isOwn(id) || !isOwn(agent)) malformed('names what the hub knows to be elsewhere');
+  if (home !== site || ![id, agent, queue].every(isOwn)) malformed('names what the hub knows to be elsewhere');
 }
 
 export function pageFrom(speaker: Speaker, sent: unknown, of: keyof typeof items, limit: number): SelectionPage<Item> {
   const item: v.GenericSchema<unknown, Item & { readonly fields?: Naming | undefined }> = items[of];
-  const page = parsed(v.object({ items: listOf(item, limit), next: v.optional(name) }), sent);
+  const page = parsed(v.object({ items: listOf(item, limit), next: cursor, unreadable }), sent);
+  for (const one of page.unreadable?.items ?? []) checkNames(speaker, one);
   for (const one of page.items) {
     checkNames(speaker, one);
     checkNames(speaker, one.fields ?? {});
   }
   const isFull = page.items.length === limit || (page.items.length > 0 && encodeValue(sent).length >= fullPageBytes);
   if (page.next !== undefined && !isFull) malformed('ends early');
-  return { items: page.items, next: page.next };
+  return { items: page.items, next: page.next, unreadable: page.unreadable };
 }
 
 export function countFrom(speaker: Speaker, sent: unknown, by: readonly string[], limit: number): SelectionCount {
   const group = v.object({ values, count: amount, example: name, latestAt: v.optional(time) });
   const groups = listOf(group, by.length === 0 ? 0 : limit);
-  const counted = parsed(v.object({ total: amount, groups, others: amount, isExact: v.boolean() }), sent);
+  const counted = parsed(v.object({ total: amount, groups, others: amount, isExact: v.boolean(), unreadable }), sent);
+  for (const one of counted.unreadable?.items ?? []) checkNames(speaker, one);
   for (const one of counted.groups) {
     checkNames(speaker, { id: one.example });
     checkNames(speaker, one.values);
@@ -106,7 +145,7 @@ export function countFrom(speaker: Speaker, sent: unknown, by: readonly string[]
 
 const outcome = v.picklist(['done', 'skipped', 'failed']);
 const turnSchema = v.object({
-  after: v.optional(name),
+  after: cursor,
   groups: listOf(v.object({ outcome, reason: line, count: amount, examples: listOf(line, 100) }), 100),
   notes: listOf(line, 1_000),
   absent: v.array(name),

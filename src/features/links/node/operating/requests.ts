@@ -5,13 +5,13 @@
 import * as v from 'valibot';
 import { numberFrom, text, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { attributionOptions } from '../../../../base/checks/attribution.ts';
-import { maxSelected, type Where } from '../../../../base/selection/conditions.ts';
+import { maxSelected, sorts, type Where } from '../../../../base/selection/conditions.ts';
 import { linkRequest } from '../../wire/links.ts';
 
 const fields = v.record(v.string(), v.unknown());
 const ofSite = { servedBy: ['site'], reply: v.unknown() } as const;
 const selection = { where: v.custom<Where>(() => true), after: v.optional(v.string()), options: fields };
-const reading = v.object({ ...selection, of: v.picklist(['workflows', 'agents']), limit: wholeFrom(1, maxSelected) });
+const reading = v.object({ ...selection, of: v.picklist(sorts), limit: wholeFrom(1, maxSelected) });
 
 /** A page that is not the last has `limit` items, or this many bytes. So no site can drag a listing out. */
 export const fullPageBytes = 2 ** 20;

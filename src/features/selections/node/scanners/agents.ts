@@ -1,6 +1,5 @@
 /** Implements `agents.select`. The search finds candidates by its indexes, and this node checks what they have stored. */
 
-import * as v from 'valibot';
 import {
   type AgentSearch,
   type Candidate,
@@ -9,8 +8,6 @@ import {
   type SearchParts,
 } from '../../../../agents/durable/search/agent-search.ts';
 import { homesAbsent } from '../../../../base/absent-homes.ts';
-import { didYouMean } from '../../../../base/checks/known-names.ts';
-import { encodeValue } from '../../../../base/encoding/codec.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import { pause } from '../../../../base/runtime/clock.ts';
 import { agentFilter, prefixOf } from '../../../../base/selection/agent-filter.ts';
@@ -24,23 +21,28 @@ import {
   homeTest,
   valuesOf,
 } from '../../../../base/selection/conditions.ts';
-import { invalidCriteria, type Path, readPath } from '../../../../base/selection/criteria.ts';
+import type { Path } from '../../../../base/selection/criteria.ts';
 import { ofAgents } from '../../../../base/selection/vocabularies.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { Criteria } from '../../../../crdt/registry/criteria.ts';
-import { isPlainObject } from '../../../../crdt/registry/record.ts';
 import { recordFields } from '../../../../crdt/registry/record-fields.ts';
 import { type Home, widestOf } from '../../../../work/homes/homes.ts';
 import { merged } from '../../../../work/homes/listing.ts';
 import type { AgentPageOptions, SelectedAgent } from '../../api/agents.ts';
 import type { ScanOptions, Selection } from '../../api/selection.ts';
+import type { Changes } from '../changes.ts';
 import { Pace } from '../pace.ts';
-import { pathOf, type Resumed, type Scanner, type ScanStep, selectionOf } from '../scan.ts';
+import { pathOf, type Resumed, type Scanner, type ScanStep, selectionOf, withValues } from '../scan.ts';
 import type { Extent } from '../sites.ts';
-import { storedFieldsOf } from './stored-fields.ts';
+import { unreadableFor } from '../unreadable.ts';
+import { requirePath } from './paths.ts';
+import { tryStoredFields } from './stored-fields.ts';
+
+export { requirePath };
 
 export interface AgentScanParts extends Pick<SearchParts, 'homes' | 'kinds'>, Extent {
   readonly search: AgentSearch;
+  readonly changes: Changes;
 }
 
 export const selectAgents = (parts: AgentScanParts, where: Where): Selection<SelectedAgent, AgentPageOptions> =>
@@ -49,18 +51,17 @@ export const selectAgents = (parts: AgentScanParts, where: Where): Selection<Sel
     parts.loadSites,
   );
 
-type Scanned = Candidate & Pick<SelectedAgent, 'key' | 'home' | 'savedAt'> & { readonly state: Value };
+type Scanned = Candidate &
+  Pick<SelectedAgent, 'key' | 'home' | 'savedAt'> & { readonly state: Value; readonly problem?: unknown };
 
 const candidatesPerRead = 128;
 const indexPollMs = 250;
-/** The most names that are remembered for a suggestion. The keys of a state may be data. */
-const maxSuggestions = 200;
 
 const isIndexed = ([[field = '']]: Condition): boolean => recordFields.includes(field);
 
 class AgentScanner implements Scanner<SelectedAgent, AgentPageOptions> {
   readonly vocabulary = ofAgents;
-  readonly pageOptions = { fields: v.optional(v.array(v.string('must be a field'), 'must be a list of fields')) };
+  readonly pageOptions = {};
   readonly conditions: readonly Condition[];
   readonly #parts: AgentScanParts;
   readonly #prefix: string;
@@ -75,37 +76,51 @@ class AgentScanner implements Scanner<SelectedAgent, AgentPageOptions> {
     const { homes, scope } = this.#parts;
     // A single process keeps the agents of all homes, and has no list of those.
     if (!homes.isAlone) checkHomes(this.conditions, homes.all());
+    await this.#changeTest(options, true);
     await this.#checkExcludedKinds(options);
     // The hub may name a path that only other sites have. A site refuses it only if agents without it would match.
     const isChecked = (condition: Condition): boolean => scope === undefined || agentFilter([condition])({ id: '' });
-    for (const [path] of this.conditions.filter(isChecked)) if (path.length > 1) await this.#checkPath(path, options);
+    for (const [path] of this.conditions.filter((one) => one[0].length > 1 && isChecked(one)))
+      await this.#checkPath(path, options);
     return '';
   }
 
   async *items(options: Resumed<AgentPageOptions>, pace: Pace): AsyncGenerator<ScanStep<SelectedAgent>, void> {
     const paths = options.fields?.map((field) => pathOf(field, ofAgents));
-    for await (const { item, cursor } of this.counted(paths ?? [], options, pace)) {
-      const selected = item && selectedOf(item, paths);
-      yield { item: selected, bytes: selected?.fields && encodeValue(selected.fields).length, cursor };
-    }
+    for await (const { item, ...step } of this.counted(paths ?? [], options, pace))
+      yield item ? { ...step, ...withValues(selectedOf(item), item, paths) } : step;
   }
 
   async *counted(paths: readonly Path[], options: ScanOptions, pace: Pace): AsyncGenerator<ScanStep<Scanned>, void> {
-    const matches = agentFilter(this.conditions.filter((condition) => !isIndexed(condition)));
+    const left = this.conditions.filter((one) => !isIndexed(one) && one[0][0] !== 'change');
+    const matches = agentFilter(left);
+    const mayMatch = agentFilter(left.filter(([[field]]) => field !== 'state'));
+    const change = await this.#changeTest(options, false);
     const withStates = [...paths, ...this.conditions.map(([path]) => path)].some(([field]) => field === 'state');
     const { store } = widestOf(this.#parts.homes);
     const { scope } = this.#parts;
     for (let { after } = options; ; ) {
       const { agents, next } = await pace.read(store, () => this.#candidates({ ...options, after }));
       // The mesh's own agents are not the application's to change.
-      const candidates = agents.filter(({ id }) => !id.startsWith('quorate/') && scope?.hasAgent(id) !== false);
-      for await (const item of this.#withStored(candidates, withStates, options))
-        if (matches(item)) yield { item, cursor: () => item.id };
+      const candidates = agents.filter(
+        ({ id }) => !id.startsWith('quorate/') && scope?.hasAgent(id) !== false && change?.passes(id) !== false,
+      );
+      for await (const item of this.#withStored(candidates, withStates, options)) {
+        const { id, problem } = item;
+        if (problem === undefined && matches(item)) yield { item, cursor: () => id };
+        else if (problem !== undefined && mayMatch(item))
+          yield { unreadable: unreadableFor(id, problem, options), cursor: () => id };
+      }
       if (next === undefined) return;
       // A cursor is an id, and must not reveal an agent outside the scope.
       if (scope?.hasAgent(next) !== false) yield { cursor: () => next };
       after = next;
     }
+  }
+
+  #changeTest(options: ScanOptions, isFresh: boolean): ReturnType<Changes['testOf']> {
+    const { changes, scope } = this.#parts;
+    return changes.testOf(this.conditions, { ...options, sort: 'agents', isForHub: !!scope, isFresh });
   }
 
   /** Waits while a deploy has made the index of metadata stale, because that would select the wrong agents. */
@@ -138,7 +153,7 @@ class AgentScanner implements Scanner<SelectedAgent, AgentPageOptions> {
     async function* readIn(home: Home): AsyncGenerator<Scanned, void> {
       const left = byHome.get(home) as Candidate[];
       const ids = left.map(({ id }) => id);
-      for await (const stored of storedFieldsOf(home.store.client, ids, withStates, { signal, timeoutMs })) {
+      for await (const stored of tryStoredFields(home.store.client, ids, withStates, { signal, timeoutMs })) {
         const agent = left.shift() as Candidate;
         const key = agent.id.startsWith(`${agent.kind}/`) ? agent.id.slice(`${agent.kind}/`.length) : undefined;
         yield { ...agent, ...stored, key, home: search.homeOf(agent.id, home) ?? home.name };
@@ -169,24 +184,7 @@ class AgentScanner implements Scanner<SelectedAgent, AgentPageOptions> {
   }
 }
 
-/** A state has no schema. So a path counts as mistyped if there are agents of the kind, and none has it. */
-export async function requirePath(ofKind: AsyncIterable<object>, path: Path): Promise<void> {
-  const siblings = new Set<string>();
-  let hasAgents = false;
-  for await (const agent of ofKind) {
-    if (readPath(agent, path) !== undefined) return;
-    hasAgents = true;
-    const parent = readPath(agent, path.slice(0, -1));
-    if (isPlainObject(parent) && siblings.size < maxSuggestions)
-      for (const name of Object.keys(parent).slice(0, maxSuggestions)) siblings.add(name);
-  }
-  if (!hasAgents) return;
-  const hint = didYouMean(path.at(-1) as string, [...siblings]);
-  throw invalidCriteria([`none of these agents has ${path.join('.')}${hint}; correct the term, or remove it`]);
-}
-
-function selectedOf(agent: Scanned, paths: readonly Path[] | undefined): SelectedAgent {
+function selectedOf(agent: Scanned): SelectedAgent {
   const { key, home, savedAt } = agent;
-  const fields = paths && Object.fromEntries(paths.map((path) => [path.join('.'), readPath(agent, path)]));
-  return { ...foundOf(agent), key, home, savedAt, ...(fields && { fields }) };
+  return { ...foundOf(agent), key, home, savedAt };
 }

@@ -3,17 +3,25 @@
 import type { Where } from '../../../../base/selection/conditions.ts';
 import type { Needs } from '../../../../node/service-parts.ts';
 import { refuse } from '../../../../node/wiring/zone-only.ts';
+import { Changes } from '../changes.ts';
 import type { Extent } from '../sites.ts';
 import { selectAgents } from './agents.ts';
 import { selectRuns } from './runs.ts';
+import { selectSchedules } from './schedules.ts';
+import { selectTasks } from './tasks.ts';
 
-export function scannersOf({ homes, workflows, agents }: Needs<'homes' | 'workflows' | 'agents'>) {
+export type ScanParts = Needs<'homes' | 'workflows' | 'agents' | 'operationsLog'>;
+
+export function scannersOf({ homes, workflows, agents, operationsLog }: ScanParts) {
+  const shared = { homes, changes: new Changes({ homes, operationsLog }) };
   return {
     workflows: (extent: Extent, where: Where) =>
-      selectRuns({ ...extent, homes, readerAt: (home) => workflows.at(home).reader }, where),
+      selectRuns({ ...extent, ...shared, readerAt: (home) => workflows.at(home).reader }, where),
     agents: (extent: Extent, where: Where) =>
       'search' in agents
-        ? selectAgents({ ...extent, homes, search: agents.search, kinds: agents.sleepingKinds }, where)
+        ? selectAgents({ ...extent, ...shared, search: agents.search, kinds: agents.sleepingKinds }, where)
         : refuse('select')(),
+    tasks: (extent: Extent, where: Where) => selectTasks({ ...extent, ...shared }, where),
+    schedules: (extent: Extent, where: Where) => selectSchedules({ ...extent, ...shared }, where),
   };
 }

@@ -263,6 +263,13 @@ const state = v.picklist(taskStates);
 /** Position of a ready task: its priority, and its rank among the tasks with that priority. */
 const turn = v.strictTuple([integer, whole()]);
 
+/** Where a scan goes on. `below` bounds the numbers and versions in its queue. `after` is a key, or a version in `list`. */
+export const scanPlace = v.pipe(
+  v.strictTuple([v.union([v.literal(''), queue]), whole(), whole(), v.union([v.literal(''), key, whole()])]),
+  v.readonly(),
+);
+export type ScanPlace = readonly [queue: string, below: number, list: number, after: string | number];
+
 export const taskQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('tasks.get'), queue, key, full }),
   /** Lists tasks in the order of their last change. */
@@ -272,6 +279,14 @@ export const taskQueries = v.variant('kind', [
     after: v.optional(whole(), 0),
     state: v.optional(state),
     full,
+  }),
+  /** Lists the tasks of some or all queues: those of some states by their last change, or else all by key. */
+  v.strictObject({
+    kind: since(11, v.literal('tasks.scan')),
+    queues: v.optional(v.pipe(v.array(queue), v.maxLength(64))),
+    states: v.optional(v.pipe(v.array(state), v.maxLength(taskStates.length))),
+    after: scanPlace,
+    inputs: v.optional(v.literal(true)),
   }),
   /** Lists the distinct criteria of ready tasks, ordered by the position of the first task with each. */
   v.strictObject({ kind: v.literal('tasks.criteria'), queue, after: v.optional(turn) }),

@@ -7,11 +7,12 @@ import { maxPageQuestions, type TaskQuery, type TaskRecord, taskStates } from '.
 import { groups } from './group.ts';
 import { pacesAfter } from './pace.ts';
 import { allLists, queues } from './queue.ts';
+import { scan } from './scan.ts';
 import {
   asking,
   heads,
   listed,
-  lists,
+  listsOf,
   numbers,
   questionIdOf,
   questionOf,
@@ -39,6 +40,8 @@ export function answerTo(query: TaskQuery, rows: RowReader): Value {
     }
     case 'tasks.page':
       return page(rows, query);
+    case 'tasks.scan':
+      return scan(rows, query);
     case 'tasks.criteria':
       return criteria(rows, query.queue, query.after);
     case 'tasks.questions':
@@ -52,11 +55,6 @@ export function answerTo(query: TaskQuery, rows: RowReader): Value {
     case 'tasks.groups':
       return groupsAfter(rows, query.queue, query.after);
   }
-}
-
-function listsOf(state: TaskState): number[] {
-  if (state === 'ready') return [lists.ready, lists.plain, lists.grouped];
-  return state === 'done' ? [lists.done, lists.needed] : [lists[state]];
 }
 
 function page(rows: RowReader, { queue, after, state, full }: Extract<TaskQuery, { kind: 'tasks.page' }>): Value {

@@ -32,7 +32,7 @@ function worded(cause: Cause): string {
   }
 }
 
-export const errorOf = ({ error }: TaskRecord): string | undefined =>
+export const errorOf = ({ error }: Pick<TaskRecord, 'error'>): string | undefined =>
   typeof error === 'object' ? worded(error) : error;
 
 /** Returns undefined for a value that must be fetched first. */

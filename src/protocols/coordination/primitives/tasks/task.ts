@@ -126,6 +126,11 @@ export function listOf(task: Task): number {
   return isPlain ? lists.plain : lists[state];
 }
 
+export function listsOf(state: TaskState): number[] {
+  if (state === 'ready') return [lists.ready, lists.plain, lists.grouped];
+  return state === 'done' ? [lists.done, lists.needed] : [lists[state]];
+}
+
 export const isReadyList = (list: number): boolean => list === lists.ready || list === lists.plain;
 
 /** Turns a priority into a part of a key, and back. Never returns -0. */

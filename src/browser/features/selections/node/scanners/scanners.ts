@@ -8,4 +8,4 @@ function refuse(): never {
   );
 }
 
-export const scannersOf = () => ({ workflows: refuse, agents: refuse });
+export const scannersOf = () => ({ workflows: refuse, agents: refuse, tasks: refuse, schedules: refuse });
