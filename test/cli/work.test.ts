@@ -118,16 +118,15 @@ describe('queues', () => {
     expect(await calls.take({ wait: false })).toMatchObject({ group: 'z' });
   });
 
-  it('are a concern while they are paused with a backlog, even behind fifty others', async () => {
+  it('are a concern while they are paused, even behind fifty others', async () => {
     await Promise.all(Array.from({ length: 50 }, (_, at) => mesh.coordination.tasks(`a${at}`).add({ input: 1 })));
     await quorate('tasks pause mail');
-    expect(await out('doctor')).not.toContain('mail');
     await quorate('tasks add mail 1');
     expect(await mesh.coordination.tasks('mail').take({ wait: false })).toBeUndefined();
     expect(await out('top')).toContain('Queue mail is paused');
     const found = await out('doctor');
-    expect(found).toContain('Queue mail is paused: 1 task cannot start.');
-    expect(await out(offered(found, 'tasks resume'))).toBe('mail is not paused, with 1 ready task\n');
+    expect(found.match(/mail'? (is|was) paused/g)).toEqual(["mail' was paused"]);
+    expect(await out(`${/tasks resume [^']+/.exec(found)}`)).toBe('mail is not paused, with 1 ready task\n');
     expect(await out('doctor')).not.toContain('mail');
   });
 

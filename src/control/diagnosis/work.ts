@@ -39,7 +39,12 @@ export function diagnoseWork({ work, findings, errors, now }: WorkFacts): WorkDi
   const isHaltedSchedule = ({ about }: Concern): boolean =>
     about?.sort === 'schedule' &&
     halted.some(({ sort, name, example }) => (sort === 'tick' ? name : tickOf(example)?.schedule) === about.id);
-  const concerns = concernsOfWork(work, now);
+  // Health names only the first pause, but also says who made it, and why.
+  const isNamedPause = ({ sort, about }: Concern): boolean =>
+    sort === 'stuck' &&
+    about?.sort === 'queue' &&
+    findings.some(({ check, found }) => check === 'pauses' && found.startsWith(`queue '${about.id}' `));
+  const concerns = concernsOfWork(work, now).filter((concern) => !isNamedPause(concern));
 
   const outages = Array.from(Map.groupBy(troubles, ({ sort, name }) => `${sort} ${name}`).values(), (groups) => {
     const outage = ofErrors(groups, seriesLength * stepMs);

@@ -272,7 +272,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     const { by, reason, ...options } = checkCall(`tasks.${verb}`, pauseArguments, given);
     const { client, self, nameOf, record } = this.#store;
     const paused = verb === 'pause';
-    // An earlier format keeps who and why only in the log, and does not say whether anything has changed.
+    // Without this rule, only the log keeps who and why, and the answer does not say whether anything has changed.
     const isKept = await client.supports(primitiveRules.queuePauses, options);
     const attribution = paused && isKept && { by: by ?? nameOf(self), reason };
     const hasChanged = (await this.#submit({ kind: 'tasks.pause', paused, ...attribution }, options)) === true;
