@@ -2,15 +2,15 @@
 import { type KindActivity, seriesLength, stepMs } from '../base/reporting/activity.ts';
 import { duration } from '../base/reporting/duration.ts';
 import { termFor } from '../base/terms.ts';
-import { pausingOf } from '../control/overview/actions.ts';
-import type { FailureGroup, PauseRow } from '../control/overview/application-rows.ts';
+import { pausingOf, pausingWorkflow } from '../control/overview/actions.ts';
+import type { FailureGroup, PauseRow, WorkPauseRow } from '../control/overview/application-rows.ts';
 import { type Measure, measuresOf } from '../control/overview/measures.ts';
 import type { Overview } from '../control/overview/overview.ts';
 import {
   absenceInWords,
+  isPaused,
   kindInWords,
   pauseInWords,
-  pauseOfKind,
   sourceOfFailures,
   unrepaired,
 } from '../control/overview/words.ts';
@@ -81,7 +81,7 @@ function Card(owner: Owner) {
     <a class="card" href={linkTo(sort, name)}>
       <header>
         <b>{name}</b>
-        {sort === 'kind' && pauseOfKind(mesh, name) && <small class="tag doubtful">paused</small>}
+        {isPaused(mesh, sort, name) && <small class="tag doubtful">paused</small>}
         {failed > 0 && <small class="tag bad">{count(failed)} failed</small>}
         <small>{row === undefined ? sort : kindInWords(row)}</small>
       </header>
@@ -147,14 +147,14 @@ export function Errors({ of }: { readonly of: readonly FailureGroup[] }) {
   );
 }
 
-export function Pauses({ of }: { readonly of: readonly PauseRow[] }) {
+export function Pauses({ of }: { readonly of: readonly (PauseRow | WorkPauseRow)[] }) {
   if (of.length === 0) return null;
   return (
     <Few of={of} most={3}>
       {(some) => (
         <ul class="concerns">
           {some.map((pause) => (
-            <li key={pause.id ?? pause.kind}>
+            <li key={pause.acts[0]?.label}>
               <Dot tone="doubtful" />
               <div>
                 <p>{pauseInWords(pause)}</p>
@@ -174,13 +174,17 @@ export function Activity(owner: Owner) {
   const { mesh } = useMesh();
   const { sort, name } = owner;
   const errors = errorsOf(mesh, owner);
+  const pauses =
+    sort === 'kind'
+      ? mesh.pauses?.filter(({ kind }) => kind === name)
+      : mesh.workPauses?.filter((pause) => pause.sort === sort && pause.name === name);
   return (
     <>
       <p class="soft">
         <SearchLink terms={termFor(sort, trueId(name))}>List its runs</SearchLink>
       </p>
-      {sort === 'kind' && !pauseOfKind(mesh, name) && <Acts acts={[pausingOf(trueId(name))]} />}
-      {sort === 'kind' && <Pauses of={mesh.pauses?.filter(({ kind }) => kind === name) ?? []} />}
+      {!isPaused(mesh, sort, name) && <Acts acts={[(sort === 'kind' ? pausingOf : pausingWorkflow)(trueId(name))]} />}
+      <Pauses of={pauses ?? []} />
       <h3>The last {plotted}</h3>
       <Measures {...owner} />
       {errors.length > 0 && <h3>Failed in the last day, and not run again</h3>}

@@ -31,15 +31,32 @@ export function ChangeDialog({ act, onClose }: { readonly act: Action; readonly 
           </p>
         ) : (
           <>
-            <pre>{printable(`${act.input['where']}`)}</pre>
+            <Scope {...act} />
             <Problem text={problem} />
           </>
         )}
         {(plan ?? problem) === undefined && <p role="status">Checking what this would change …</p>}
         {plan && !begun && <Confirmation act={act} plan={plan} onBegun={setBegun} />}
-        {begun && (begun.id === undefined ? <Report {...begun} /> : <Progress id={begun.id} plan={plan} />)}
+        {begun &&
+          (begun.id === undefined ? (
+            <Report {...begun} />
+          ) : (
+            <Progress id={begun.id} plan={plan} word={act.change?.done} />
+          ))}
       </article>
     </dialog>
+  );
+}
+
+/** Shows what a change is for: its items, or else its terms. */
+function Scope({ input, change }: Action) {
+  if (change?.items === undefined) return <pre>{printable(`${input['where']}`)}</pre>;
+  return (
+    <ul class="listed" aria-label="What it changes">
+      {change.items.map((item, at) => (
+        <li key={at}>{item}</li>
+      ))}
+    </ul>
   );
 }
 
@@ -66,12 +83,12 @@ function Confirmation({ act, plan, onBegun }: ConfirmationProps) {
       setBusy(false);
     }
   };
-  const verb = act.change?.verb;
+  const { verb, noun = 'run' } = act.change ?? {};
   return (
     <>
       {verb !== undefined && (
         <p>
-          A dry run has found <b>{plural(plan.done, 'run')}</b>. Nothing has changed yet.
+          A dry run has found <b>{plural(plan.done, noun)}</b>. Nothing has changed yet.
         </p>
       )}
       <Remarks {...plan} />
@@ -81,7 +98,7 @@ function Confirmation({ act, plan, onBegun }: ConfirmationProps) {
           <input ref={field} value={reason} onInput={({ currentTarget }) => setReason(currentTarget.value)} />
         </label>
         <button type="submit" disabled={isBusy || reason.trim() === ''}>
-          {verb === undefined ? printable(act.label) : `${verb} ${plural(plan.done, 'run')}`}
+          {verb === undefined ? printable(act.label) : `${verb} ${plural(plan.done, noun)}`}
         </button>
       </form>
       <Problem text={problem} />
@@ -91,8 +108,15 @@ function Confirmation({ act, plan, onBegun }: ConfirmationProps) {
 
 const sizeOf = ({ done, skipped, failed }: BulkReport): number => done + skipped + failed;
 
-/** Follows a bulk change. `plan` is its dry run, if this page has begun it. */
-export function Progress({ id, plan }: { readonly id: string; readonly plan?: BulkReport | undefined }) {
+interface ProgressProps {
+  readonly id: string;
+  /** The dry run, and what a changed item is called, if this page has begun the change. */
+  readonly plan?: BulkReport | undefined;
+  readonly word?: string | undefined;
+}
+
+/** Follows a bulk change. */
+export function Progress({ id, plan, word }: ProgressProps) {
   const { answer: report, problem } = useAnswer<BulkReport>('workflows progress', { id });
   const total = report?.total ?? (plan && sizeOf(plan));
   const share = report?.state === 'done' ? 1 : report && total ? sizeOf(report) / total : 0;
@@ -100,7 +124,7 @@ export function Progress({ id, plan }: { readonly id: string; readonly plan?: Bu
     <>
       {report && !plan && <pre>{`${report.verb} ${report.terms}`}</pre>}
       {total !== undefined && <progress aria-label="Progress" value={share} />}
-      {report && <Report {...report} />}
+      {report && <Report {...report} word={word} />}
       {plan && report?.state !== 'done' && (
         <p class="soft">
           It goes on if you close this. To stop it, <a href={linkTo('run', id)}>open its run</a>.
@@ -116,14 +140,14 @@ const changedInWords: Partial<Record<BulkReport['verb'], string>> = {
   'workflows cancel': 'cancelled',
 };
 
-function Report(report: BulkReport) {
-  const { id, verb, state, done, failed } = report;
+function Report(report: BulkReport & Pick<ProgressProps, 'word'>) {
+  const { id, verb, state, done, failed, word = changedInWords[verb] ?? 'changed' } = report;
   const standing = state !== 'done' ? `The change is ${state}` : failed > 0 ? 'Ended with failures' : 'Done';
   return (
     <>
       <p role="status">
         <b>{standing}</b>
-        {id !== undefined && `: ${count(done)} ${changedInWords[verb] ?? 'changed'}`}.
+        {id !== undefined && `: ${count(done)} ${word}`}.
       </p>
       <Remarks {...report} />
     </>

@@ -5,7 +5,7 @@ import type { Concern } from '../control/overview/overview.ts';
 import { censusOf, type Tone } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
 import { Errors } from './application.tsx';
-import { Ago, count, Dot, isThere, linkTo, plural, useMesh } from './pieces.tsx';
+import { Ago, count, Dot, Few, isThere, linkTo, plural, useMesh } from './pieces.tsx';
 
 const toneOf: Readonly<Record<Concern['sort'], Tone>> = {
   decide: 'doubtful',
@@ -13,6 +13,9 @@ const toneOf: Readonly<Record<Concern['sort'], Tone>> = {
   doubtful: 'doubtful',
   stuck: 'doubtful',
 };
+
+/** More would push the plots out of sight, so they are shown on demand. */
+const [firstConcerns, firstItems] = [6, 2];
 
 /** Shows the summary. `isLost` means that the queried node does not answer, so the current state is unknown. */
 export function Now({ isLost }: { readonly isLost: boolean }) {
@@ -33,23 +36,30 @@ export function Now({ isLost }: { readonly isLost: boolean }) {
       <p class="lead">{facts.join(', ')}.</p>
       <div aria-live="polite" aria-relevant="additions">
         {concerns.length > 0 && (
-          <ul class="concerns">
-            {concerns.map((concern) => (
-              <Item key={keyOf(concern)} {...concern} isSaid={concern === said} />
-            ))}
-          </ul>
+          <Few of={concerns} most={firstConcerns}>
+            {(some) => (
+              <ul class="concerns">
+                {some.map((concern) => (
+                  <Item key={keyOf(concern)} {...concern} isSaid={concern === said} />
+                ))}
+              </ul>
+            )}
+          </Few>
         )}
       </div>
     </section>
   );
 }
 
-/** Two questions may have the same text, but their answers differ in their input. A count of errors may change. */
-const keyOf = ({ sort, what, about, acts, errors }: Concern): string =>
-  JSON.stringify([sort, sort === 'decide' ? acts?.[0]?.input : undefined, about, errors ? 'errors' : what]);
+/** Two questions may have the same text, but their answers differ in their input. A group stays while its counts change. */
+function keyOf({ sort, what, about, acts, errors, items }: Concern): string {
+  if (errors !== undefined || items !== undefined) return JSON.stringify([sort, 'group', about]);
+  return JSON.stringify([sort, sort === 'decide' ? acts?.[0]?.input : undefined, about, what]);
+}
 
 /** Shows a concern. `isSaid` omits its title, because the headline already shows it. */
-function Item({ sort, what, why, advice, since, acts, about, errors, isSaid }: Concern & { readonly isSaid: boolean }) {
+function Item(concern: Concern & { readonly isSaid: boolean }) {
+  const { sort, what, why, advice, since, acts, about, errors, items, isSaid } = concern;
   return (
     <li class={toneOf[sort]}>
       <Dot tone={toneOf[sort]} />
@@ -58,6 +68,7 @@ function Item({ sort, what, why, advice, since, acts, about, errors, isSaid }: C
         {why !== undefined && <p>{why}</p>}
         {advice !== undefined && <p class="advice">{advice}</p>}
         {errors !== undefined && <Errors of={errors} />}
+        {items !== undefined && <Members of={items} />}
         <footer>
           {acts !== undefined && acts.length > 0 && <Acts acts={acts} isAnswer={sort === 'decide'} />}
           {about !== undefined && (
@@ -69,5 +80,30 @@ function Item({ sort, what, why, advice, since, acts, about, errors, isSaid }: C
       </div>
       <Ago at={since} />
     </li>
+  );
+}
+
+/** Shows the like things of one concern, each in a short row. */
+function Members({ of }: { readonly of: readonly Concern[] }) {
+  return (
+    <Few of={of} most={firstItems}>
+      {(some) => (
+        <ul class="members">
+          {some.map((member) => {
+            const { sort, why, advice, acts, about } = member;
+            return (
+              <li key={keyOf(member)}>
+                <div>
+                  {about === undefined ? member.what : <a href={linkTo(about.sort, about.id)}>{titleOf(member)}</a>}
+                  {why !== undefined && <p class="soft">{why}</p>}
+                  {advice !== undefined && <p class="advice">{advice}</p>}
+                </div>
+                {acts !== undefined && <Acts acts={acts} isAnswer={sort === 'decide'} />}
+              </li>
+            );
+          })}
+        </ul>
+      )}
+    </Few>
   );
 }

@@ -109,7 +109,7 @@ export function QueueSheet({ id }: { readonly id: string }) {
       <Groups queue={id} />
       {shown.length > 0 && <h3>Tasks</h3>}
       <ul class="rows">
-        {shown.map(({ key, state, group, node, agent, said, changedAt }) => (
+        {shown.map(({ key, state, group, node, agent, said, changedAt, acts }) => (
           <li key={key}>
             <Dot tone={toneOf(state)} />
             <div>
@@ -118,6 +118,7 @@ export function QueueSheet({ id }: { readonly id: string }) {
                 {agent} {node !== undefined && <NodeName id={node} />} {said}
               </p>
               {state === 'failed' && <Failure queue={id} task={key} version={String(changedAt)} />}
+              {acts !== undefined && <Acts acts={acts} />}
             </div>
             <Ago at={changedAt} />
           </li>

@@ -1,9 +1,9 @@
 /** The person on call works in the dashboard, in a real browser. With `SHOTS=FOLDER`, each stage leaves screenshots. */
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { serveDashboard } from '../../src/http.ts';
-import { createMesh, type Mesh } from '../../src/index.ts';
+import { createMesh, type Mesh, NonRetryableError } from '../../src/index.ts';
 import { chromiumProgram, startBrowser } from './pages.ts';
 import { openShop, orderKeys } from './shop.ts';
 
@@ -176,5 +176,99 @@ describe.skipIf(chromiumProgram === undefined)('an outage on the page of a node'
       expect((await fetch(`${origin}/ask`, { method: 'POST', headers, body })).status, operation).toBe(403);
     }
     expect(await Array.fromAsync(mesh.operationsLog.list())).toEqual([]);
+  });
+
+  const markup = '<img src=x onerror=alert(1)>';
+  const card = (text: string) => page.locator('.concerns > li', { hasText: text });
+  const heightOfConcerns = () => page.locator('#now .concerns').evaluate((list) => list.clientHeight);
+
+  it('has one card for twenty approvals, whose button answers only those that it showed', async () => {
+    const refund = mesh.workflows.define('refund', async (flow, question: string) => {
+      const first = await flow.approve('pay', question);
+      return question === 'twice' ? flow.approve('pay', 'again') : first;
+    });
+    const questions = [markup, 'twice', ...Array.from({ length: 18 }, (_, at) => `${at + 5} euros for order ${at}`)];
+    const runs = await Array.fromAsync(questions, (question, at) =>
+      refund.start(question, { id: `r "${at}", \u202e` }),
+    );
+    const unread = await refund.start('x'.repeat(2_000));
+    await open(true);
+    await headline('21 things need your decision.');
+    await card('refund has 21 open approvals: pay').getByText('Answer 1 of them singly').waitFor();
+    expect(await heightOfConcerns()).toBeLessThan(550);
+    await checkLayout('approvals');
+
+    await button('Approve 20').click();
+    await dialog().getByText('A dry run has found 20 runs.').waitFor();
+    const listed = await dialog().getByRole('listitem').allInnerTexts();
+    expect(listed.map((item) => item.replace(/.*asks: pay\? /, '')).sort()).toEqual(questions.toSorted());
+    await checkLayout('approving');
+    // Neither a new run nor the next question of a listed one was on the card.
+    const late = await refund.start('late');
+    await runs[1]?.approve('pay', true);
+    await page.getByText('late').or(card('22 open approvals')).first().waitFor({ state: 'attached' });
+    await confirm('Approve 20 runs', 'checked by support', 'Done: 19 approved.');
+    for (const run of runs.toSpliced(1, 1)) await run.result();
+    const stillOpen = await mesh.workflows.list({ open: true, workflow: 'refund' });
+    expect(stillOpen.map(({ id }) => id)).toEqual([late.id, unread.id, runs[1]?.id]);
+    expect(await page.locator('img').count()).toBe(0);
+  });
+
+  it('leads with halted work, and retries the failed tasks that it has counted', async () => {
+    const mail = mesh.coordination.tasks<string>('mail');
+    async function fail(keys: readonly string[], error: string): Promise<void> {
+      for (const key of keys) await mail.add({ key, input: key });
+      for (const _ of keys) await (await mail.take())?.fail(new NonRetryableError(error));
+    }
+    await fail(orderKeys(0, 35), 'The server refuses us');
+    await fail(['odd', 'odder'], markup);
+    // Real work must stand still for minutes before health names it.
+    const cause = {
+      sort: 'step',
+      name: 'ship',
+      count: 40,
+      ageMs: 190_000,
+      example: 'ship-1',
+      steps: [markup],
+    } as const;
+    const finding = { check: 'halted', level: 'warn', found: 'halted', halted: [cause] } as const;
+    vi.spyOn(mesh, 'health').mockReturnValue({ alive: true, ready: true, findings: [finding] });
+    await open(true);
+    await headline('40 runs of ship are halted.');
+    await card('37 tasks of mail failed').getByText('2× NonRetryableError: <img src=x').waitFor();
+    await checkLayout('halted');
+
+    await button('Retry 35').click();
+    await dialog().getByText('A dry run has found 35 tasks.').waitFor();
+    await fail(['late'], 'The server refuses us');
+    await confirm('Retry 35 tasks', 'the server is back', 'Done: 35 retried.');
+    await checkLayout('retried');
+    expect(await mesh.coordination.queues()).toMatchObject([{ tasks: { ready: 35, failed: 3 } }]);
+    await page.keyboard.press('Escape');
+
+    await card('3 tasks of mail failed').getByRole('link', { name: 'Open the queue' }).click();
+    await dialog()
+      .getByRole('listitem')
+      .filter({ hasText: 'odder' })
+      .getByRole('button', { name: 'Try again' })
+      .click();
+    await expect.poll(async () => (await mail.get('odder'))?.state).toBe('ready');
+    expect(await page.locator('img').count()).toBe(0);
+  });
+
+  it('pauses a workflow, and says who did and why', async () => {
+    const ship = mesh.workflows.define('ship', () => 'sent');
+    await (await ship.start()).result();
+    const url = await open(true);
+    await page.goto(url.href.replace(/#.*/, '#workflow=ship'));
+    await button('Pause ship').click();
+    await confirm('Pause ship', markup, 'Done.');
+    const run = await ship.start();
+    await page.goto(url.href);
+    await page.reload();
+    await headline('Workflow ship is paused.');
+    await card(`Paused by ada: ${markup}`).getByRole('button', { name: 'Unpause ship' }).click();
+    await confirm('Unpause ship', 'mended', 'Done.');
+    expect(await run.result()).toBe('sent');
   });
 });

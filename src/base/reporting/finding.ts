@@ -50,7 +50,7 @@ export interface Finding {
    *
    * `halted` names work that should be moving and is not. Hosts see their own steps, and validators queues and schedules.
    *
-   * `pauses`, on validators, names a kind or agent that is paused. The node stays ready.
+   * `pauses`, on validators, names a kind, agent, workflow or queue that is paused. The node stays ready.
    *
    * `learning` names a variable whose ratings cannot teach it anything, and `brakes` one whose brakes do not hold
    * everywhere. The nodes that define the variable have them, and stay ready.

@@ -56,7 +56,7 @@ function head(mesh: Overview, width: number, now: number): string[] {
 }
 
 function describe(
-  { sort, what, why, advice, since, acts = [], errors = [] }: Concern,
+  { sort, what, why, advice, since, acts = [], errors = [], items = [] }: Concern,
   isSaid: boolean,
   width: number,
   now: number,
@@ -77,6 +77,9 @@ function describe(
     return [...wrap(text, width - 2).map((line) => `  ${line}`), ...offers];
   });
   if (errors.length > maxErrors) more.push(plural(errors.length - maxErrors, 'more error'));
+  const first = items.slice(0, maxErrors).flatMap((item) => describe(item, false, width - 2, now).slice(1));
+  groups.push(...first.map((line) => `  ${line}`));
+  if (items.length > maxErrors) more.push(`${items.length - maxErrors} more`);
   return ['', ...lines, ...groups, ...more.map((line) => `  ${paint.dim(line)}`), ...acts.map(commandOf)];
 }
 

@@ -12,8 +12,17 @@ export interface Action {
   readonly asks?: string;
   /** What the user must confirm first. */
   readonly warning?: string;
-  /** Set for a bulk change, which has a dry run. With `verb`, its confirmation names the number of runs. */
-  readonly change?: { readonly effect: string; readonly verb?: string };
+  /** Set for a bulk change, which has a dry run. */
+  readonly change?: {
+    readonly effect: string;
+    /** With this, the confirmation names the number of items. */
+    readonly verb?: string;
+    /** What an item is, and what the report calls a changed one. Default: a run, and a word for the operation. */
+    readonly noun?: string;
+    readonly done?: string;
+    /** What the confirmation lists in place of the terms. */
+    readonly items?: readonly string[];
+  };
 }
 
 /**
@@ -125,4 +134,65 @@ export function unpausingOf({ kind, id }: { readonly kind: string; readonly id: 
   const operation = 'agents unpause';
   const term = id === undefined ? termFor('kind', kind) : termFor('id', id);
   return change({ label: `Unpause ${id ?? kind}`, operation, change: { effect } }, operation, [term]);
+}
+
+export function pausingWorkflow(workflow: string): Action {
+  const effect = 'Open runs stop before their next step. New runs are stored, and do not begin.';
+  const action = { label: `Pause ${workflow}`, operation: 'workflows pause-each', change: { effect } };
+  return change(action, 'workflows pause --whole --where', [termFor('workflow', workflow)], { whole: true });
+}
+
+export function unpausingWorkflow(workflow: string): Action {
+  const effect = 'Open runs go on, and the stored ones begin, oldest first.';
+  const action = { label: `Unpause ${workflow}`, operation: 'workflows resume-each', change: { effect } };
+  return change(action, 'workflows resume --whole --where', [termFor('workflow', workflow)], { whole: true });
+}
+
+/** Writes the term that matches any of these values. */
+const anyOf = (field: string, values: Iterable<string>): string =>
+  `${field}=${Array.from(new Set(values), (value) => termFor('', value).slice(1)).join(',')}`;
+
+export interface Asked {
+  readonly run: string;
+  readonly name: string;
+  readonly since: number;
+  /** Who asks what. */
+  readonly words: string;
+}
+
+/** Returns the two answers to these approvals of one workflow. They reach no other run, and no later question. */
+export function approvalsOfAll(workflow: string, all: readonly Asked[]): Action[] {
+  const latest = new Date(Math.max(...all.map(({ since }) => since))).toISOString();
+  const names = all.map(({ name }) => name);
+  const terms = [termFor('workflow', workflow), anyOf('approval', names), `askedAt<=${latest}`];
+  const runs = all.map(({ run }) => run);
+  // The command leaves out the ids, which nobody could read there. Its dry run counts what the other terms match.
+  const where = [...terms, anyOf('id', runs)].join(' ');
+  const items = all.map(({ words }) => words);
+  return (['Approve', 'Reject'] as const).map((verb) => {
+    const reject = verb === 'Reject';
+    const effect = 'Each of these questions gets that answer, and its run goes on. This cannot be undone.';
+    const words = { effect, verb, done: reject ? 'rejected' : 'approved', items };
+    const action = { label: `${verb} ${all.length}`, operation: 'workflows approve-each', change: words };
+    const command = `workflows approve${reject ? ' --reject' : ''} --dry-run --where`;
+    return change(action, command, terms, { where, ...(reject && { reject }) });
+  });
+}
+
+const onTasks = {
+  Retry: { effect: 'Each task is ready again, with new attempts. Fix the cause before you retry.', done: 'retried' },
+  Cancel: { effect: 'Each task is given up, and so are those that depend on it.', done: 'cancelled' },
+};
+
+/** Changes the failed tasks that match. `latestAt` keeps out those that fail later, also for a second time. */
+export function changingTasks(
+  verb: keyof typeof onTasks,
+  label: string,
+  terms: readonly string[],
+  latestAt: number,
+): Action {
+  const command = `tasks ${verb.toLowerCase()}`;
+  const action = { label, operation: `${command}-each`, change: { ...onTasks[verb], verb, noun: 'task' } };
+  const until = `until=${new Date(latestAt + 1).toISOString()}`;
+  return change(action, `${command} --dry-run --where`, [...terms, 'state=failed', until]);
 }

@@ -78,7 +78,7 @@ async function readRoot(mesh: Mesh, signal: AbortSignal): Promise<Omit<Held, 'ru
     for (const state of shownStates) {
       if (tasks[state] === 0) continue;
       for await (const task of coordination.tasks(queue).list({ state, largeValues: false, ...cheaply })) {
-        shown.push(taskRow(task));
+        shown.push(taskRow(queue, task));
         if (shown.length >= maxTasks) break;
       }
     }
@@ -131,12 +131,13 @@ function holdOfClaim({ paths, purpose, agent, node, token, until }: Claim): Hold
   return { sort: 'claim', name: short(paths.join(' ')), node, agent, purpose, isHeld: token !== undefined, until };
 }
 
-function taskRow(task: Info): TaskRow {
+function taskRow(queue: string, task: Info): TaskRow {
   const { key, state, group, holder, failures, question, questionId, error, failure, note, changedAt } = task;
   const told = (state === 'failed' ? (failure?.cause ? explainThrown(failure) : error) : undefined) ?? note;
   // A question is never cut: the answer may depend on its end.
   const said = question ?? (told === undefined || told === null ? undefined : short(plainValue(told)));
-  return { key, state, group, node: holder?.node, agent: holder?.agent, failures, said, questionId, changedAt };
+  const row = { key, state, group, node: holder?.node, agent: holder?.agent, failures, said, questionId, changedAt };
+  return state === 'failed' ? { ...row, acts: [act('Try again', 'tasks retry', { queue, key })] } : row;
 }
 
 function holdsOfTasks({ queue, shown }: QueueRow): Hold[] {

@@ -1,18 +1,18 @@
 /** The concerns about kinds of agents, workflows and chains. Pure. */
 import type { Finding } from '../../base/reporting/finding.ts';
 import { few, plural } from '../text.ts';
-import { type Action, pausingOf, stoppingOf } from './actions.ts';
+import { type Action, pausingOf, pausingWorkflow, stoppingOf } from './actions.ts';
 import type { FailureGroup, PauseRow } from './application-rows.ts';
 import { nameOfRun } from './names.ts';
 import type { Concern, Overview } from './overview.ts';
-import { pauseInWords, pauseOfKind } from './words.ts';
+import { isPaused, pauseInWords } from './words.ts';
 import { failedForMs, maxEach, maxNamed } from './work-concerns.ts';
 
-type Parts = Pick<Overview, 'failures' | 'pauses' | 'schedules'>;
+type Parts = Pick<Overview, 'failures' | 'pauses' | 'workPauses' | 'schedules'>;
 type About = NonNullable<Finding['about']>;
 
 const offerPause = ({ sort, name }: About, parts: Parts): Action[] =>
-  sort === 'kind' && pauseOfKind(parts, name) === undefined ? [pausingOf(name)] : [];
+  sort === 'chain' || isPaused(parts, sort, name) ? [] : [(sort === 'kind' ? pausingOf : pausingWorkflow)(name)];
 
 /** Reports the failures of each kind or workflow as one concern. Routine ones are a concern only while they are new. */
 export function* ofFailures(parts: Parts, now: number): Generator<Concern> {
@@ -38,7 +38,14 @@ export function* ofFailures(parts: Parts, now: number): Generator<Concern> {
 }
 
 /** Several paused agents of one kind are one concern. */
-export function* ofPauses({ pauses = [] }: Parts): Generator<Concern> {
+export function* ofPauses({ pauses = [], workPauses = [] }: Parts): Generator<Concern> {
+  for (const pause of workPauses.slice(0, maxEach)) {
+    const { sort, name, since, acts } = pause;
+    const [title, work] = sort === 'queue' ? ['Queue', 'Tasks'] : ['Workflow', 'Runs'];
+    const told = { what: `${title} ${name} is paused`, why: pauseInWords(pause), since, acts };
+    const advice = `${work} are stored, and go on when the pause ends.`;
+    yield { sort: 'stuck', isUrgent: true, ...told, advice, about: { sort, id: name } };
+  }
   const alike = Map.groupBy(pauses, ({ kind, id }) => `${id === undefined} ${kind}`);
   for (const all of alike.values().take(maxEach)) {
     const first = all[0] as PauseRow;
@@ -67,7 +74,7 @@ export function ofReported(findings: readonly Finding[], parts: Parts): Iterable
     if (about === undefined || title === undefined) continue;
     const { sort, name: id } = about;
     // A pause explains a backlog and ends retries, and is a concern itself.
-    if (sort === 'kind' && pauseOfKind(parts, id) !== undefined) continue;
+    if (isPaused(parts, sort, id)) continue;
     const acts = sort === 'chain' ? [stoppingOf(id)] : offerPause(about, parts);
     const item = { sort: sort === 'chain' ? 'run' : sort, id } as const;
     concerns.set(`${check} ${id}`, { sort: 'broken', what: title(id), why, since, acts, about: item });

@@ -9,8 +9,11 @@ export interface Application {
   readonly activity: Pick<MeshActivity, 'kinds' | 'silent'>;
   /** Undefined while the validators cannot count runs. */
   readonly failures: Failures | undefined;
-  /** The first hundred. */
+  /** By queue and error, the largest group first. Undefined while the validators cannot count tasks. */
+  readonly failedTasks: readonly FailedTasks[] | undefined;
+  /** Among the first hundred pauses: those of kinds and agents, and those of workflows and queues. */
   readonly pauses: readonly PauseRow[];
+  readonly workPauses: readonly WorkPauseRow[];
   /** The latest entries of the operations log, newest first. */
   readonly operations: readonly LoggedOperation[];
 }
@@ -47,4 +50,21 @@ type AgentPause = ReturnType<Mesh['agents']['paused']> extends AsyncIterable<inf
 
 export interface PauseRow extends AgentPause {
   readonly acts: readonly Action[];
+}
+
+export type Pause = ReturnType<Mesh['agents']['allPaused']> extends AsyncIterable<infer One> ? One : never;
+
+export interface WorkPauseRow extends Pause {
+  readonly sort: 'workflow' | 'queue';
+  readonly acts: readonly Action[];
+}
+
+export interface FailedTasks {
+  readonly queue: string;
+  readonly error: string | undefined;
+  readonly count: number;
+  /** When the latest of them failed. */
+  readonly latestAt: number;
+  /** There were too many groups to list, so this queue may have more. */
+  readonly hasOthers?: boolean;
 }

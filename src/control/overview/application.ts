@@ -4,10 +4,10 @@ import { takeFirst } from '../../base/collections/take-first.ts';
 import { surveyOf } from '../../base/reporting/activity.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { Absence } from './absence.ts';
-import { unpausingOf } from './actions.ts';
-import type { Application } from './application-rows.ts';
+import { act, unpausingOf, unpausingWorkflow } from './actions.ts';
+import type { Application, Pause, PauseRow, WorkPauseRow } from './application-rows.ts';
 import { FailureCounter } from './failures.ts';
-import type { RunRow } from './overview.ts';
+import type { Overview } from './overview.ts';
 
 const timeoutMs = 2_000;
 const maxPauses = 100;
@@ -19,7 +19,7 @@ export class ApplicationReader {
 
   constructor(mesh: Mesh) {
     this.#mesh = mesh;
-    this.#failures = new FailureCounter(mesh.workflows);
+    this.#failures = new FailureCounter(mesh);
   }
 
   async readActivity(signal: AbortSignal): Promise<Pick<Application, 'activity'>> {
@@ -27,8 +27,8 @@ export class ApplicationReader {
     return { activity: { kinds, silent } };
   }
 
-  /** `runs` are those of the overview. Rejects if the validators do not answer. */
-  async read(runs: readonly RunRow[], signal: AbortSignal): Promise<Application> {
+  /** `runs` and `queues` are those of the overview. Rejects if the validators do not answer. */
+  async read({ runs, queues }: Pick<Overview, 'runs' | 'queues'>, signal: AbortSignal): Promise<Application> {
     const mesh = this.#mesh;
     const absence = new Absence(mesh);
     const options = { timeoutMs, signal, onAbsent: absence.onAbsent };
@@ -37,15 +37,30 @@ export class ApplicationReader {
       absence.or('', reading.catch(ignoring('WRONG_VERSION')), undefined);
     const [{ kinds, errors, silent }, pauses = [], operations = []] = await Promise.all([
       surveyOf(mesh).activity(signal),
-      ifStored(takeFirst(mesh.agents.paused(options), maxPauses)),
+      ifStored(takeFirst(mesh.agents.allPaused(options), maxPauses)),
       ifStored(takeFirst(mesh.operationsLog.list(options), maxOperations)),
     ]);
-    const failures = await ifStored(this.#failures.read({ errors, runs, operations, absent: absence.names }, options));
+    const signs = { errors, runs, operations, absent: absence.names };
+    const failures = await ifStored(this.#failures.read(signs, options));
+    const failedTasks = await ifStored(this.#failures.readTasks(queues, signs, options));
     return {
       activity: { kinds, silent },
       failures,
-      pauses: pauses.map((pause) => ({ ...pause, acts: [unpausingOf(pause)] })),
+      failedTasks,
+      pauses: pauses.flatMap(ofAgents),
+      workPauses: pauses.flatMap(ofWork),
       operations,
     };
   }
+}
+
+function ofAgents({ sort, name, by = '', reason, since = 0 }: Pause): PauseRow[] {
+  if (sort !== 'kind' && sort !== 'agent') return [];
+  const target = { kind: name.replace(/\/.*/s, ''), id: sort === 'agent' ? name : undefined };
+  return [{ ...target, by, reason, since, acts: [unpausingOf(target)] }];
+}
+
+function ofWork({ sort, ...pause }: Pause): WorkPauseRow[] {
+  if (sort === 'workflow') return [{ sort, ...pause, acts: [unpausingWorkflow(pause.name)] }];
+  return sort === 'queue' ? [{ sort, ...pause, acts: [act('Resume', 'tasks resume', { queue: pause.name })] }] : [];
 }

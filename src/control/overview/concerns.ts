@@ -6,19 +6,30 @@ import { type Finding, warn } from '../../base/reporting/finding.ts';
 import { few } from '../text.ts';
 import { act } from './actions.ts';
 import { ofFailures, ofPauses, ofReported } from './application-concerns.ts';
+import { ofHaltedWork } from './halted-concerns.ts';
 import type { Concern, MemberRow, Overview } from './overview.ts';
+import { ofQuestions } from './question-concerns.ts';
 import { maxEach, maxNamed, ofFailedRuns, ofQueues, ofRuns, ofSchedules } from './work-concerns.ts';
 
 type Parts = Pick<
   Overview,
-  'members' | 'agents' | 'queues' | 'runs' | 'schedules' | 'holds' | 'failures' | 'pauses'
+  | 'members'
+  | 'agents'
+  | 'queues'
+  | 'runs'
+  | 'schedules'
+  | 'holds'
+  | 'failures'
+  | 'failedTasks'
+  | 'pauses'
+  | 'workPauses'
 > & {
   readonly agreement: Pick<Overview['agreement'], 'validators' | 'quorum'>;
 };
 type Work = Pick<Parts, 'agents' | 'queues' | 'runs' | 'schedules'>;
 
 /** Checks that are not shown. Most have concerns of their own. Feeds repair themselves, and limits should reject. */
-const leftOut = ['members', 'runs', 'zone runs', 'home runs', 'pauses', 'home pauses', 'feeds', 'limits'];
+const leftOut = ['members', 'runs', 'zone runs', 'home runs', 'pauses', 'home pauses', 'tasks', 'feeds', 'limits'];
 /** The lag in batches at which a validator is reported. Two healthy validators may differ by 16. */
 const manyBatches = 64;
 /** How long a wait must last to count as stuck. The value is an estimate. */
@@ -32,20 +43,26 @@ export const worstFirst = (concerns: readonly Concern[]): Concern[] =>
 
 /** Returns all concerns, worst first. `now` should be rounded, so that unchanged concerns compare equal. */
 export function concernsOf(findings: readonly Finding[], parts: Parts, now: number): Concern[] {
+  const halted = ofHaltedWork(findings);
+  const isHalted = ({ about }: Concern): boolean =>
+    halted.some((one) => one.about?.sort === about?.sort && one.about?.id === about?.id);
   const ofWork = [
     ...(parts.failures === undefined ? ofFailedRuns(parts, now) : ofFailures(parts, now)),
     ...ofPauses(parts),
     ...ofReported(findings, parts),
+    ...ofQuestions(parts),
     ...ofRuns(parts),
     ...ofQueues(parts),
-    ...ofSchedules(parts),
+    ...ofSchedules(parts).filter((concern) => !isHalted(concern)),
   ];
   const showsMessages = ofWork.some(({ errors = [] }) => errors.some(({ run }) => isMessageId(run)));
   const isRepeat = ({ check }: Finding): boolean => showsMessages && check.endsWith('messages');
   // A broken node or quorum comes before failed work, because it is the likely cause and prevents the repair.
+  // Halted work comes before it too, because nothing else tells of that.
   const all = [
     ...findings.filter((finding) => isConcern(finding) && !isRepeat(finding)).map(concernOf),
     ...ofValidators(parts, findings),
+    ...halted,
     ...ofWork.sort((a, b) => (b.count ?? 0) - (a.count ?? 0)),
     ...ofUnready(parts),
     ...ofMembers(parts),
@@ -57,13 +74,7 @@ export function concernsOf(findings: readonly Finding[], parts: Parts, now: numb
 
 /** Returns the concerns about runs, queues, schedules and agents that have failed or are stuck. */
 export function concernsOfWork(work: Work, now: number): Concern[] {
-  return [
-    ...ofRuns(work),
-    ...ofFailedRuns(work, now),
-    ...ofQueues(work),
-    ...ofSchedules(work),
-    ...ofAgents(work),
-  ].filter(({ sort }) => sort !== 'decide');
+  return [...ofRuns(work), ...ofFailedRuns(work, now), ...ofQueues(work), ...ofSchedules(work), ...ofAgents(work)];
 }
 
 /** Returns the finding that the work could not be read. */
@@ -82,8 +93,8 @@ export function workAbsent(homes: readonly string[]): Finding[] {
   return homes.length === 0 ? [] : [warn('work', found, "'quorate homes' shows why.")];
 }
 
-function isConcern({ check, level, found, about }: Finding): boolean {
-  if (level === 'ok' || about !== undefined || leftOut.includes(check)) return false;
+function isConcern({ check, level, found, about, halted }: Finding): boolean {
+  if (level === 'ok' || (about ?? halted) !== undefined || leftOut.includes(check)) return false;
   // Some connections fail on any network. Report only nodes whose settings prevent them from ever joining.
   return check !== 'refused' || /WRONG_|NOT_ALLOWED/.test(found);
 }

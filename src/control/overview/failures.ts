@@ -1,6 +1,6 @@
 /**
- * Counts the failed runs that nobody has repaired, by error. A count reads every such run, so it is repeated only when
- * something that the overview reads anyway suggests a change.
+ * Counts the failed runs and tasks that nobody has repaired, by error. A count reads them all, so it is repeated only
+ * when something that the overview reads anyway suggests a change.
  */
 
 import type { LoggedOperation } from '../../base/access/attribution.ts';
@@ -8,8 +8,8 @@ import type { ErrorGroup } from '../../base/reporting/activity.ts';
 import { termFor } from '../../base/terms.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { repeatingOf, retryingOf } from './actions.ts';
-import type { FailureGroup, Failures } from './application-rows.ts';
-import type { RunRow } from './overview.ts';
+import type { FailedTasks, FailureGroup, Failures } from './application-rows.ts';
+import type { QueueRow, RunRow } from './overview.ts';
 import { isTakingPart } from './runs.ts';
 import { isBulkChange, unrepaired } from './words.ts';
 import { manyFailures } from './work-concerns.ts';
@@ -39,26 +39,54 @@ interface Counted extends SelectionCount {
   readonly tookMs: number;
 }
 
-export class FailureCounter {
-  readonly #workflows: Mesh['workflows'];
+type CountOptions = Parameters<Count>[0];
+
+/** Keeps the last count of a selection, until its signs change or it is too old. */
+class KeptCount {
   #last: Counted | undefined;
 
-  constructor(workflows: Mesh['workflows']) {
-    this.#workflows = workflows;
-  }
-
-  async read(signs: Signs, options: Parameters<Count>[0]): Promise<Failures> {
+  async read(count: Count, signs: unknown, known: readonly string[], options: CountOptions): Promise<Counted> {
     const now = performance.now();
-    if (this.#last === undefined || isDue(this.#last, fingerprintOf(signs), now)) {
-      const missed = new Set(signs.absent);
-      const onAbsent = (home: string): void => void missed.add(home);
-      const count = await this.#workflows.select(unrepaired).count({ ...options, by: [...by, 'owed'], onAbsent });
+    if (this.#last === undefined || isDue(this.#last, JSON.stringify([signs, known]), now)) {
+      const missed = new Set(known);
+      const counted = await count({ ...options, onAbsent: (home) => void missed.add(home) });
       const [endedAt, absent] = [performance.now(), [...missed].sort()];
       // A count that lacks a home is repeated as soon as that home answers.
-      const fingerprint = fingerprintOf({ ...signs, absent });
-      this.#last = { ...count, absent, fingerprint, endedAt, tookMs: endedAt - now };
+      const fingerprint = JSON.stringify([signs, absent]);
+      this.#last = { ...counted, absent, fingerprint, endedAt, tookMs: endedAt - now };
     }
-    const { groups, others, absent } = this.#last;
+    return this.#last;
+  }
+}
+
+export class FailureCounter {
+  readonly #mesh: Pick<Mesh, 'workflows' | 'tasks'>;
+  readonly #runs = new KeptCount();
+  readonly #tasks = new KeptCount();
+
+  constructor(mesh: Pick<Mesh, 'workflows' | 'tasks'>) {
+    this.#mesh = mesh;
+  }
+
+  async readTasks(queues: readonly QueueRow[], signs: Signs, options: CountOptions): Promise<FailedTasks[]> {
+    const failed = queues.flatMap(({ queue, tasks, shown }) => {
+      const times = shown.flatMap(({ state, changedAt }) => (state === 'failed' ? changedAt : []));
+      return tasks['failed'] ? [queue, tasks['failed'], times] : [];
+    });
+    const count: Count = (given) => this.#mesh.tasks.select('state=failed').count({ ...given, by: ['queue', 'error'] });
+    const { groups, others } = await this.#tasks.read(count, [failed, signs.operations[0]], signs.absent, options);
+    return groups.map(({ values: { queue, error }, count, latestAt = 0 }) => ({
+      queue: String(queue),
+      error: error?.toString(),
+      count,
+      latestAt,
+      hasOthers: others > 0,
+    }));
+  }
+
+  async read(signs: Signs, options: CountOptions): Promise<Failures> {
+    const count: Count = (given) => this.#mesh.workflows.select(unrepaired).count({ ...given, by: [...by, 'owed'] });
+    const { groups, others, absent } = await this.#runs.read(count, signsOfRuns(signs), signs.absent, options);
     const alike = Map.groupBy(groups, ({ values }) => JSON.stringify(by.map((field) => values[field])));
     const rows = Array.from(alike.values(), (parts) => rowOf(parts, signs.errors));
     return { groups: rows.sort((a, b) => b.count - a.count), others, absent };
@@ -70,10 +98,10 @@ function isDue(last: Counted, fingerprint: string, now: number): boolean {
   return ageMs >= restFactor * last.tookMs && (fingerprint !== last.fingerprint || ageMs >= trustedMs);
 }
 
-function fingerprintOf({ errors, runs, operations, absent }: Signs): string {
+function signsOfRuns({ errors, runs, operations }: Signs): unknown {
   const telling = runs.filter((run) => run.state === 'failed' || run.rerunOf !== undefined || isBulkChange(run));
   const ends = telling.map(({ id, endedAt }) => [id, endedAt]);
-  return JSON.stringify([errors.map(({ run }) => run).sort(), ends, operations[0], absent]);
+  return [errors.map(({ run }) => run).sort(), ends, operations[0]];
 }
 
 /** `parts` are the owed and the other runs with one error, as far as there are any. */

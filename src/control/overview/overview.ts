@@ -81,6 +81,8 @@ export interface Concern {
   /** How many runs or tasks have failed. Within a sort, the largest number comes first. */
   readonly count?: number;
   readonly errors?: readonly FailureGroup[];
+  /** The like things that this concern sums up, each with its own actions. */
+  readonly items?: readonly Omit<Concern, 'items'>[];
   /** The item whose details say more. */
   readonly about?:
     | { readonly sort: 'run' | 'queue' | 'schedule' | 'kind' | 'workflow'; readonly id: string }
@@ -273,6 +275,7 @@ export interface TaskRow {
   readonly questionId?: string | undefined;
   readonly group?: string | undefined;
   readonly changedAt: number;
+  readonly acts?: readonly Action[];
 }
 
 export interface RunRow {

@@ -231,7 +231,7 @@ class OverviewPoller {
     try {
       // If the validators have just failed to answer, a concern says so. The plots do not need them.
       const application = await (this.#unread === undefined
-        ? reader.read(this.#held.runs, signal)
+        ? reader.read(this.#held, signal)
         : reader.readActivity(signal));
       if (signal.aborted) return;
       this.#application = { ...this.#application, ...application };
@@ -267,7 +267,9 @@ class OverviewPoller {
     ]);
     const [findings, { nodes }] = await Promise.all([diagnosing, surveyOf(this.#mesh).findings(signal)]);
     if (signal.aborted) return;
-    this.#foundElsewhere = nodes.flatMap((node) => node.findings).filter(({ about }) => about !== undefined);
+    this.#foundElsewhere = nodes
+      .flatMap((node) => node.findings)
+      .filter(({ about, check }) => about !== undefined || check === 'halted');
     const latest = findings.filter(({ level }) => level !== 'ok');
     // The first diagnosis is compared with itself, except for the event loop: starting to poll delays it briefly.
     this.#found = [latest, this.#found[0] ?? latest.filter(({ check }) => check !== 'event loop')];

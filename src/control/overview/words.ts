@@ -3,7 +3,7 @@
 import { type ChannelStatus, isLate } from '../../base/reporting/channel-status.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
-import type { FailureGroup, PauseRow } from './application-rows.ts';
+import type { FailureGroup, Pause, PauseRow } from './application-rows.ts';
 import type {
   AgentRow,
   GroupLimits,
@@ -148,8 +148,13 @@ export const isBulkChange = ({ workflow }: Pick<RunRow, 'workflow'>): boolean =>
 export const sourceOfFailures = ({ workflow, release }: FailureGroup): string =>
   `${nameOfWorkflow(workflow)}${release === undefined ? '' : `, release ${release}`}`;
 
-export const pauseOfKind = ({ pauses = [] }: Pick<Overview, 'pauses'>, kind: string): PauseRow | undefined =>
+const pauseOfKind = ({ pauses = [] }: Pick<Overview, 'pauses'>, kind: string): PauseRow | undefined =>
   pauses.find((pause) => pause.kind === kind && pause.id === undefined);
 
-export const pauseInWords = ({ by, reason }: Pick<PauseRow, 'by' | 'reason'>): string =>
-  `Paused by ${by}${reason ? `: ${reason}` : ''}`;
+export const pauseInWords = ({ by, reason }: Pick<Pause, 'by' | 'reason'>): string =>
+  `Paused${by ? ` by ${by}` : ''}${reason ? `: ${reason}` : ''}`;
+
+export const isPaused = (all: Pick<Overview, 'pauses' | 'workPauses'>, sort: string, name: string): boolean =>
+  sort === 'kind'
+    ? pauseOfKind(all, name) !== undefined
+    : (all.workPauses ?? []).some((pause) => pause.sort === sort && pause.name === name);

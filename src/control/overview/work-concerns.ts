@@ -5,11 +5,12 @@ import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { termFor } from '../../base/terms.ts';
 import { shellTerm } from '../../node/reports/report.ts';
 import { few, plural } from '../text.ts';
-import { act, answerTo, approvalsOf, cancellingOf, retryingOf } from './actions.ts';
+import { act, cancellingOf, changingTasks, retryingOf } from './actions.ts';
+import type { FailedTasks } from './application-rows.ts';
 import { nameOfRun } from './names.ts';
 import type { Concern, Overview, QueueRow, RunRow } from './overview.ts';
 import { isTakingPart, maxRuns } from './runs.ts';
-import { isLeftFailed } from './words.ts';
+import { isLeftFailed, isPaused } from './words.ts';
 
 export const maxNamed = 4;
 /** The maximum number of concerns of each kind. */
@@ -22,7 +23,6 @@ export const manyFailures = 10;
 const aboutRun = (id: string): Concern['about'] => ({ sort: 'run', id });
 
 export function* ofRuns({ runs }: Pick<Overview, 'runs'>): Generator<Concern> {
-  yield* runs.flatMap(questionsOf).slice(0, maxEach);
   const stuck = runs.filter(({ state }) => state === 'stuck');
   for (const all of [...Map.groupBy(stuck, (run) => run.workflow).values()].slice(0, maxEach)) yield ofStuck(all);
   const waiting = runs.filter(({ state }) => state === 'waiting');
@@ -96,38 +96,42 @@ function adviceFor(failed: readonly RunRow[]): string {
   return `Fix the cause. Any caller that waited got the error, so rerun only what nobody has tried again, and delete the rest. To list it: ${command}`;
 }
 
-function questionsOf({ id, workflow, waitsFor }: RunRow): Concern[] {
-  return waitsFor
-    .filter(({ kind }) => kind === 'approval')
-    .map((wait) => {
-      const { name, since, question, isCut } = wait;
-      const asked = {
-        sort: 'decide',
-        what: `${agentOfRun(id) ?? id} asks: ${name}?`,
-        since,
-        about: aboutRun(id),
-      } as const;
-      if (!isCut)
-        return { ...asked, why: question ?? `A run of ${nameOfWorkflow(workflow)}`, acts: approvalsOf(id, wait) };
-      // Nobody should approve what they could not read.
-      const { command } = act('Show', 'workflows show', { id }, { flags: { last: '1' } });
-      return { ...asked, why: question, advice: `The question is too long to show here. Read it first: ${command}` };
-    });
-}
+type Queues = Pick<Overview, 'queues' | 'failedTasks' | 'workPauses'>;
 
-export function* ofQueues({ queues }: Pick<Overview, 'queues'>): Generator<Concern> {
-  for (const row of queues) {
-    const { queue, shown } = row;
-    for (const { key, state, said, questionId, changedAt: since } of shown.slice(0, maxEach)) {
-      if (state !== 'asking') continue;
-      const acts = [answerTo(queue, key, questionId)];
-      yield { sort: 'decide', what: said ?? 'A task has a question.', why: `Task ${key} of ${queue}`, since, acts };
-    }
-    yield* ofFailed(row);
-    yield* ofPause(row);
+export function* ofQueues(parts: Queues): Generator<Concern> {
+  const counted = Map.groupBy(parts.failedTasks ?? [], ({ queue }) => queue);
+  for (const row of parts.queues) {
+    const failed = row.tasks['failed'] ?? 0;
+    // The row is newer than the count, and has the key of a single task.
+    if (failed <= 1) counted.delete(row.queue);
+    if (!counted.has(row.queue)) yield* ofFailed(row);
+    if (!isPaused(parts, 'queue', row.queue)) yield* ofPause(row);
   }
+  for (const [queue, groups] of counted.entries().take(maxEach)) yield ofFailedTasks(queue, groups);
 }
 
+function ofFailedTasks(queue: string, groups: readonly FailedTasks[]): Concern {
+  const count = groups.reduce((sum, group) => sum + group.count, 0);
+  const since = Math.max(...groups.map(({ latestAt }) => latestAt));
+  const inQueue = termFor('queue', queue);
+  const items = groups.map(({ error, count: alike, latestAt }): Concern => {
+    const acts = [changingTasks('Retry', `Retry ${alike}`, [inQueue, termFor('error', error)], latestAt)];
+    return { sort: 'broken', what: `${alike}× ${error ?? 'An unknown error'}`, acts };
+  });
+  // A button for the whole queue would also take tasks that the card does not show.
+  const verbs = groups[0]?.hasOthers ? [] : (['Retry', 'Cancel'] as const);
+  return {
+    sort: 'broken',
+    what: `${verbs.length === 0 ? 'At least ' : ''}${plural(count, 'task')} of ${queue} failed`,
+    count,
+    ...(items.length === 1 && verbs.length > 0 ? { why: groups[0]?.error } : { items }),
+    since,
+    acts: verbs.map((verb) => changingTasks(verb, `${verb} ${count}`, [inQueue], since)),
+    about: { sort: 'queue', id: queue },
+  };
+}
+
+/** Needs no count, so it also works before an upgrade has finished. */
 function* ofFailed({ queue, tasks, shown }: QueueRow): Generator<Concern> {
   const failed = shown.filter(({ state }) => state === 'failed');
   const [first] = failed;
@@ -142,9 +146,9 @@ function* ofFailed({ queue, tasks, shown }: QueueRow): Generator<Concern> {
   yield { sort: 'broken', what, count, why: first.said, advice, since: first.changedAt, acts };
 }
 
-function* ofPause({ queue, tasks, isPaused }: QueueRow): Generator<Concern> {
+function* ofPause({ queue, tasks, isPaused: isStopped }: QueueRow): Generator<Concern> {
   const backlog = (tasks['ready'] ?? 0) + (tasks['waiting'] ?? 0);
-  if (!isPaused || backlog === 0) return;
+  if (!isStopped || backlog === 0) return;
   yield {
     sort: 'stuck',
     what: `Queue ${queue} is paused`,

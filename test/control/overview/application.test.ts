@@ -18,7 +18,8 @@ it('counts failures again only when a run has failed or was repaired', async () 
   const { provider, pay } = openShop(mesh);
   provider.errorFor = (key) => (key.startsWith('bad') ? 'timed out' : undefined);
   const reader = new ApplicationReader(mesh);
-  const read = async () => (await reader.read(await readRuns(mesh, {}), signal)).failures?.groups[0];
+  const read = async () =>
+    (await reader.read({ runs: await readRuns(mesh, {}), queues: [] }, signal)).failures?.groups[0];
   using select = vi.spyOn(mesh.workflows, 'select');
   // A count that takes no time needs no pause after it.
   using _ = vi.spyOn(performance, 'now').mockReturnValue(performance.now());
@@ -42,7 +43,7 @@ it('keeps an outage as a concern after an hour, but not a routine refusal', asyn
   const { provider, pay } = openShop(mesh);
   provider.errorFor = (key) => (key === 'poor' ? 'card declined' : 'HTTP 503');
   await pay(['poor', ...orderKeys(0, 12)]);
-  const parts = { ...nothing, ...(await new ApplicationReader(mesh).read([], signal)) };
+  const parts = { ...nothing, ...(await new ApplicationReader(mesh).read({ runs: [], queues: [] }, signal)) };
   expect(concernsOf([], parts, Date.now())).toMatchObject([{ sort: 'broken', count: 13 }]);
   expect(concernsOf([], parts, Date.now() + 7_200_000)).toMatchObject([{ errors: [{ error: 'HTTP 503' }] }]);
 });

@@ -183,3 +183,17 @@ it('reports a failed run for an hour, unless it has a parent or a rerun', () => 
   expect(concernsOf([], parts, now)).toMatchObject([{ what: '1 recent run of pay failed' }]);
   expect(concernsOf([], parts, now + 3_600_000)).toEqual([]);
 });
+
+it('leads with halted work, adds up that of all nodes, and names each cause once', () => {
+  const step = { sort: 'step', name: 'pay', count: 20, ageMs: 200_000, example: 'pay-1', steps: ['bank'] } as const;
+  const queue = { sort: 'queue', name: 'mail', count: 7, ageMs: 900_000, example: 'm1' } as const;
+  const findings = [[step], [step, queue], [queue]].map((halted) => ({ ...warn('halted', 'halted', ''), halted }));
+  const failedTasks = [{ queue: 'sms', error: 'refused', count: 150, latestAt: now }];
+  const concerns = concernsOf(findings, { ...nothing, failedTasks }, now);
+  expect(concerns.map(({ what }) => what)).toEqual([
+    'No worker takes the tasks of mail',
+    '40 runs of pay are halted',
+    '150 tasks of sms failed',
+  ]);
+  expect(headline(concerns).text).toBe('No worker takes the tasks of mail.');
+});
