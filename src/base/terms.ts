@@ -63,3 +63,16 @@ export function termFor(field: string, value: string | number | boolean | null |
   const isPlain = /^[a-z][\w./:-]*$/i.test(value) && !['null', 'true', 'false'].includes(value);
   return `${field}=${isPlain ? value : `"${value.replace(/["\\]/g, '\\$&')}"`}`;
 }
+
+/** Writes the term that matches any of these values. */
+export const anyOf = (field: string, values: Iterable<string>): string =>
+  `${field}=${Array.from(new Set(values), (value) => termFor('', value).slice(1)).join(',')}`;
+
+/** The same as one word for a shell. */
+export function shellTerm(field: string, ...values: readonly string[]): string {
+  const term = anyOf(field, values);
+  return term.includes('"') ? `'${term.replaceAll("'", "'\\''")}'` : term;
+}
+
+/** Any member chooses names, and advice is pasted into a shell. */
+export const asWord = (name: string): string => (/^\w[\w./:~-]*$/.test(name) ? name : 'NAME');

@@ -10,13 +10,13 @@ import { diagnose } from '../diagnosis/diagnosis.ts';
 import { checkHomes } from '../diagnosis/homes.ts';
 import { ofOtherNodes } from '../diagnosis/other-nodes.ts';
 import { readStorage } from '../diagnosis/storage.ts';
-import { diagnoseWork } from '../diagnosis/work.ts';
 import type { Facts } from '../facts.ts';
 import { operation } from '../operation.ts';
 import { Absence } from '../overview/absence.ts';
 import { nothingHeld, readHeld } from '../overview/agreed-state.ts';
 import { workAbsent, workUnread } from '../overview/concerns.ts';
 import { agentsOf } from '../overview/local-state.ts';
+import { diagnoseWork } from '../overview/work-diagnosis.ts';
 import { plural } from '../text.ts';
 
 export const doctor = operation({

@@ -1,5 +1,5 @@
 /** Builds the actions that the user can take, both as an operation and as the equivalent command. */
-import { termFor } from '../../base/terms.ts';
+import { anyOf, termFor } from '../../base/terms.ts';
 import type { Value } from '../../base/value.ts';
 
 /** An action that the user can take: an operation with its input, and the equivalent command. */
@@ -147,10 +147,6 @@ export function unpausingWorkflow(workflow: string): Action {
   const action = { label: `Unpause ${workflow}`, operation: 'workflows resume-each', change: { effect } };
   return change(action, 'workflows resume --whole --where', [termFor('workflow', workflow)], { whole: true });
 }
-
-/** Writes the term that matches any of these values. */
-const anyOf = (field: string, values: Iterable<string>): string =>
-  `${field}=${Array.from(new Set(values), (value) => termFor('', value).slice(1)).join(',')}`;
 
 export interface Asked {
   readonly run: string;

@@ -1,7 +1,7 @@
 /** The concerns about work that should be moving and is not: one for each cause, the oldest first. Pure. */
 import type { Finding, HaltedWork } from '../../base/reporting/finding.ts';
+import { byCause, ofHalted } from '../../base/reporting/halted.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
-import { byCause, ofHalted } from '../../node/halted/findings.ts';
 import { plural } from '../text.ts';
 import type { Concern } from './overview.ts';
 

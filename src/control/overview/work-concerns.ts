@@ -2,8 +2,7 @@
 
 import { agentOfRun, isMessageId } from '../../base/access/owned-ids.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
-import { termFor } from '../../base/terms.ts';
-import { shellTerm } from '../../node/reports/report.ts';
+import { shellTerm, termFor } from '../../base/terms.ts';
 import { few, plural } from '../text.ts';
 import { act, cancellingOf, changingTasks, retryingOf } from './actions.ts';
 import type { FailedTasks } from './application-rows.ts';

@@ -8,13 +8,13 @@
 import type { Overload } from '../../base/load/load-control.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, fail, type NodeHealth, unready, warn } from '../../base/reporting/finding.ts';
+import { causeOf } from '../../base/reporting/halted.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
 import type { Emitter } from '../../base/runtime/emitter.ts';
 import type { FailingPart } from '../../base/runtime/fault-boundary.ts';
 import type { CoordinationStatus } from '../../protocols/coordination/coordination.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import type { DiskRoom } from '../../storage/disk-room.ts';
-import { causeOf } from '../halted/findings.ts';
 import type { MeshEvents } from '../parts.ts';
 import { ofAgreement, ofRivals, ofState, ofValidator } from './group.ts';
 import { aimedAt, inHome, ofOtherHomes, ofOwnWork } from './homes.ts';

@@ -1,10 +1,12 @@
 /** What health says about the storage of the validators. None of it makes a node unready: open work must finish. */
+
 import { byteSize } from '../../base/reporting/byte-size.ts';
 import { duration, inDays } from '../../base/reporting/duration.ts';
 import { type Finding, fail, warn } from '../../base/reporting/finding.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
+import { asWord } from '../../base/terms.ts';
 import { keysShare, reserveShare, spareShare } from '../../protocols/store/machine/quota.ts';
 import { overhead } from '../../protocols/store/quota/quota-declaration.ts';
 import type { StorageUsage, StorageUser } from '../../protocols/store/quota/usage.ts';
@@ -44,9 +46,6 @@ const howToFree: Readonly<Record<StorageUser['kind'], (name: string) => string>>
   limit: () => 'Check that callers cannot invent keys for that limit: each key is kept until its period ends',
   uploads: () => 'Wait for the uploads to finish or expire',
 };
-
-/** Any member chooses names, and advice is pasted into a shell. */
-export const asWord = (name: string): string => (/^\w[\w./:~-]*$/.test(name) ? name : 'NAME');
 
 const named = (nodes: readonly string[], nameOf: NameOf): string => nodes.map(nameOf).sort().join(', ');
 

@@ -9,10 +9,12 @@ import type { Unwakeable } from '../../agents/durable/sleep/wake-failures.ts';
 import { isMessageId } from '../../base/access/owned-ids.ts';
 import { reportUnless } from '../../base/catching.ts';
 import { type Finding, type HaltedWork, warn } from '../../base/reporting/finding.ts';
+import { byCause } from '../../base/reporting/halted.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
+import { asWord } from '../../base/terms.ts';
 import { kindOfId } from '../../crdt/registry/record.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { isExpected, type Store } from '../../protocols/store/store.ts';
@@ -25,8 +27,6 @@ import { inDeadlock } from '../../work/workflows/handles/delays.ts';
 import type { RunReader } from '../../work/workflows/handles/run-reader.ts';
 import type { FailedMessages } from '../../work/workflows/journal/replies.ts';
 import type { WorkflowStatus } from '../../work/workflows/workflows.ts';
-import { byCause } from '../halted/findings.ts';
-import { asWord } from './storage.ts';
 import type { WorkWatch } from './work-watch.ts';
 
 export interface StuckWorkParts extends Pick<Store, 'self' | 'onError'> {

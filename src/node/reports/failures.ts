@@ -2,19 +2,19 @@
  * The recent errors of this node's runs, in groups. Each occurrence logs the same line as the first of its group, with
  * that one's run and stack. `Log` prints such repeats once a minute, with their count.
  */
+
 import { getOrInsert, keepNewest } from '../../base/collections/maps.ts';
 import { isDeclined, isQuorateError, limitedForMs, rootCause } from '../../base/errors.ts';
 import { type ErrorGroup, seriesLength, stepMs } from '../../base/reporting/activity.ts';
-import { duration } from '../../base/reporting/duration.ts';
 import { errorGroupOf, errorTypeOf, isFault } from '../../base/reporting/error-group.ts';
-import { type Finding, warn } from '../../base/reporting/finding.ts';
+import type { Finding } from '../../base/reporting/finding.ts';
 import { isMistake, type Logger, loggedStack } from '../../base/reporting/log.ts';
-import { printable } from '../../base/reporting/printable.ts';
+import { ofErrors } from '../../base/reporting/outage.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { describeThrown, isNonRetryable, reviveThrown, type Thrown } from '../../base/thrown.ts';
 import type { ReportedRun } from '../../work/workflows/reporter.ts';
-import { type Bucket, ownerOf, type RunReport, type Source, sumOf, termOf } from './report.ts';
+import { type Bucket, ownerOf, type RunReport, type Source, sumOf } from './report.ts';
 import { type Failed, inLast, isTrouble, many, windowMs } from './trouble.ts';
 
 interface FailuresParts {
@@ -50,7 +50,6 @@ const keptMs = seriesLength * stepMs;
 const maxGroups = 200;
 /** Messages that have names in them all differ. Beyond this many in one workflow, errors are grouped by type alone. */
 const maxGroupsEach = 8;
-const maxNamed = 3;
 
 export class Failures {
   readonly #parts: FailuresParts;
@@ -156,20 +155,4 @@ function bucketIn(failed: Failed[], step: number): Failed {
   if (failed.at(-1)?.step !== step) failed.push({ step, all: 0, errors: 0, unheard: 0 });
   if (failed.length > seriesLength) failed.shift();
   return failed.at(-1) as Failed;
-}
-
-/** `groups` are the errors of the last `ms`, the largest first. There is at least one. */
-export function ofErrors(groups: readonly ErrorGroup[], ms: number): Finding {
-  const { sort, name } = groups[0] as ErrorGroup;
-  const about = { sort, name };
-  const named = groups.slice(0, maxNamed).map(describe).join('; ');
-  const found = `in the last ${duration(ms)}, ${named}${groups.length > maxNamed ? '; and more' : ''}`;
-  const term = groups.every((group) => group.name === name) ? `${termOf(about)} ` : '';
-  const advice = `The log has the stack. Count them with: quorate workflows list ${term}state=failed --since 1h --count-by error,release`;
-  return { ...warn('failures', printable(found), printable(advice)), about };
-}
-
-function describe({ count, workflow, release, error }: ErrorGroup): string {
-  const runs = `${count} ${count === 1 ? 'run' : 'runs'} of ${nameOfWorkflow(workflow)}`;
-  return `${runs}${release === undefined ? '' : ` (${release})`} failed: ${error}`;
 }

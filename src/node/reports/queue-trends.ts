@@ -1,11 +1,12 @@
 /** The recent counts of one group's queues. They show a backlog that keeps growing, and a wave of failed tasks. Pure. */
+
 import { seriesLength, stepMs } from '../../base/reporting/activity.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, warn } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';
+import { shellTerm } from '../../base/terms.ts';
 import type { QueuePace } from '../../protocols/coordination/primitives/tasks/pace.ts';
 import { keepsGrowing } from './backlog.ts';
-import { shellTerm } from './report.ts';
 import { many, unheardShare, windowMs } from './trouble.ts';
 
 type Counts = Pick<QueuePace, 'backlog' | 'done' | 'failed'>;

@@ -2,7 +2,7 @@
 
 import { getOrInsert } from '../../base/collections/maps.ts';
 import type { KindActivity } from '../../base/reporting/activity.ts';
-import { termFor } from '../../base/terms.ts';
+import { shellTerm } from '../../base/terms.ts';
 import type { Thrown } from '../../base/thrown.ts';
 import { failureIn } from '../../work/workflows/failures.ts';
 import { type Entry, isLargeValue } from '../../work/workflows/journal/commands.ts';
@@ -55,12 +55,6 @@ export function countByOwner(items: Iterable<Source & { readonly runs?: number }
 
 /** Returns the term that selects the runs of a kind or workflow, as one word for a shell. */
 export const termOf = ({ sort, name }: Owner): string => shellTerm(sort, name);
-
-/** Returns the term that a field has one of these values, as one word for a shell. */
-export function shellTerm(field: string, ...values: readonly string[]): string {
-  const term = `${field}=${values.map((value) => termFor(field, value).slice(field.length + 1)).join(',')}`;
-  return term.includes('"') ? `'${term.replaceAll("'", "'\\''")}'` : term;
-}
 
 /** An execution that has read only the outline of an entry lacks its value. */
 export function errorIn({ value }: Entry): Thrown {

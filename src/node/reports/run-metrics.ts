@@ -2,8 +2,8 @@
 import { getOrInsert } from '../../base/collections/maps.ts';
 import { errorTypeOf } from '../../base/reporting/error-group.ts';
 import type { Facts } from '../../base/reporting/telemetry.ts';
-import type { GroupHalts } from '../halted/group-halts.ts';
 import type { NodeTelemetry, Reading, RunReadings } from '../telemetry/figures.ts';
+import type { GroupHalts } from './group-halts.ts';
 import type { HomeCounts } from './home-counts.ts';
 import { countByOwner, type Owner, ownerOf, type RunCounts, type RunReport, type Source } from './report.ts';
 import type { Retries } from './retries.ts';

@@ -9,7 +9,7 @@ import { keepNewest } from '../../../base/collections/maps.ts';
 import { type Finding, warn } from '../../../base/reporting/finding.ts';
 import { printable } from '../../../base/reporting/printable.ts';
 import { nameOfWorkflow } from '../../../base/reporting/run-names.ts';
-import { asWord } from '../../../node/health/storage.ts';
+import { asWord } from '../../../base/terms.ts';
 import type { WorkWatch } from '../../../node/health/work-watch.ts';
 import { parseReply, type Store } from '../../../protocols/store/store.ts';
 import { accepted } from '../../../work/workflows/journal/refusals.ts';

@@ -1,4 +1,5 @@
 /** What health says about the channels of one group. The findings are warnings, because a restart would not help. Pure. */
+
 import {
   backlogInWords,
   type ChannelStatus,
@@ -10,7 +11,7 @@ import {
 } from '../../../base/reporting/channel-status.ts';
 import { type Finding, warn } from '../../../base/reporting/finding.ts';
 import { printable } from '../../../base/reporting/printable.ts';
-import { asWord } from '../../../node/health/storage.ts';
+import { asWord } from '../../../base/terms.ts';
 import { rootName } from '../../../work/homes/names.ts';
 
 const andMore = (count: number): string => (count > 1 ? `; 'quorate channels' shows ${count - 1} more` : '');

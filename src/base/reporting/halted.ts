@@ -1,11 +1,10 @@
 /** Sums up halted work by its cause, and puts it into words. Pure. */
-import { duration } from '../../base/reporting/duration.ts';
-import { type Finding, type HaltedWork, warn } from '../../base/reporting/finding.ts';
-import { printable } from '../../base/reporting/printable.ts';
-import { nameOfWorkflow, withReadableIds } from '../../base/reporting/run-names.ts';
-import { asWord } from '../health/storage.ts';
-import { shellTerm } from '../reports/report.ts';
-import { leastHaltMs } from './patience.ts';
+import { asWord, shellTerm } from '../terms.ts';
+import { duration } from './duration.ts';
+import { type Finding, type HaltedWork, warn } from './finding.ts';
+import { patienceFor } from './patience.ts';
+import { printable } from './printable.ts';
+import { nameOfWorkflow, withReadableIds } from './run-names.ts';
 
 /** How many causes a finding lists and names, and how many steps a cause lists. */
 const [maxCauses, maxNamed, maxSteps] = [20, 3, 5];
@@ -57,14 +56,15 @@ function wordsFor(halted: HaltedWork): { readonly found: string; readonly advice
   const [has, one] = count === 1 ? ['has', `'${example}'`] : ['have', `such as '${example}'`];
   const runs = `${counted(count, 'run')} of ${nameOfWorkflow(name)} (${one})`;
   const step = `step ${steps.map((each) => `'${each}'`).join(', ')}`;
-  const cancel = (terms: string): string =>
-    `quorate workflows cancel --where ${shellTerm('workflow', name)} ${terms} until=${leastHaltMs / 60_000}m`;
+  const cancel = (terms: string): string => `quorate workflows cancel --where ${shellTerm('workflow', name)} ${terms}`;
+  // Runs that are in the same step for the usual time must not be selected.
+  const overdue = `until=${Math.floor(patienceFor(usualMs) / 60_000)}m`;
   const [word, key] = [asWord(name), asWord(halted.example)];
   switch (sort) {
     case 'step':
       return {
         found: `${runs} ${has} been in ${step} ${age}`,
-        advice: `See what the step waits for, and give it a timeoutMs. A restart of its process runs it again. To give the work up: ${cancel(shellTerm('step', ...steps))}`,
+        advice: `See what the step waits for, and give it a timeoutMs. A restart of its process runs it again. To give the work up: ${cancel(`${shellTerm('step', ...steps)} ${overdue}`)}`,
       };
     case 'cancel':
     case 'undo':

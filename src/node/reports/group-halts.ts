@@ -1,6 +1,7 @@
 /** Finds the halted queues and schedules of one group. Only a validator looks, in its own copy of the state. */
 import { ignoring } from '../../base/catching.ts';
 import type { HaltedWork } from '../../base/reporting/finding.ts';
+import { leastHaltMs } from '../../base/reporting/patience.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { pacesPage, type QueuePace } from '../../protocols/coordination/primitives/tasks/pace.ts';
 import type { ReadOptions } from '../../protocols/store/options.ts';
@@ -11,10 +12,9 @@ import { isAlarm } from '../../work/schedules/alarm-names.ts';
 import { alarmsQueue, callsQueue, type Shown, schedulesPage, zoneQueues } from '../../work/schedules/commands.ts';
 import { tickOf } from '../../work/schedules/tick-id.ts';
 import type { RunReader } from '../../work/workflows/handles/run-reader.ts';
-import { QueueTrends } from '../reports/queue-trends.ts';
-import { leastHaltMs } from './patience.ts';
+import { QueueTrends } from './queue-trends.ts';
 import { StillQueues } from './still-queues.ts';
-import type { UsualDurations } from './usual.ts';
+import type { UsualDurations } from './usual-durations.ts';
 
 export interface GroupHaltsParts {
   readonly store: Pick<Store, 'home' | 'self' | 'client' | 'clock'>;

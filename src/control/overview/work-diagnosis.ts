@@ -2,14 +2,14 @@
  * What `quorate doctor` says of the application's work: one finding for each cause. Each node reports its own share of an
  * outage, and the stored runs show it once more, so this joins them. Pure.
  */
+
 import { type ErrorGroup, seriesLength, stepMs } from '../../base/reporting/activity.ts';
 import { type Finding, warn } from '../../base/reporting/finding.ts';
+import { byCause, ofHalted } from '../../base/reporting/halted.ts';
+import { ofErrors } from '../../base/reporting/outage.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
-import { byCause, ofHalted } from '../../node/halted/findings.ts';
-import { ofErrors } from '../../node/reports/failures.ts';
-import { tickOf } from '../../work/schedules/tick-id.ts';
-import { concernsOfWork } from '../overview/concerns.ts';
-import type { Concern, RunRow } from '../overview/overview.ts';
+import { concernsOfWork } from './concerns.ts';
+import type { Concern, RunRow } from './overview.ts';
 
 export interface WorkFacts {
   readonly work: Parameters<typeof concernsOfWork>[0];
@@ -38,7 +38,9 @@ export function diagnoseWork({ work, findings, errors, now }: WorkFacts): WorkDi
     run?.state === 'failed' && groups.some(({ workflow }) => workflow === run.workflow);
   const isHaltedSchedule = ({ about }: Concern): boolean =>
     about?.sort === 'schedule' &&
-    halted.some(({ sort, name, example }) => (sort === 'tick' ? name : tickOf(example)?.schedule) === about.id);
+    halted.some(({ sort, name, example }) =>
+      sort === 'tick' ? name === about.id : example.startsWith(`${about.id}@`),
+    );
   // Health names only the first pause, but also says who made it, and why.
   const isNamedPause = ({ sort, about }: Concern): boolean =>
     sort === 'stuck' &&

@@ -3,8 +3,8 @@
  * look that first saw a task, so neither a pause, a wrong clock nor a night without power makes work look old.
  */
 import type { HaltedWork } from '../../base/reporting/finding.ts';
+import { leastHaltMs, patienceFor, unknownHaltMs } from '../../base/reporting/patience.ts';
 import type { QueuePace } from '../../protocols/coordination/primitives/tasks/pace.ts';
-import { leastHaltMs, patienceFor, unknownHaltMs } from './patience.ts';
 
 interface Watched {
   readonly pace: QueuePace;

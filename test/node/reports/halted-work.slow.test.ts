@@ -212,7 +212,9 @@ it('names a schedule that its very first run blocks, and not one whose run waits
 
 it('tells the hub of halted work at a linked site', async () => {
   const quiet = { logLevel: 'error' } as const;
-  await using sim = await simulateMesh({ nodes: [quiet, { ...quiet, mode: 'hybrid', zone: 'shop', link: { grant: {} } }] });
+  await using sim = await simulateMesh({
+    nodes: [quiet, { ...quiet, mode: 'hybrid', zone: 'shop', link: { grant: {} } }],
+  });
   const [hub, shop] = sim.nodes;
   await shop.coordination.tasks('receipts', { scope: 'home' }).add({ input: 1 });
   await sim.advance(4 * minute);

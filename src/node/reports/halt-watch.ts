@@ -1,13 +1,13 @@
 /** Finds the work that should be moving and is not, for one finding and one gauge. `StuckWork` finds what has an error. */
 import { reportUnless } from '../../base/catching.ts';
 import type { Finding, HaltedWork } from '../../base/reporting/finding.ts';
+import { byCause, causeOf, ofHalted } from '../../base/reporting/halted.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { isExpected, type Store } from '../../protocols/store/store.ts';
 import type { ReportedRun } from '../../work/workflows/reporter.ts';
-import { byCause, causeOf, ofHalted } from './findings.ts';
 import { GroupHalts, type GroupHaltsParts } from './group-halts.ts';
 import { HungRuns } from './hung-runs.ts';
-import { UsualDurations } from './usual.ts';
+import { UsualDurations } from './usual-durations.ts';
 
 interface HaltWatchParts extends Pick<Store, 'clock' | 'onError'> {
   readonly logger: Pick<Logger, 'warn'>;

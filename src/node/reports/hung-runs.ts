@@ -1,10 +1,10 @@
 /** Finds the steps, undos and code on this node that take far longer than usual. The lease of a run hides those from all others. */
 import type { HaltedWork } from '../../base/reporting/finding.ts';
+import { leastHaltMs, patienceFor } from '../../base/reporting/patience.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { Pending, ReportedRun } from '../../work/workflows/reporter.ts';
-import { leastHaltMs, patienceFor } from './patience.ts';
-import { sampleMs, type UsualDurations } from './usual.ts';
+import { sampleMs, type UsualDurations } from './usual-durations.ts';
 
 interface Watched {
   readonly run: ReportedRun;
