@@ -25,8 +25,16 @@ const opposites: Partial<Record<BulkVerb, BulkVerb>> = {
 /** A shell needs no quotes for these. */
 const plainWords = /^[\w=,./ :-]+$/;
 
-/** A pause of named targets has no id. Its own terms undo it, unless some of the targets were in that state before. */
-function undoOf({ verb, terms, whole }: Order, { id, state, done, skipped }: BulkReport): string | undefined {
+/** Whether sites pause the targets that an order names (`named-pauses.ts`), instead of scanning for them. */
+function isNamedAtSites({ verb, whole, sites }: Order): boolean {
+  const fields = sites?.conditions.map(([[field]]) => field).filter((field) => field !== 'home' && field !== 'site');
+  return fields !== undefined && (whole === true || (verb.startsWith('agents ') && /^(kind|id)$/.test(fields.join())));
+}
+
+/** A pause of named targets logs no items. Its own terms undo it, unless some targets were in that state before. */
+function undoOf(order: Order, { id: ofRun, state, done, skipped }: BulkReport): string | undefined {
+  const { verb, terms, whole } = order;
+  const id = isNamedAtSites(order) ? undefined : ofRun;
   const opposite = opposites[verb];
   if (opposite === undefined || state === 'planned' || done === 0) return undefined;
   if (id === undefined && (skipped > 0 || terms.endsWith('…'))) return undefined;

@@ -21,7 +21,10 @@ export interface RunSelection extends Selection<SelectedRun, RunPageOptions>, Ru
 export interface SelectedRun extends Omit<WorkflowStatus, keyof RunFields>, RunFields, Pick<SelectedItem, 'fields'> {
   /** What would be lost with an ended run, besides its history. @internal */
   readonly keptFor: 'debt' | 'dependent' | 'key' | undefined;
-  /** The ids of the open approvals that match, if a term names `approval`, `question` or `askedAt`. @internal */
+  /** The oldest open approval that matches, if a term or a field names `approval`, `question` or `askedAt`. */
+  readonly approval?: string | undefined;
+  readonly askedAt?: number | undefined;
+  /** The ids of all that match. @internal */
   readonly approvalIds?: readonly string[];
 }
 

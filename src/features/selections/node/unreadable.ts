@@ -2,6 +2,8 @@
 
 import { isOneOf } from '../../../base/catching.ts';
 import { messageOf, QuorateError } from '../../../base/errors.ts';
+import { overloadedForMs } from '../../../base/load/overloaded.ts';
+import { isExpected } from '../../../protocols/store/store.ts';
 import type { ScanOptions, UnreadableItems } from '../api/selection.ts';
 
 /**
@@ -14,7 +16,7 @@ const maxErrorLength = 300;
 /** Blames an item for an error. Throws one that would hit any item, such as the absence of its home. */
 export function unreadableFor(id: string, error: unknown, { signal }: ScanOptions): UnreadableItems {
   signal?.throwIfAborted();
-  if (isOneOf(error, 'STOPPED', 'NO_QUORUM', 'NO_VALIDATORS', 'UNKNOWN_OUTCOME')) throw error;
+  if (isExpected(error) || overloadedForMs(error) !== undefined) throw error;
   // The usual text of this code speaks of the validators' answer.
   const why = isOneOf(error, 'WRONG_VERSION') ? 'A stored value of it cannot be decoded.' : messageOf(error);
   return { count: 1, items: [{ id, error: why.slice(0, maxErrorLength).toWellFormed() }] };

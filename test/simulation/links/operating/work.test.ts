@@ -69,6 +69,8 @@ it('reaches all sorts at sites, and undoes a change there', async () => {
   });
   expect(await refunds[0]?.result()).toBe('link:hub/ada');
   const quorate = await commandLineOf(hub);
+  const { undo = '' } = await hub.agents.select('home=a kind=kiosk').pause();
+  expect((await quorate(undo.replace('quorate ', ''))).out).toContain('1 done: the whole kind');
   expect((await quorate('workflows list site=true approval=pay --fields agent,input.tenant --csv')).out).toBe(
     'agent,input.tenant\r\nkiosk/b,acme\r\n',
   );

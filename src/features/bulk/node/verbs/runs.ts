@@ -198,7 +198,8 @@ const approve: Verb<SelectedRun> = {
   source,
   options: { decision },
   narrow: askedBefore,
-  plan: ({ id }, { scope }) => (scope?.mayApprove(id) === false ? failed("the site's offer lacks 'approve'") : done()),
+  plan: ({ id, approval }, { scope }) =>
+    scope?.mayApprove(id) === false ? failed("the site's offer lacks 'approve'") : done(`the approval '${approval}'`),
   async apply({ id, approvalIds = [] }, { workflows, order, scope }) {
     const given = typeof order.decision === 'object' ? order.decision : { approved: order.decision === true };
     // A site does not take the hub's word for a name of its own.
@@ -208,7 +209,7 @@ const approve: Verb<SelectedRun> = {
       const approving = workflows.get(id).approve(question, answer);
       return approving.then(() => true, ignoring('NOT_FOUND', isEnded));
     });
-    return (await Promise.all(answered)).includes(true) ? done() : skipped('it no longer asks that');
+    return (await Promise.all(answered)).includes(true) ? undefined : skipped('it no longer asks that');
   },
 };
 
