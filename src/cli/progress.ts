@@ -1,7 +1,9 @@
-/** Tells on standard error how far a long command has got. A quick one, and one with `--json`, print nothing. */
+/** Tells how far a long command has got, on standard error, because its output may go into a file or a pipe. */
 
 import { isQuorateError } from '../base/errors.ts';
+import { printable } from '../base/reporting/printable.ts';
 import type { Value } from '../base/value.ts';
+import { toJson } from '../control/json.ts';
 import type { chooseNode } from '../control/shell/running-node.ts';
 import { paint } from '../control/text.ts';
 import { type Watched, withProgress } from '../features/bulk/control/progress.ts';
@@ -11,17 +13,32 @@ type Client = Awaited<ReturnType<typeof chooseNode>>['client'];
 
 const everyMs = 2_000;
 
+export interface Progress {
+  /** What `--json` prints under `progress`. */
+  readonly progress: object;
+  readonly words: string;
+}
+
+/** Prints until it is disposed of. It also prints while nothing moves, so that a wait does not look like a hang. */
+export function showProgress({ terminal, json }: CommandContext, read: () => Progress | undefined): Disposable {
+  const timer = setInterval(() => {
+    const { progress, words } = read() ?? {};
+    if (words !== undefined) terminal.err(`${json ? toJson({ progress }) : paint.dim(printable(words))}\n`);
+  }, everyMs);
+  return { [Symbol.dispose]: () => clearInterval(timer) };
+}
+
+/** The progress of a selection or a dry run. With `--json`, it prints nothing. */
 export class ProgressLines implements Disposable {
   readonly #interrupted: AbortSignal;
-  readonly #timer: NodeJS.Timeout | undefined;
+  readonly #shown: Disposable;
   #text = 'Still reading';
 
-  constructor({ terminal, json, interrupted }: CommandContext) {
+  constructor(context: CommandContext) {
     const began = performance.now();
-    const print = (): void =>
-      terminal.err(`${paint.dim(`${this.#text} after ${Math.round((performance.now() - began) / 1_000)} s …`)}\n`);
-    this.#interrupted = interrupted;
-    this.#timer = json ? undefined : setInterval(print, everyMs);
+    const words = (): string => `${this.#text} after ${Math.round((performance.now() - began) / 1_000)} s …`;
+    this.#interrupted = context.interrupted;
+    this.#shown = showProgress(context, () => (context.json ? undefined : { progress: {}, words: words() }));
   }
 
   set(text: string): void {
@@ -44,6 +61,6 @@ export class ProgressLines implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    clearInterval(this.#timer);
+    this.#shown[Symbol.dispose]();
   }
 }

@@ -78,7 +78,7 @@ function wordsFor(halted: HaltedWork): { readonly found: string; readonly advice
     case 'code':
       return {
         found: `${runs} ${has} waited outside of any step ${age}`,
-        advice: `Move what the code awaits into a step with a timeoutMs. A restart of its process runs it again. To give the work up: quorate workflows cancel ${key}`,
+        advice: `Move what the code awaits into a step with a timeoutMs. A restart of its process runs it again. To give the oldest up: quorate workflows cancel --where ${shellTerm('id', halted.example)}`,
       };
     case 'queue':
       return {

@@ -28,6 +28,7 @@ export const ofRuns: Vocabulary = {
     release: 'text',
     origin: 'text',
     depth: 'number',
+    step: 'text',
     input: 'data',
     approval: 'text',
     question: 'data',

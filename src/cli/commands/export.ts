@@ -18,8 +18,8 @@ import { problemWithArchiveUrl } from '../../storage/archive-url.ts';
 import type { CliCommand, CommandContext } from '../command.ts';
 import { encryptionKeyFile, keyIn } from '../encryption-key.ts';
 import { exitCodes } from '../exit-codes.ts';
+import { type Progress, showProgress } from '../progress.ts';
 import { machineModules, machinesIn } from './backup.ts';
-import { type Progress, showProgress } from './transfer-progress.ts';
 
 const ofArchive = {
   from: option('--from <url>', 'read this archive instead of a running node: s3://bucket/prefix, or a folder', {

@@ -10,7 +10,7 @@ import type { ImportLoss, ImportProblem, ImportReport } from '../../features/tra
 import type { CliCommand, CommandContext } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { readLines } from '../input.ts';
-import { showProgress } from './transfer-progress.ts';
+import { showProgress } from '../progress.ts';
 
 const maxShownLosses = 20;
 

@@ -139,7 +139,14 @@ test('a cancel counts the runs whose steps hang, and its repeat ends them', asyn
   for (const hangs of [true, true, false]) await job.start(hangs);
   await sim.advance(2_000);
   const open = mesh.workflows.select('workflow=job open=true');
-  expect(reasons(await open.cancel())).toMatch(/^2 done it was still being undone .* after 10 s\n1 done$/);
+  const { groups } = await open.count({ by: ['step'] });
+  expect(groups.map(({ count, values }) => `${count} ${values['step']}`)).toEqual(['2 provider', '1 null']);
+  expect((await mesh.workflows.select('step=provider').page()).items).toMatchObject([{ step: 'provider' }, {}]);
+  const first = await open.cancel();
+  expect(reasons(first)).toBe('2 done it was still being undone after a second\n1 done');
+  expect(first.notes).toEqual([
+    expect.stringContaining(`quorate workflows cancel --where change=${first.id} open=true`),
+  ]);
   expect(reasons(await open.cancel())).toBe('2 skipped it is being undone already');
   await sim.advance(10_000);
   for (const dryRun of [true, false])

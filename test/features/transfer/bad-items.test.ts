@@ -60,6 +60,14 @@ it.each([new SyntaxError('It cannot be decoded.'), new QuorateError('NO_QUORUM',
   },
 );
 
+it('names an agent whose state the terms cannot be compared with', async () => {
+  const { mesh } = await shop();
+  spoil(new SyntaxError('It cannot be decoded.'));
+  const lines = await Array.fromAsync(exportData(mesh, { where: 'kind=order state.note~note' }));
+  expect(idsIn(lines)).toEqual(['order/a', 'order/c']);
+  expect(missingIn(lines)).toEqual(["the agent 'order/b'. It cannot be decoded"]);
+});
+
 it('ends if the home is at fault, and not the item', async () => {
   const { mesh } = await shop();
   const away = new QuorateError('NO_QUORUM', 'The validators are away.');

@@ -44,3 +44,5 @@ export function totalsOf(groups: readonly BulkGroup[]): Pick<BulkReport, BulkGro
   for (const { outcome, count } of groups) totals[outcome] += count;
   return { ...totals, groups };
 }
+
+export const stillUndoing = 'it was still being undone after a second';

@@ -4,11 +4,12 @@ import { QuorateError } from '../../../base/errors.ts';
 import { termFor } from '../../../base/terms.ts';
 import { explainThrown } from '../../../base/thrown.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
+import { silentMs } from '../../../work/workflows/journal/commands.ts';
 import type { WorkflowEvent, WorkflowRun } from '../../../work/workflows/workflows.ts';
 import type { BulkReport, BulkVerb } from '../api/changes.ts';
 import { bulkWorkflow } from '../validator/part.ts';
 import type { Order, Progress } from './order.ts';
-import { totalsOf } from './outcomes.ts';
+import { stillUndoing, totalsOf } from './outcomes.ts';
 import type { BulkInput } from './run-id.ts';
 
 const opposites: Partial<Record<BulkVerb, BulkVerb>> = {
@@ -43,13 +44,26 @@ function undoOf(order: Order, { id: ofRun, state, done, skipped }: BulkReport): 
   return `quorate ${opposite} --where ${typed}${whole ? ' --whole' : ''}`;
 }
 
+/** The terms of a cancel may no longer match the runs that it has changed. */
+const howToEnd = (id: string): string =>
+  `If their steps hang, wait ${silentMs / 1_000} s, and end them with: quorate workflows cancel --where ${termFor('change', id)} open=true`;
+
 export function reportOf(order: Order, state: BulkReport['state'], progress: Progress, id?: string): BulkReport {
   const { verb, terms } = order;
   const { groups, total, sites, sitesLeftOut } = progress;
   const absent = [...progress.absent, ...(sitesLeftOut ?? []).map(({ site }) => site)];
   const open = sites?.open.map(({ site }) => site).join(', ');
   const notes = open ? [...progress.notes, `Begun and not finished at: ${open}.`] : progress.notes;
-  const counted = { verb, terms, state, total, ...totalsOf(groups), notes, absent };
+  const isUndoing = id !== undefined && groups.some(({ reason }) => reason === stillUndoing);
+  const counted = {
+    verb,
+    terms,
+    state,
+    total,
+    ...totalsOf(groups),
+    notes: isUndoing ? [...notes, howToEnd(id)] : notes,
+    absent,
+  };
   const report = { ...(id && { id }), ...counted, ...(sitesLeftOut && { sitesLeftOut }) };
   const undo = undoOf(order, report);
   return undo === undefined ? report : { ...report, undo };

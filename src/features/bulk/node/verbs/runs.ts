@@ -15,7 +15,7 @@ import { silentMs } from '../../../../work/workflows/journal/commands.ts';
 import type { SelectedRun } from '../../../selections/api/runs.ts';
 import type { ScanOptions } from '../../../selections/api/selection.ts';
 import { bulkWorkflow } from '../../validator/part.ts';
-import { done, failed, type Outcome, skipped } from '../outcomes.ts';
+import { done, failed, type Outcome, skipped, stillUndoing } from '../outcomes.ts';
 import { hasStep, isRepeatedByAsker, rerunIdOf, stemsFromChange } from './reruns.ts';
 import {
   askedBefore,
@@ -75,7 +75,6 @@ async function checkOrigin({ workflows }: BulkParts, id: string, scan: ScanOptio
 }
 
 const takenAway = 'its undoing has stalled, so it is taken from its node, and an undo that was running starts again';
-const stillUndoing = `it was still being undone after a second; if a step hangs, repeat this command after ${silentMs / 1_000} s`;
 
 const cancel: Verb<SelectedRun> = {
   source,

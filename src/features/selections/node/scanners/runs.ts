@@ -36,7 +36,7 @@ type Numbered = readonly [number: number, id: string];
 
 const approvalFields = ['approval', 'question', 'askedAt'];
 const valueFields = ['input', ...approvalFields];
-const noFacts = new Set(['error', 'home', 'change', ...valueFields]);
+const noFacts = new Set(['error', 'home', 'change', 'step', ...valueFields]);
 
 /** The runs of a change in each home, by rising number. */
 const numbered = new WeakMap<Touched, Map<string, readonly Numbered[]>>();
@@ -108,10 +108,11 @@ class RunShelf implements Shelf<SelectedRun, Range, RunPageOptions> {
     const { oldestFirst = false, limit: heads, needed, wait } = reading;
     const conditions = this.#conditions;
     const counted = new Set(['id', 'changedAt', ...(needed.has('change') ? ['startedAt'] : []), ...needed]);
-    const isAsking = conditions.some(needsApproval);
+    const isAsking = conditions.some(needsOneOf(approvalFields));
+    const isWorking = conditions.some(needsOneOf(['step']));
     const query = {
       kind: 'journal.select',
-      tests: [...more, ...conditions.flatMap(testsOf), ...(isAsking ? [['open', [true], 'in']] : [])],
+      tests: [...more, ...conditions.flatMap(testsOf), ...(isAsking || isWorking ? [['open', [true], 'in']] : [])],
       above,
       below,
       oldestFirst,
@@ -119,6 +120,7 @@ class RunShelf implements Shelf<SelectedRun, Range, RunPageOptions> {
       fields: heads === undefined ? [...counted.difference(noFacts)] : undefined,
       ...(needed.has('input') && { inputs: true }),
       ...(approvalFields.some((field) => needed.has(field)) && { approvals: isAsking ? 'required' : 'optional' }),
+      ...(needed.has('step') && { steps: isWorking ? 'required' : 'optional' }),
       ...(valuesOf(conditions, 'workflow')?.includes(bulkWorkflow) && { bulk: true }),
     };
     return parseReply(selectedSchema, unwrap(await home.store.client.query(query, wait)));
@@ -146,13 +148,14 @@ class RunShelf implements Shelf<SelectedRun, Range, RunPageOptions> {
       const failures = await Promise.all(
         runs.map(({ error }) => error && (plainFailure(error) ?? reader.loadFailure(error, wait))),
       );
-      return runs.map(({ facts }, at) => () => {
+      return runs.map(({ facts, step }, at) => () => {
         const failure = failures[at];
         const added = {
           home: home.name,
           failure,
           error: failure && errorGroupOf(failure),
           keptFor: heads[at]?.keptFor,
+          ...(step !== undefined && { step }),
         };
         return Object.assign(facts, statuses[at], added) as SelectedRun;
       });
@@ -217,9 +220,11 @@ async function numbersOf(touched: Touched, { name, store }: Home, wait: ScanOpti
   return found;
 }
 
-/** Whether a condition is only for runs with an open approval. Like `error!=`, `approval!=` is. */
-const needsApproval = ([[field = ''], value, op]: Condition): boolean =>
-  approvalFields.includes(field) && !(op === 'in' && fieldTest(op, value)(null));
+/** Whether a condition is only for runs that have one of these fields. Like `error!=`, `approval!=` is. */
+const needsOneOf =
+  (fields: readonly string[]) =>
+  ([[field = ''], value, op]: Condition): boolean =>
+    fields.includes(field) && !(op === 'in' && fieldTest(op, value)(null));
 
 /** The runs of votes and bids are shown under other names than they are stored under. A term may use either. */
 const storedSpellings = new Map([
