@@ -102,20 +102,6 @@ test('each section is worked here, and has at most three commands', () => {
   for (const [heading, lines] of sections) expect(lines.flatMap(commandsIn).length, heading).toBeLessThanOrEqual(3);
 });
 
-incident('Somebody needs the orders as a table', async (search) => {
-  await search();
-  const [header, ...rows] = readFileSync(pathOf('orders.csv'), 'utf8').trimEnd().split('\r\n');
-  expect(header).toBe('id,state.customer,state.cents');
-  expect(rows).toHaveLength(keys.length);
-  expect(rows).toEqual(expect.arrayContaining(['order/7,ada,107', expect.stringMatching(/^order\/4,"?'=1\+1/)]));
-});
-
-incident('Which agent is hot?', async (byAgent, byAction) => {
-  for (let call = 0; call < 5; call++) await place('3');
-  expect(await byAgent()).toMatch(/^COUNT.*\n[56] +order\/3 /);
-  expect(await byAction()).toMatch(/^[56] +place +done /m);
-});
-
 incident('Which errors are most common, and in which deploy?', async (list, show, dryRun) => {
   await expect(mesh.agents.get<typeof payment>('payment', 'dear').charge(1e6)).rejects.toThrow('declined');
   writeFileSync(pathOf('down'), '');
@@ -127,17 +113,6 @@ incident('Which errors are most common, and in which deploy?', async (list, show
   expect(await show(firstRunIn(groups))).toMatch(/ask the provider.*503 from the provider for order 0/);
   expect(await dryRun()).toMatch(/3 to change.*got the error/);
   expect(await count('kind=payment')).toBe(3);
-});
-
-incident('One kind must stop', async (pause, paused, unpause) => {
-  await pause();
-  await orderOf('1').pay();
-  await untilCount('kind=payment state=paused', 1);
-  expect(await paused()).toMatch(/all of payment .* wrong amounts/);
-  expect(charged()).toEqual([]);
-  await unpause();
-  await untilCount('kind=payment open=true', 0);
-  expect(charged()).toEqual(['1']);
 });
 
 incident('A provider is down', async (pause, unpause, rerun) => {

@@ -51,7 +51,8 @@ const counted = (count: number, noun: string): string => `${count} ${noun}${coun
 function wordsFor(halted: HaltedWork): { readonly found: string; readonly advice: string } {
   const { sort, name, count, ageMs, usualMs, steps = [], why } = halted;
   const example = withReadableIds(halted.example);
-  const usual = usualMs === undefined ? '' : `, where ${duration(usualMs)} is usual`;
+  const usual =
+    usualMs === undefined ? '' : `, where ${usualMs < 10_000 ? 'seconds are' : `${duration(usualMs)} is`} usual`;
   const age = `for ${count > 1 ? 'up to ' : ''}${duration(ageMs)}${usual}`;
   const [has, one] = count === 1 ? ['has', `'${example}'`] : ['have', `such as '${example}'`];
   const runs = `${counted(count, 'run')} of ${nameOfWorkflow(name)} (${one})`;

@@ -138,10 +138,8 @@ function* ofFailed({ queue, tasks, shown }: QueueRow): Generator<Concern> {
   const acts = failed.length === 1 ? [act('Try again', 'tasks retry', { queue, key: first.key })] : [];
   const count = tasks['failed'] ?? failed.length;
   const what = `${plural(count, 'task')} of ${queue} failed`;
-  const advice = `Fix the cause, then try again: ${few(
-    failed.map(({ key }) => key),
-    maxNamed,
-  )}.`;
+  const all = count > 1 ? `: quorate tasks retry --where ${shellTerm('queue', queue)}` : '.';
+  const advice = `Fix the cause, then try again${all}`;
   yield { sort: 'broken', what, count, why: first.said, advice, since: first.changedAt, acts };
 }
 

@@ -38,7 +38,7 @@ export class QueueTrends {
     if (longest === undefined) return [];
     const { queue, backlog } = longest;
     const found = `the queue '${queue}' keeps growing: ${backlog} tasks are ready, and ${this.#ago(queue, 60_000 / stepMs).backlog} were a minute ago`;
-    const advice = `Tasks arrive faster than they end. See whose they are with: quorate tasks list ${shellTerm('queue', queue)} state=ready --count-by group,subject`;
+    const advice = `Tasks arrive faster than they end. See whose they are, also by a field such as input.tenant: quorate tasks list ${shellTerm('queue', queue)} state=ready --count-by group,subject`;
     return [warn('backlog', printable(found), printable(advice))];
   }
 
