@@ -71,8 +71,14 @@ export const anyOf = (field: string, values: Iterable<string>): string =>
 /** The same as one word for a shell. */
 export function shellTerm(field: string, ...values: readonly string[]): string {
   const term = anyOf(field, values);
-  return term.includes('"') ? `'${term.replaceAll("'", "'\\''")}'` : term;
+  return term.includes('"') ? shellQuoted(term) : term;
 }
+
+export const shellQuoted = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`;
 
 /** Any member chooses names, and advice is pasted into a shell. */
 export const asWord = (name: string): string => (/^\w[\w./:~-]*$/.test(name) ? name : 'NAME');
+
+/** The same for a command that stands outside of quotes. A name that begins with a dash would be an option. */
+export const shellWord = (name: string): string =>
+  asWord(name) === name || /^-|\p{C}/u.test(name) ? asWord(name) : shellQuoted(name);

@@ -10,6 +10,7 @@ import type { Policies } from '../agents/shared/policy/policies.ts';
 import type { AgentRows } from '../agents/shared/states/agent-rows.ts';
 import type { Access } from '../base/access/access-control.ts';
 import type { KnownLinks } from '../base/links/links.ts';
+import type { Survey } from '../base/reporting/activity.ts';
 import type { Finding } from '../base/reporting/finding.ts';
 import type { HybridClock } from '../base/runtime/hlc.ts';
 import type { FeatureAgents, FeatureWorkflows } from '../features/api.ts';
@@ -70,6 +71,8 @@ export interface Parts {
   readonly operationsLog: OperationsLog;
   readonly streams: HomeStreams;
   readonly reports: FlowServices['reports'];
+  /** A page has none. */
+  readonly survey: Survey;
   readonly deadlocks: Deadlocks;
   readonly runStoreOf: (home: Home) => RunStore & ReaderStore;
   readonly workflows: HomeWorkflows & FeatureWorkflows;

@@ -1,12 +1,18 @@
 /** The application of incidents.test.ts. Its providers are files: each hangs or fails while a file of its name exists. */
-import { existsSync } from 'node:fs';
+import { appendFileSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { defineAgent, type Mesh } from 'quorate';
 
-const isBroken = (provider: string): boolean => existsSync(join(process.env['PROVIDERS'] as string, provider));
-/** It ignores the step's signal, as most hung calls do. */
-const ask = (provider: string): Promise<void> | undefined => (isBroken(provider) ? new Promise(() => {}) : undefined);
+const fileOf = (provider: string): string => join(process.env['PROVIDERS'] as string, provider);
+const isBroken = (provider: string): boolean => existsSync(fileOf(provider));
+
+/** It ignores the step's signal, as most hung calls do. Each such call adds a byte to the file. */
+async function ask(provider: string): Promise<void> {
+  if (!isBroken(provider)) return;
+  appendFileSync(fileOf(provider), '.');
+  await new Promise(() => {});
+}
 
 export const account = defineAgent({
   name: 'account',

@@ -4,7 +4,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { rmSync, writeFileSync } from 'node:fs';
+import { rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import { surveyOf } from '../../src/base/reporting/activity.ts';
@@ -157,7 +157,7 @@ test('work that has gone well so far halts in four ways', async () => {
   for (const provider of ['bank', 'catalogue']) writeFileSync(pathOf(provider), '');
   await times(40, (at) => accountOf(`late-${at}`).settle.start());
   await accountOf('first').remind.start();
-  await untilRuns('step!=null', 41);
+  await expect.poll(() => ['bank', 'catalogue'].map((name) => statSync(pathOf(name)).size), patient).toEqual([40, 1]);
   for (const provider of ['bank', 'catalogue']) rmSync(pathOf(provider));
 });
 
@@ -257,12 +257,7 @@ test('a queue has no worker', async () => {
 
 /** Follows the advice of `doctor`, and then that of the cancel's report. */
 async function giveUp(workflow: string, count: number): Promise<void> {
-  const hung = async () =>
-    (await surveyOf(mesh).findings()).nodes.flatMap(({ findings }) => findings.flatMap(({ halted = [] }) => halted));
-  await expect
-    .poll(async () => (await hung()).reduce((sum, one) => sum + (one.name === workflow ? one.count : 0), 0), patient)
-    .toBe(count);
-  await untilRuns(`workflow=${workflow} step!=null until=2m`, count);
+  await untilRuns(`workflow=${workflow} halted=true`, count);
   const { found, advice } = await doctor(`of ${workflow}`);
   expect(found).toMatch(new RegExp(`^${count} runs? of ${workflow}`));
   const report = await quorate(commandIn(advice));

@@ -13,7 +13,10 @@ export interface SiteLeftOut {
 const words: Readonly<Record<SiteLeftOut['reason'], readonly [label: string, advice: string]>> = {
   offline: ['Offline', 'Repeat this when the link is back.'],
   'too-old': ['Too old', 'Upgrade Quorate there, or run the command there.'],
-  'no-consent': ['No consent', "The site's offer needs 'operate' in 'can' for these agents."],
+  'no-consent': [
+    'No consent',
+    "The site's offer needs 'operate' in 'can' for these agents, or 'manage' for these queues.",
+  ],
   'no-answer': ['No complete answer', 'Repeat this later.'],
   refused: ['Refused', 'Run the command there.'],
 };

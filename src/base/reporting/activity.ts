@@ -50,11 +50,13 @@ export interface MeshFindings {
   readonly silent: readonly SilentNode[];
 }
 
-/** Asks all members. It checks no grants, so only operations of administration may use it. */
+/** Asks all members. It checks no grants, so only operations of administration may show its answers. */
 export interface Survey {
   activity(signal?: AbortSignal): Promise<MeshActivity>;
   /** Resolves with the findings of all other nodes. */
   findings(signal?: AbortSignal): Promise<MeshFindings>;
+  /** Resolves with the stored ids of the runs that hang, on the nodes that answer. */
+  haltedRuns(signal?: AbortSignal): Promise<string[]>;
 }
 
 /** The id under which each node answers the methods of `Survey` for itself. */

@@ -1,8 +1,7 @@
 /** Sums up halted work by its cause, and puts it into words. Pure. */
-import { asWord, shellTerm } from '../terms.ts';
+import { shellTerm, shellWord } from '../terms.ts';
 import { duration } from './duration.ts';
 import { type Finding, type HaltedWork, warn } from './finding.ts';
-import { patienceFor } from './patience.ts';
 import { printable } from './printable.ts';
 import { nameOfWorkflow, withReadableIds } from './run-names.ts';
 
@@ -57,15 +56,13 @@ function wordsFor(halted: HaltedWork): { readonly found: string; readonly advice
   const [has, one] = count === 1 ? ['has', `'${example}'`] : ['have', `such as '${example}'`];
   const runs = `${counted(count, 'run')} of ${nameOfWorkflow(name)} (${one})`;
   const step = `step ${steps.map((each) => `'${each}'`).join(', ')}`;
-  const cancel = (terms: string): string => `quorate workflows cancel --where ${shellTerm('workflow', name)} ${terms}`;
-  // Runs that are in the same step for the usual time must not be selected.
-  const overdue = `until=${Math.floor(patienceFor(usualMs) / 60_000)}m`;
-  const [word, key] = [asWord(name), asWord(halted.example)];
+  const cancel = `quorate workflows cancel --where ${shellTerm('workflow', name)} halted=true`;
+  const [word, key] = [shellWord(name), shellWord(halted.example)];
   switch (sort) {
     case 'step':
       return {
         found: `${runs} ${has} been in ${step} ${age}`,
-        advice: `See what the step waits for, and give it a timeoutMs. A restart of its process runs it again. To give the work up: ${cancel(`${shellTerm('step', ...steps)} ${overdue}`)}`,
+        advice: `See what the step waits for, and give it a timeoutMs. A restart of its process runs it again. To give the work up: ${cancel}`,
       };
     case 'cancel':
     case 'undo':
@@ -74,12 +71,12 @@ function wordsFor(halted: HaltedWork): { readonly found: string; readonly advice
           sort === 'undo'
             ? `${runs} ${has} been undoing ${step} ${age}`
             : `${runs} cannot be undone, because ${step} has ignored its signal and has run ${age}`,
-        advice: `A further cancel goes on without that ${sort === 'undo' ? 'attempt, and starts the undo again' : 'step'}: ${cancel('state=undoing')}`,
+        advice: `A further cancel goes on without that ${sort === 'undo' ? 'attempt, and starts the undo again' : 'step'}: ${cancel} state=undoing`,
       };
     case 'code':
       return {
         found: `${runs} ${has} waited outside of any step ${age}`,
-        advice: `Move what the code awaits into a step with a timeoutMs. A restart of its process runs it again. To give the oldest up: quorate workflows cancel --where ${shellTerm('id', halted.example)}`,
+        advice: `Move what the code awaits into a step with a timeoutMs. A restart of its process runs it again. To give the work up: ${cancel}`,
       };
     case 'queue':
       return {

@@ -5,7 +5,7 @@ import type { Sort, Vocabulary } from './conditions.ts';
 const ofAll = { home: 'text', site: 'data', change: 'text' } as const;
 
 /** These choose items, and are no values of them. */
-export const onlyForTerms: readonly string[] = ['site', 'change', 'prefix'];
+export const onlyForTerms: readonly string[] = ['site', 'change', 'halted', 'prefix'];
 
 export const ofRuns: Vocabulary = {
   sort: 'workflows',
@@ -20,6 +20,7 @@ export const ofRuns: Vocabulary = {
     action: 'text',
     state: ['waiting', 'running', 'paused', 'stuck', 'undoing', 'done', 'failed', 'cancelled'],
     open: 'boolean',
+    halted: 'boolean',
     owed: 'boolean',
     rerun: 'boolean',
     child: 'boolean',
@@ -28,7 +29,6 @@ export const ofRuns: Vocabulary = {
     release: 'text',
     origin: 'text',
     depth: 'number',
-    step: 'text',
     input: 'data',
     approval: 'text',
     question: 'data',

@@ -56,7 +56,7 @@ export function checkShown(
 
 /** Returns the fields that a page has only on request. */
 export function loadedOf(fields: readonly string[] = []): readonly string[] | undefined {
-  const loaded = fields.filter((field) => /^(input|step|approval|question|askedAt)(\.|$)/.test(field));
+  const loaded = fields.filter((field) => /^(input|approval|question|askedAt)(\.|$)/.test(field));
   return loaded.length === 0 ? undefined : loaded;
 }
 

@@ -46,6 +46,10 @@ export class HaltWatch {
     await Promise.all(looks);
   }
 
+  runIds(): string[] {
+    return Array.from(this.#runs.halted(), ({ example }) => example);
+  }
+
   findings(): readonly Finding[] {
     return this.#findings;
   }

@@ -9,7 +9,8 @@ import { sampleMs, type UsualDurations } from './usual-durations.ts';
 interface Watched {
   readonly run: ReportedRun;
   readonly pending: Pending;
-  /** When a look first saw it, and when it is next compared with what is usual. */
+  readonly streamed: number;
+  /** When a look first saw it with that count, and when it is next compared with what is usual. */
   readonly since: number;
   dueAt: number;
   /** Once it is set, others that recover from the same outage cannot make this one look usual. */
@@ -32,8 +33,13 @@ export class HungRuns {
     for (const run of runs) {
       // The library's own runs, such as stand-ins, wait for as long as others need them.
       if (run.run.workflow.startsWith('quorate.')) continue;
-      for (const pending of run.pending())
-        watched.set(pending, this.#watched.get(pending) ?? { run, pending, since: now, dueAt: now + leastHaltMs });
+      const { streamed } = run;
+      for (const pending of run.pending()) {
+        const known = this.#watched.get(pending);
+        // A step that streams on after its cancellation still holds up the undoing.
+        const isStill = known !== undefined && (known.streamed === streamed || isUnwanted(known));
+        watched.set(pending, isStill ? known : { run, pending, streamed, since: now, dueAt: now + leastHaltMs });
+      }
     }
     this.#watched = watched;
     for (const one of watched.values()) if (one.verdict === undefined && one.dueAt <= now) await this.#judge(one, now);

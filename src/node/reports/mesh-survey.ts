@@ -1,4 +1,4 @@
-/** Asks every member for its findings or its recent runs. Nothing of this travels until somebody asks. */
+/** Asks every member for its findings, or its recent or hung runs. Nothing of this travels until somebody asks. */
 import * as v from 'valibot';
 import { isQuorateError } from '../../base/errors.ts';
 import type { MeshActivity, MeshFindings, SilentNode, Survey } from '../../base/reporting/activity.ts';
@@ -52,6 +52,7 @@ const findingSchema = v.pipe(
   ),
 );
 const findingsSchema = v.pipe(v.array(findingSchema), v.maxLength(100));
+const idsSchema = v.array(v.string());
 
 export class MeshSurvey implements Survey {
   readonly #parts: SurveyParts;
@@ -71,6 +72,11 @@ export class MeshSurvey implements Survey {
     const all = await Promise.all(others.map((member) => this.#ask(member, 'findings', findingsSchema, signal)));
     const nodes = all.flatMap((one) => ('answer' in one ? [{ node: one.node, findings: one.answer }] : []));
     return { nodes, silent: all.filter((one) => 'why' in one) };
+  }
+
+  async haltedRuns(signal?: AbortSignal): Promise<string[]> {
+    const all = await Promise.all(this.#members.map((member) => this.#ask(member, 'haltedRuns', idsSchema, signal)));
+    return all.flatMap((one) => ('answer' in one ? one.answer : []));
   }
 
   get #members(): Member[] {

@@ -8,15 +8,17 @@ import type { ReadOptions } from '../../protocols/store/options.ts';
 import { isExpected, type Store } from '../../protocols/store/store.ts';
 import { entriesOf } from '../../work/workflows/handles/journal-pages.ts';
 import type { Entry } from '../../work/workflows/journal/commands.ts';
-import { listSchema } from '../../work/workflows/journal/replies.ts';
+import { type Head, listSchema } from '../../work/workflows/journal/replies.ts';
 import type { Pending } from '../../work/workflows/reporter.ts';
 
 /** The longest time of each step, of each undo, and of the code between them. */
 type Durations = Map<string, number>;
 type Reader = Pick<Store, 'home' | 'client' | 'clock'>;
 
-/** How many runs are read, how many pages of newer runs are passed to find them, and how many entries of each. */
-const [maxRuns, maxPages, maxEntries] = [10, 50, 2_000];
+/** How many runs are listed, and how many pages of newer runs are passed to find them. */
+const [maxListed, maxPages] = [100, 50];
+/** Of how many latest and how many longest runs the journals are read, and how many entries of each. */
+const [maxRead, maxEntries] = [5, 2_000];
 const maxSamples = 500;
 export const sampleMs = 60_000;
 const reading: ReadOptions = { consistency: 'local' };
@@ -88,13 +90,16 @@ async function readInto(
   { client }: Reader,
   query: { readonly kind: string; readonly workflow: string; readonly state: string },
 ): Promise<void> {
-  const ids: string[] = [];
+  const listed: Head[] = [];
   let pages = 0;
   for await (const { runs } of client.pages(query, listSchema, ({ next }) => next, reading)) {
-    ids.push(...runs.map(({ id }) => id));
-    if (ids.length >= maxRuns || ++pages === maxPages) break;
+    listed.push(...runs);
+    if (listed.length >= maxListed || ++pages === maxPages) break;
   }
-  for (const id of ids.slice(0, maxRuns))
+  // Quick runs may be many, and would push the slow ones out of the latest.
+  const tookMs = ({ startedAt, endedAt = startedAt }: Head): number => endedAt - startedAt;
+  const longest = listed.slice(maxRead, maxListed).sort((a, b) => tookMs(b) - tookMs(a));
+  for (const { id } of [...listed.slice(0, maxRead), ...longest.slice(0, maxRead)])
     addDurations(durations, (await outlineOf(client, id).catch(ignoring('NOT_FOUND'))) ?? []);
 }
 

@@ -56,6 +56,7 @@ export const reportsService = defineService({
     lifecycle.add('counts of runs', stopCounting);
     registry.serve(surveyId, {
       findings: checkHealth,
+      haltedRuns: () => halts.runIds(),
       activity: () => activityOf(reports, backlogs(), clock.now()),
     });
     return {

@@ -4,6 +4,7 @@ import { ignorePromise } from '../../base/catching.ts';
 import type { Chain } from '../../base/chain.ts';
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import { maxValueBytes } from '../../protocols/store/declare.ts';
+import { inRun } from '../workflows/run/tenure.ts';
 import { maxBatchItems, type Outcome, type Part } from './commands.ts';
 import { backlog, refusal } from './errors.ts';
 import { bytesAround, type Sender } from './sender.ts';
@@ -70,6 +71,8 @@ export class ItemQueue<Of extends 'write' | 'append'> {
     if (this.#bytes > maxQueueBytes) throw backlog(part.name, this.#bytes);
     if (all.bytes > maxQueuesBytes) throw backlog(part.name, all.bytes);
     const item = encodeLarge(`An item of the stream '${part.name}'`, value);
+    const tenure = inRun.getStore()?.tenure;
+    if (tenure !== undefined) tenure.streamed++;
     const bytes = item.length + headerBytes;
     let batch = this.#batches.at(-1);
     const isFirst = batch === undefined;

@@ -21,6 +21,8 @@ export interface ReportedRun {
   readonly state: { readonly entries: readonly Entry[]; readonly isPaused: boolean };
   readonly over: { readonly aborted: boolean; listen(listener: () => void): void };
   readonly halted: { readonly aborted: boolean };
+  /** How many items its code has written to streams. Each shows that it is getting on. */
+  readonly streamed: number;
   /** Leaves out what ends by itself, such as a step with a timeout. */
   pending(): Iterable<Pending>;
 }

@@ -51,6 +51,9 @@ it('finds and changes tasks, alarms and messages in every home, and names an abs
   const { groups } = await mesh.tasks.select('state=ready').count({ by: ['home'] });
   expect(groups.map(({ count, values }) => `${count} ${values['home']}`)).toEqual(['3 east', '1 ', '1 west']);
 
+  const named = await mesh.tasks.select('queue=print input.n=0').cancel();
+  expect(named.undo).toBe(`quorate tasks retry --where change=${named.id} queue=print`);
+
   for (const one of meters) await Promise.all([one.tick(), one.plan(keys(110).map(Number))]);
   await sim.advance(1_000);
   expect(new Set(await paged(mesh.schedules.select('kind=meter'), 70)).size).toBe(222);

@@ -139,9 +139,6 @@ test('a cancel counts the runs whose steps hang, and its repeat ends them', asyn
   for (const hangs of [true, true, false]) await job.start(hangs);
   await sim.advance(2_000);
   const open = mesh.workflows.select('workflow=job open=true');
-  const { groups } = await open.count({ by: ['step'] });
-  expect(groups.map(({ count, values }) => `${count} ${values['step']}`)).toEqual(['2 provider', '1 null']);
-  expect((await mesh.workflows.select('step=provider').page()).items).toMatchObject([{ step: 'provider' }, {}]);
   const first = await open.cancel();
   expect(reasons(first)).toBe('2 done it was still being undone after a second\n1 done');
   expect(first.notes).toEqual([

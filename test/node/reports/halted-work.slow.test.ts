@@ -34,7 +34,7 @@ it('names 40 hung steps as one cause within three minutes, in health and once in
   await sim.advance(minute);
   expect(causes()).toEqual(['step pay 40']);
   expect(finding()?.found).toMatch(/^40 runs of pay \(such as 'pay-1'\) have been in step 'bank' for up to 2 min/);
-  expect(finding()?.advice).toContain('quorate workflows cancel --where workflow=pay step=bank until=2m');
+  expect(finding()?.advice).toContain('quorate workflows cancel --where workflow=pay halted=true');
   expect(lines).toEqual([expect.stringMatching(/^Work is halted: 40 runs of pay/)]);
   const gauge = figures.find(({ name }) => name === 'quorate.halted.age');
   expect(gauge?.read?.({ health: mesh.health() } as Now)).toEqual([
@@ -44,6 +44,59 @@ it('names 40 hung steps as one cause within three minutes, in health and once in
   await sim.advance(20_000);
   expect(finding()).toBeUndefined();
   expect(told).toHaveLength(1);
+});
+
+it('selects with halted=true the runs that hang on any node, and none that is only slow in the same step', async () => {
+  const sim = await simulateMesh({ nodes: 3, skipIdle: true });
+  await using _ = { [Symbol.asyncDispose]: () => sim.stop() };
+  const [mesh, ...hosts] = sim.nodes as [Mesh, ...Mesh[]];
+  for (const { workflows } of hosts)
+    workflows.define('job', (flow, how: string) =>
+      flow.step('work', () => (how === 'quick' ? 0 : never()), how === 'meant' ? { timeoutMs: hour } : {}),
+    );
+  await (await mesh.workflows.start('job', 'quick', { id: 'quick' })).result();
+  const hung = Array.from({ length: 150 }, (_, at) => `hung-${at}`);
+  await Promise.all(hung.map((id) => mesh.workflows.start('job', 'hangs', { id })));
+  await mesh.workflows.start('job', 'meant', { id: 'meant' });
+  const count = async (terms: string) => (await mesh.workflows.select(terms).count()).total;
+  expect(await count('halted=true')).toBe(0);
+  await sim.advance(3 * minute);
+  await mesh.workflows.start('job', 'hangs', { id: 'young' });
+  expect([await count('halted=true'), await count('halted=false'), await count('halted!=false')]).toEqual([
+    150, 3, 150,
+  ]);
+  const first = await mesh.workflows.select('workflow=job halted=true').cancel();
+  expect(await count(`change=${first.id} halted=true state=undoing`)).toBe(150);
+  await sim.advance(10_000);
+  await mesh.workflows.select('workflow=job halted=true').cancel();
+  const { items } = await mesh.workflows.select('open=true').page();
+  expect(items.map(({ id }) => id)).toEqual(['young', 'meant']);
+});
+
+it('lets a step take its time while it writes to a stream, and names it once it stops', async () => {
+  await using all = await start();
+  const { sim, mesh, told, causes, takes } = all;
+  async function* tokens(count: number) {
+    for (let at = 0; at < count; at++) yield takes(30_000).then(() => at);
+    if (count > 0) await never();
+  }
+  const answer = mesh.workflows.define('answer', (flow, count: number) =>
+    flow.step('model', () => mesh.streams.get('tokens').pipeFrom(tokens(count))),
+  );
+  await (await answer.start(0)).result();
+  await answer.start(20);
+  await sim.advance(11 * minute);
+  expect(told).toEqual([]);
+  await sim.advance(2 * minute);
+  expect(causes()).toEqual(['step answer 1']);
+});
+
+it('remembers a slow run behind many quick ones', async () => {
+  await using all = await start();
+  const { mesh, told, takes } = all;
+  const report = mesh.workflows.define('report', (flow, ms: number) => flow.step('build', () => takes(ms)));
+  for (const ms of [10 * minute, ...Array<number>(60).fill(1), 15 * minute]) await (await report.start(ms)).result();
+  expect(told).toEqual([]);
 });
 
 it('lets a step that is always slow take its time, also after a deploy, and names it at three times that', async () => {

@@ -51,7 +51,7 @@ const maxOrderBytes = 256 * 1024;
 const lingerMs = 5_000;
 const pollMs = 250;
 /** The fields that came with `bulkRules.allSorts`. */
-const newFields = ['input', 'change', 'step', 'approval', 'question', 'askedAt'];
+const newFields = ['input', 'change', 'halted', 'approval', 'question', 'askedAt'];
 
 const commonOptions = {
   ...attributionOptions,

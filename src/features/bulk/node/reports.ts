@@ -1,7 +1,8 @@
 /** Makes the report of a bulk change from the journal of its run. */
 import { ignoring } from '../../../base/catching.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import { termFor } from '../../../base/terms.ts';
+import { valuesOf } from '../../../base/selection/conditions.ts';
+import { anyOf, shellQuoted, termFor } from '../../../base/terms.ts';
 import { explainThrown } from '../../../base/thrown.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { silentMs } from '../../../work/workflows/journal/commands.ts';
@@ -39,8 +40,11 @@ function undoOf(order: Order, { id: ofRun, state, done, skipped }: BulkReport): 
   const opposite = opposites[verb];
   if (opposite === undefined || state === 'planned' || done === 0) return undefined;
   if (id === undefined && (skipped > 0 || terms.endsWith('…'))) return undefined;
-  const where = id === undefined ? terms : termFor('change', id);
-  const typed = plainWords.test(where) ? where : `'${where.replaceAll("'", `'\\''`)}'`;
+  // A client may manage only some queues, and must name those.
+  const queues = verb.startsWith('tasks ') ? valuesOf(order.conditions, 'queue') : undefined;
+  const within = queues === undefined ? '' : ` ${anyOf('queue', queues.map(String))}`;
+  const where = id === undefined ? terms : termFor('change', id) + within;
+  const typed = plainWords.test(where) ? where : shellQuoted(where);
   return `quorate ${opposite} --where ${typed}${whole ? ' --whole' : ''}`;
 }
 

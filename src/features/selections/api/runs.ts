@@ -21,8 +21,6 @@ export interface RunSelection extends Selection<SelectedRun, RunPageOptions>, Ru
 export interface SelectedRun extends Omit<WorkflowStatus, keyof RunFields>, RunFields, Pick<SelectedItem, 'fields'> {
   /** What would be lost with an ended run, besides its history. @internal */
   readonly keptFor: 'debt' | 'dependent' | 'key' | undefined;
-  /** The oldest step that has run for a second and has not ended, if a term or a field names `step`. */
-  readonly step?: string | undefined;
   /** The oldest open approval that matches, if a term or a field names `approval`, `question` or `askedAt`. */
   readonly approval?: string | undefined;
   readonly askedAt?: number | undefined;

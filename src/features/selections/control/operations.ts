@@ -81,10 +81,7 @@ const count = replies.named(
 
 const selectedRun = {
   ...replies.runFields,
-  ...v.entriesFromList(
-    ['agent', 'kind', 'action', 'subject', 'error', 'release', 'keptFor', 'approval', 'step'],
-    maybeText,
-  ),
+  ...v.entriesFromList(['agent', 'kind', 'action', 'subject', 'error', 'release', 'keptFor', 'approval'], maybeText),
   askedAt: maybeNumber,
   approvalIds: v.optional(replies.list(replies.text)),
   ...v.entriesFromList(['open', 'owed', 'rerun', 'child'], v.boolean()),

@@ -28,7 +28,8 @@ const slackMs = 1_000;
 /** The date at which a change has touched each of its items, by id. */
 export type Touched = ReadonlyMap<string, number>;
 
-export interface ChangeTest {
+/** Checks the terms whose items are found elsewhere than in their home. */
+export interface IdTest {
   /** Set if only these items can pass. */
   readonly only: Touched | undefined;
   /** `beganAt` tells an item from an earlier one with its id. */
@@ -52,7 +53,7 @@ export class Changes {
   }
 
   /** Resolves with undefined if no condition names a change. Rejects with `INVALID_CRITERIA` for an unknown one. */
-  async testOf(conditions: readonly Condition[], asking: Asking): Promise<ChangeTest | undefined> {
+  async testOf(conditions: readonly Condition[], asking: Asking): Promise<IdTest | undefined> {
     const tests: (readonly [Touched, isWanted: boolean])[] = [];
     for (const [[field], ids, op] of conditions)
       if (field === 'change') tests.push([await this.#touchedBy(ids as string[], asking), op === 'in']);

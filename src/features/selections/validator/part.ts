@@ -5,7 +5,6 @@ import { nameOfWorkflow } from '../../../base/reporting/run-names.ts';
 import { fieldTest } from '../../../base/selection/criteria.ts';
 import type { Value } from '../../../base/value.ts';
 import type { RowReader } from '../../../protocols/store/declare.ts';
-import { stepOf } from '../../../work/workflows/journal/activity.ts';
 import { maxWaitsShown } from '../../../work/workflows/journal/commands.ts';
 import { isDropped } from '../../../work/workflows/journal/owners.ts';
 import { headOf } from '../../../work/workflows/journal/queries.ts';
@@ -60,9 +59,7 @@ function pageOfSelected(rows: RowReader, declared: Declared, query: SelectQuery)
       const facts = factsOf(declared, run);
       const isWanted = tests.every(({ field, passes }) => passes(facts[field])) && !isDropped(rows, run);
       const asked = isWanted && query.approvals !== undefined ? approvalsOf(rows, run) : undefined;
-      const step = isWanted && query.steps !== undefined ? stepOf(rows, declared, run) : undefined;
-      const lacks = (query.approvals === 'required' && asked?.length === 0) || (query.steps === 'required' && !step);
-      if (isWanted && !lacks) {
+      if (isWanted && (query.approvals !== 'required' || asked?.length !== 0)) {
         const given = fields ? Object.fromEntries(fields.map((field) => [field, facts[field]])) : facts;
         const found = {
           number,
@@ -72,7 +69,6 @@ function pageOfSelected(rows: RowReader, declared: Declared, query: SelectQuery)
           head: heads && headOf(rows, declared, run, wholeHead),
           ...(query.inputs && { input: inputOf(rows, run) }),
           ...(asked && { approvals: asked }),
-          ...(step && { step }),
         };
         runs.push(found);
         room -= encodeValue(found).length;

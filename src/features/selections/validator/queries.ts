@@ -52,8 +52,6 @@ const select = v.strictObject({
   inputs: since(11, v.optional(v.literal(true))),
   /** Asks for the open approvals too. With `required`, runs without one are left out. */
   approvals: since(11, v.optional(v.picklist(['required', 'optional']))),
-  /** Likewise for the step that a run is in. */
-  steps: since(11, v.optional(v.picklist(['required', 'optional']))),
   /** Includes the runs of bulk changes. */
   bulk: since(11, v.optional(v.literal(true))),
 });
@@ -77,7 +75,6 @@ export const selectedSchema = v.object({
       error: v.optional(bytes()),
       head: v.optional(v.any()),
       input: v.optional(bytes()),
-      step: maybeText,
       /** Each has its id, name and date, and its question if that is short. The oldest comes first. */
       approvals: v.optional(v.array(v.tuple([v.string(), v.string(), v.number(), v.optional(bytes())]))),
     }),

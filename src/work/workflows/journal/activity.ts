@@ -38,8 +38,6 @@ const maxBytes = 48 * 1024;
 /** Larger values are not those of a sleep. */
 export const maxSleepBytes = 64;
 
-type WithStep = Activity & { readonly step?: string | undefined };
-
 interface Budget {
   rows: number;
 }
@@ -50,7 +48,7 @@ export function activitiesOf(rows: RowReader, declared: Declared, ids: readonly 
   let room = maxBytes;
   for (const id of ids) {
     const run = findRun(rows, id);
-    const { step: _, ...one }: WithStep =
+    const one =
       run === undefined || run.ended !== undefined ? { isWorking: false } : activityOf(rows, declared, run, budget);
     all.push(one);
     budget.rows -= 2;
@@ -63,14 +61,7 @@ export function activitiesOf(rows: RowReader, declared: Declared, ids: readonly 
   return all;
 }
 
-/** Returns the name of the oldest step that a run is in, or else of one that it retries. */
-export function stepOf(rows: RowReader, declared: Declared, run: Run): string | undefined {
-  if (run.ended !== undefined) return undefined;
-  const { step, retry } = activityOf(rows, declared, run, { rows: maxRows });
-  return step ?? retry?.name;
-}
-
-function activityOf(rows: RowReader, declared: Declared, run: Run, budget: Budget): WithStep {
+function activityOf(rows: RowReader, declared: Declared, run: Run, budget: Budget): Activity {
   if (declared.phaseOf(run).holds.includes(suspended))
     return { doubted: rows.first(doubts, [run.number])?.[1].lock, isWorking: false };
   const waitsForItsDate = run.dueDate !== undefined && run.token === 0;
@@ -80,7 +71,7 @@ function activityOf(rows: RowReader, declared: Declared, run: Run, budget: Budge
   const found: Activity = { child, isWorking: false };
   /** The calls that have ended, or that a later note shows as retrying. */
   const explained = new Set<number>();
-  const begun = new Map<number, string>();
+  const begun = new Set<number>();
   let left = maxCallEntries;
   const latest = run.notes === 0 ? [] : rows.range(entries, [run.number, part.entry], { reverse: true }).take(maxRead);
   for (const [, [kind, at, , name = '', call, stored, tries = 0]] of latest) {
@@ -99,11 +90,10 @@ function activityOf(rows: RowReader, declared: Declared, run: Run, budget: Budge
     const isDelayed = meaning === 'sleeps';
     // An earlier note of this call has only the marks of a serving client, and must not count as work.
     if (isDelayed) explained.add(call);
-    if (name !== 'sleep' && !isDelayed) begun.set(call, name);
+    if (name !== 'sleep' && !isDelayed) begun.add(call);
     else if (value !== undefined && value.length <= maxSleepBytes) found.sleep ??= value;
   }
-  const step = [...begun].findLast(([call]) => !explained.has(call))?.[1];
-  return { ...found, isWorking: step !== undefined, step };
+  return { ...found, isWorking: begun.difference(explained).size > 0 };
 }
 
 /** Returns whether a note has a field. One above `mostBytes` is not decoded, and has none. */

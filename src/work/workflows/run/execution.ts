@@ -66,6 +66,7 @@ export class Execution implements Tenure {
   readonly halted = new WideAbort();
   readonly clock: RunClock;
   locks: Tenure['locks'];
+  streamed = 0;
   listeners = 0;
   /** How many of the `listeners` only wait for a person to stop the run. */
   stops = 0;

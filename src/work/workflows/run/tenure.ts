@@ -154,6 +154,8 @@ export interface Tenure extends Pick<WaitingRun, 'rest'>, Pick<ReportedRun, 'pen
   locks: { readonly isHolding: boolean; add(lock: HeldLock): void; abandon(): string[] } | undefined;
   /** How many things the code listens to that its journal would not wake it for, such as abort signals. */
   listeners: number;
+  /** See `ReportedRun`. */
+  streamed: number;
   /** Gives the core an input, and carries out its outputs. */
   tell(input: Input<Call>): void;
   /** Returns a promise unless the gate is open. That resolves with true when it opens, or with false if it never will. */

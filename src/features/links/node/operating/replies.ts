@@ -60,7 +60,6 @@ const items = {
     ...ofAll,
     origin: name,
     approval: maybeText,
-    step: maybeText,
     askedAt: v.optional(time),
     ...v.entriesFromList(['startedAt', 'changedAt'], time),
     endedAt: v.optional(time),

@@ -36,9 +36,9 @@ type Numbered = readonly [number: number, id: string];
 
 const approvalFields = ['approval', 'question', 'askedAt'];
 const valueFields = ['input', ...approvalFields];
-const noFacts = new Set(['error', 'home', 'change', 'step', ...valueFields]);
+const noFacts = new Set(['error', 'home', 'change', 'halted', ...valueFields]);
 
-/** The runs of a change in each home, by rising number. */
+/** The runs of `Reading.only` in each home, by rising number. */
 const numbered = new WeakMap<Touched, Map<string, readonly Numbered[]>>();
 
 class RunShelf implements Shelf<SelectedRun, Range, RunPageOptions> {
@@ -108,11 +108,10 @@ class RunShelf implements Shelf<SelectedRun, Range, RunPageOptions> {
     const { oldestFirst = false, limit: heads, needed, wait } = reading;
     const conditions = this.#conditions;
     const counted = new Set(['id', 'changedAt', ...(needed.has('change') ? ['startedAt'] : []), ...needed]);
-    const isAsking = conditions.some(needsOneOf(approvalFields));
-    const isWorking = conditions.some(needsOneOf(['step']));
+    const isAsking = conditions.some(needsApproval);
     const query = {
       kind: 'journal.select',
-      tests: [...more, ...conditions.flatMap(testsOf), ...(isAsking || isWorking ? [['open', [true], 'in']] : [])],
+      tests: [...more, ...conditions.flatMap(testsOf), ...(isAsking ? [['open', [true], 'in']] : [])],
       above,
       below,
       oldestFirst,
@@ -120,13 +119,12 @@ class RunShelf implements Shelf<SelectedRun, Range, RunPageOptions> {
       fields: heads === undefined ? [...counted.difference(noFacts)] : undefined,
       ...(needed.has('input') && { inputs: true }),
       ...(approvalFields.some((field) => needed.has(field)) && { approvals: isAsking ? 'required' : 'optional' }),
-      ...(needed.has('step') && { steps: isWorking ? 'required' : 'optional' }),
       ...(valuesOf(conditions, 'workflow')?.includes(bulkWorkflow) && { bulk: true }),
     };
     return parseReply(selectedSchema, unwrap(await home.store.client.query(query, wait)));
   }
 
-  /** Looks up the next runs of a change by their ids, so that no other run is read. */
+  /** Looks up the next of these runs by their ids, so that no other run is read. */
   async #askAmong(touched: Touched, home: Home, range: Range, reading: RunReading): Promise<Page> {
     const all = await numbersOf(touched, home, reading.wait);
     const left = all.filter(([number]) => number > range[0] && number < range[1]);
@@ -148,14 +146,13 @@ class RunShelf implements Shelf<SelectedRun, Range, RunPageOptions> {
       const failures = await Promise.all(
         runs.map(({ error }) => error && (plainFailure(error) ?? reader.loadFailure(error, wait))),
       );
-      return runs.map(({ facts, step }, at) => () => {
+      return runs.map(({ facts }, at) => () => {
         const failure = failures[at];
         const added = {
           home: home.name,
           failure,
           error: failure && errorGroupOf(failure),
           keptFor: heads[at]?.keptFor,
-          ...(step !== undefined && { step }),
         };
         return Object.assign(facts, statuses[at], added) as SelectedRun;
       });
@@ -220,11 +217,9 @@ async function numbersOf(touched: Touched, { name, store }: Home, wait: ScanOpti
   return found;
 }
 
-/** Whether a condition is only for runs that have one of these fields. Like `error!=`, `approval!=` is. */
-const needsOneOf =
-  (fields: readonly string[]) =>
-  ([[field = ''], value, op]: Condition): boolean =>
-    fields.includes(field) && !(op === 'in' && fieldTest(op, value)(null));
+/** Whether a condition is only for runs with an open approval. Like `error!=`, `approval!=` is. */
+const needsApproval = ([[field = ''], value, op]: Condition): boolean =>
+  approvalFields.includes(field) && !(op === 'in' && fieldTest(op, value)(null));
 
 /** The runs of votes and bids are shown under other names than they are stored under. A term may use either. */
 const storedSpellings = new Map([

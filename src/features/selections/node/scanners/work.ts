@@ -23,7 +23,8 @@ import { isReleased } from '../../../../protocols/store/store.ts';
 import { type Home, type Homes, widestOf } from '../../../../work/homes/homes.ts';
 import { askEach, merged, reportAbsent } from '../../../../work/homes/listing.ts';
 import type { ScanOptions, SelectedItem, Selection, SelectionPageOptions } from '../../api/selection.ts';
-import type { Changes, ChangeTest, Touched } from '../changes.ts';
+import type { Changes, IdTest, Touched } from '../changes.ts';
+import type { HaltedRuns } from '../halted-runs.ts';
 import { Pace } from '../pace.ts';
 import { pathOf, type Resumed, type Scanner, type ScanStep, selectionOf, withValues } from '../scan.ts';
 import type { Extent } from '../sites.ts';
@@ -34,6 +35,7 @@ import { requirePath } from './paths.ts';
 export interface WorkParts extends Extent {
   readonly homes: Homes;
   readonly changes: Changes;
+  readonly halted: HaltedRuns;
 }
 
 export interface Work extends SelectedItem {
@@ -115,7 +117,7 @@ interface Match<Item> extends Omit<ScanStep<Item>, 'cursor'> {
 type HomeStep<Item, Place> = Match<Item> & Partial<Mark<Place>> & { readonly home: string };
 
 const namingFields = ['workflow', 'kind', 'action', 'queue'];
-const choosingFields: readonly unknown[] = ['home', 'change'];
+const choosingFields: readonly unknown[] = ['home', 'change', 'halted'];
 
 class WorkScanner<Item extends Work, Place, Options extends SelectionPageOptions> implements Scanner<Item, Options> {
   readonly vocabulary: Vocabulary;
@@ -155,7 +157,7 @@ class WorkScanner<Item extends Work, Place, Options extends SelectionPageOptions
     const homes = ((await this.#shelf.homes?.(wait)) ?? all).filter(({ name }) => homeTest(this.conditions)(name));
     const firstIn = async (home: Home) => [home.name, await this.#shelf.first(home, wait)] as const;
     const places = new Map(await askEach(homes, firstIn, onAbsent));
-    await this.#changeTest(options, true);
+    await this.#idTests(options, true);
     await this.#checkNames(
       homes.filter(({ name }) => places.has(name)),
       options,
@@ -189,10 +191,11 @@ class WorkScanner<Item extends Work, Place, Options extends SelectionPageOptions
     // A node that has just started may not know every home of a cursor yet.
     const isUnknown = (name: string): boolean => !known.some((home) => home.name === name) && !homes.isForgotten(name);
     reportAbsent(new Map([...places.keys()].filter(isUnknown).map((name) => [name, undefined])), onAbsent);
-    const change = await this.#changeTest(options, false);
+    const idTests = await this.#idTests(options, false);
+    const only = idTests.find((test) => test.only)?.only;
     const needed = new Set([...paths, ...this.conditions.map(([path]) => path)].map(([field = '']) => field));
-    const reading = { ...options, wait: { signal, timeoutMs }, needed, limit, only: change?.only };
-    const stepsIn = (home: Home) => this.#stepsIn(home, places.get(home.name) as Place, reading, change, pace);
+    const reading = { ...options, wait: { signal, timeoutMs }, needed, limit, only };
+    const stepsIn = (home: Home) => this.#stepsIn(home, places.get(home.name) as Place, reading, idTests, pace);
     const cursor = (): string => writeCursor(places);
     const steps = merged(known, stepsIn, ({ order = 0 }) => order, onAbsent);
     for await (const { home, rest, item, values, unreadable } of steps) {
@@ -206,7 +209,7 @@ class WorkScanner<Item extends Work, Place, Options extends SelectionPageOptions
     home: Home,
     first: Place,
     reading: Reading<Options>,
-    change: ChangeTest | undefined,
+    idTests: readonly IdTest[],
     pace: Pace,
   ): AsyncGenerator<HomeStep<Item, Place>, void> {
     const shelf = this.#shelf;
@@ -214,7 +217,7 @@ class WorkScanner<Item extends Work, Place, Options extends SelectionPageOptions
     for (let place = first; ; ) {
       const { rows, next } = await pace.read(home.store, () => shelf.read(home, place, reading));
       for (const row of rows) {
-        if (change?.passes(row.id, row.beganAt) === false) continue;
+        if (!idTests.every((test) => test.passes(row.id, row.beganAt))) continue;
         const mark = { home: home.name, rest: row.rest, order: row.order ?? 0 };
         let match: Match<Item> | undefined;
         try {
@@ -247,9 +250,13 @@ class WorkScanner<Item extends Work, Place, Options extends SelectionPageOptions
     return (item) => tests.every((passes) => passes(item));
   }
 
-  #changeTest(options: ScanOptions, isFresh: boolean): Promise<ChangeTest | undefined> {
-    const { changes, scope } = this.#parts;
-    return changes.testOf(this.conditions, { ...options, sort: this.vocabulary.sort, isForHub: !!scope, isFresh });
+  async #idTests(options: ScanOptions, isFresh: boolean): Promise<IdTest[]> {
+    const { changes, halted, scope } = this.#parts;
+    const tests = [
+      await changes.testOf(this.conditions, { ...options, sort: this.vocabulary.sort, isForHub: !!scope, isFresh }),
+      await halted.testOf(this.conditions, options, isFresh),
+    ];
+    return tests.filter((test) => test !== undefined);
   }
 
   /** Refuses the mistyped names that would select too much. */

@@ -9,7 +9,7 @@ import { listed, lists, readTask, ready, type Task } from './task.ts';
 export const notedQuietMs = 10_000;
 
 /** How many of a queue's running and done tasks are read. */
-const [maxRunning, maxDone] = [100, 20];
+const [maxRunning, maxDone] = [100, 50];
 /** A page ends when it has passed so many rows, or has so many queues. */
 const [maxPageRows, maxPageQueues] = [512, 16];
 
