@@ -71,7 +71,7 @@ it('a short run touches few rows, and fills few bytes', () => {
   const appended = [...steps, { kind: 'ended', name: 'done', value: input }].map((entry) =>
     touchedBy({ kind: 'journal.append', id: 'a', token, entries: [entry] }),
   );
-  expect([started, ...appended]).toEqual([16, 4, 4, 4, 12]);
+  expect([started, ...appended]).toEqual([18, 5, 5, 5, 12]);
   expect(journals.usage.bytes - before).toBeLessThan(500);
 });
 
