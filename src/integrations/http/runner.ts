@@ -120,16 +120,20 @@ export class Runner {
   }
 
   async *#once(request: KeyedRequest, client: Principal | undefined): Replies {
-    const home = await this.#homeOf(request, client);
-    const keys = this.#keys.get(home) ?? this.#keysIn(home);
-    this.#keys.set(home, keys);
-    yield* keys.once(request);
+    yield* this.#keysIn(await this.#homeOf(request, client)).once(request);
   }
 
   #keysIn(home: string | undefined): IdempotencyKeys {
+    const known = this.#keys.get(home);
+    if (known !== undefined) return known;
     const mesh = this.#mesh;
-    const { coordination } = home ? mesh.homes.at(home) : mesh;
-    return new IdempotencyKeys(mesh, coordination, home ?? mesh.status().zone, this.#settings);
+    const group = home ? mesh.homes.at(home) : undefined;
+    // A link carries calls, but no writes to the maps of its site.
+    const keys = group?.isLinked
+      ? this.#keysIn('')
+      : new IdempotencyKeys(mesh, (group ?? mesh).coordination, home ?? mesh.status().zone, this.#settings);
+    this.#keys.set(home, keys);
+    return keys;
   }
 
   /** A key is kept with what its request changes. So it needs no link to the root, and its answer stays in that home. */

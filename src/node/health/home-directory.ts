@@ -105,6 +105,7 @@ export class HomeDirectory implements MeshHomes {
   at(name: string): HomeGroup {
     const home = this.#require(name);
     return {
+      isLinked: this.#parts.homes.isLinked(name),
       get validators() {
         return home.coordination.validators;
       },

@@ -50,6 +50,8 @@ export interface MeshHomes {
 
 /** The validators of one home. */
 export interface HomeGroup {
+  /** Whether it is a linked site of this hub, whose validators are out of reach. @internal */
+  readonly isLinked: boolean;
   /** As `coordination.validators`. Only a validator of this home can vote for a change. */
   readonly validators: Validators;
   /** The maps and locks of this home. Their names should begin with `zone/HOME/`, as `scope: 'home'` makes them there. */

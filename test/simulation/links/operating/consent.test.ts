@@ -5,6 +5,7 @@ import { checkInput, type Operation, type OperationContext } from '../../../../s
 import { operationsByHeading } from '../../../../src/control/operations.ts';
 import { linksOf } from '../../../../src/features/links/node/node-links.ts';
 import { giveCommand, readCount } from '../../../../src/features/links/node/operating/requests.ts';
+import { httpHandler } from '../../../../src/http.ts';
 import type { Grant } from '../calls/fleet.ts';
 import { commandLineOf, openShops, safe, shop, till } from './shops.ts';
 
@@ -76,6 +77,23 @@ it('keeps a client of the hub within its grant', async () => {
   expect(await ask('agents call-each', { where, action: 'open' })).toMatchObject({ done: 1 });
   expect(await ask('agents call-each', { where, action: 'unjam' })).toMatchObject({ done: 0, failed: 1 });
   expect(await Array.fromAsync(shops[0].workflows.select('subject=link:hub/ada'))).toMatchObject([{ action: 'open' }]);
+});
+
+it("keeps the idempotency key of a request about a site's agents at the hub", async () => {
+  const { hub, shops } = await openShops([shop('a')]);
+  await shops[0].agents.get(till, 'a/ada/1').open();
+  const token = await hub.access.grant({ subject: 'ada', agents: [{ prefix: 'till/a/ada/' }] });
+  const post = async (route: string, input: object) => {
+    const headers = { authorization: `Bearer ${token}`, 'idempotency-key': route };
+    const body = JSON.stringify(input);
+    const response = await httpHandler(hub)(new Request(`http://api/v1/${route}`, { method: 'POST', headers, body }));
+    return JSON.parse(await response.text());
+  };
+  for (const _ of ['first', 'repeat']) {
+    expect(await post('agents/call', { agent: 'till/a/ada/1', method: 'open' })).not.toHaveProperty('code');
+    expect(await post('agents/call-each', { where: 'prefix=till/a/ada/', action: 'open' })).toMatchObject({ done: 1 });
+  }
+  expect((await shops[0].workflows.select('subject=link:hub/ada').count()).total).toBe(2);
 });
 
 it("runs the commands that a site's findings advise, and shows no bid", async () => {
