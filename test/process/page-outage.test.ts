@@ -180,7 +180,11 @@ describe.skipIf(chromiumProgram === undefined)('an outage on the page of a node'
 
   const markup = '<img src=x onerror=alert(1)>';
   const card = (text: string) => page.locator('.concerns > li', { hasText: text });
-  const heightOfConcerns = () => page.locator('#now .concerns').evaluate((list) => list.clientHeight);
+  const heightOfConcerns = () =>
+    page
+      .locator('#now .concerns')
+      .boundingBox()
+      .then((box) => box?.height ?? Number.NaN);
 
   it('has one card for twenty approvals, whose button answers only those that it showed', async () => {
     const refund = mesh.workflows.define('refund', async (flow, question: string) => {

@@ -37,7 +37,7 @@ it('stops open runs and new ones from every source, through a restart, and then 
   expect(effects.splice(0).sort()).toEqual(['pack gone', 'pack looping', 'pack open', 'unpack gone']);
   expect(findings(mesh)).toEqual([expect.stringMatching(/^workflow 'ship' was paused .* by bo \(tariff\).*--whole/)]);
   const held = await mesh.workflows.list({ workflow: 'ship', open: true });
-  expect(held.map(({ state, delay }) => [state, delay?.message.includes('tariff')])).toEqual(
+  expect(held.map(({ state, delay }) => [state, delay?.message?.includes('tariff')])).toEqual(
     Array.from({ length: 6 }, () => ['paused', true]),
   );
   await expect(open.resume()).rejects.toThrow('--whole');

@@ -18,7 +18,7 @@ async function start() {
   mesh.health();
   const finding = () => mesh.health().findings.find(({ check }) => check === 'halted');
   const causes = () => finding()?.halted?.map(({ sort, name, count }) => `${sort} ${name} ${count}`) ?? [];
-  const takes = (ms: number) => sim.advance(ms);
+  const takes = (ms: number) => sim.advance(ms).then(() => 0);
   return { sim, mesh, lines, told, finding, causes, takes, [Symbol.asyncDispose]: () => sim.stop() };
 }
 
@@ -26,7 +26,9 @@ it('names 40 hung steps as one cause within three minutes, in health and once in
   await using all = await start();
   const { sim, mesh, lines, told, finding, causes } = all;
   const provider = Promise.withResolvers<void>();
-  const pay = mesh.workflows.define('pay', (flow, n: number) => flow.step('bank', () => (n ? provider.promise : 0)));
+  const pay = mesh.workflows.define('pay', (flow, n: number) =>
+    flow.step('bank', () => (n ? provider.promise : undefined)),
+  );
   await (await pay.start(0)).result();
   for (let n = 1; n <= 40; n++) await pay.start(n, { id: `pay-${n}` });
   await sim.advance(110_000);
@@ -49,7 +51,7 @@ it('names 40 hung steps as one cause within three minutes, in health and once in
 it('selects with halted=true the runs that hang on any node, and none that is only slow in the same step', async () => {
   const sim = await simulateMesh({ nodes: 3, skipIdle: true });
   await using _ = { [Symbol.asyncDispose]: () => sim.stop() };
-  const [mesh, ...hosts] = sim.nodes as [Mesh, ...Mesh[]];
+  const [mesh, ...hosts] = sim.nodes;
   for (const { workflows } of hosts)
     workflows.define('job', (flow, how: string) =>
       flow.step('work', () => (how === 'quick' ? 0 : never()), how === 'meant' ? { timeoutMs: hour } : {}),

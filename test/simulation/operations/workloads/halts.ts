@@ -52,8 +52,8 @@ export function halts(record: Record, outages: ReadonlySet<Outage>): Workload {
       });
       mesh.agents.host(job);
       const queueOf = (queue: string) => mesh.coordination.tasks(queue, home === undefined ? {} : { scope: 'home' });
-      void queueOf('task').work(() => meet('task'), { concurrency: 20 });
-      void queueOf('slow').work(slowly, { concurrency: 20 });
+      void queueOf('task').work(() => meet('task').then(() => 0), { concurrency: 20 });
+      void queueOf('slow').work(() => slowly().then(() => 0), { concurrency: 20 });
 
       async function workUnlessVanished(): Promise<void> {
         while (!signal.aborted) {
