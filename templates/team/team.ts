@@ -28,6 +28,7 @@ function reviewerWith(model: Model) {
     // List each name that you give to flow.patched. A rollback to this release is then safe.
     patches: [],
     retryQueries: true, // If a process dies, another one answers its queries.
+    eager: true, // Saves commits. Remove it if an action has side effects outside of flow.step.
     state: { question: '', spent: 0 },
     queries: { credits: ({ state }) => creditsOf(state) },
     // These only read the state, so a reviewer answers even while it writes.
