@@ -7,7 +7,7 @@ import { createServer } from 'node:net';
 import { parseArgs } from 'node:util';
 import { Bench } from 'tinybench';
 
-type Figures = Readonly<Record<string, number | null>>;
+export type Figures = Readonly<Record<string, number | null>>;
 
 type Options<Defaults> = { readonly [K in keyof Defaults]: Defaults[K] extends string ? string : number };
 
@@ -37,6 +37,23 @@ export function benchArguments<const Defaults extends Readonly<Record<string, nu
     console.error(`Options: --json ${usages.join(' ')}`);
     process.exit(2);
   }
+}
+
+/** Says why the benchmark cannot run, and exits. */
+export function refuse(message: string): never {
+  console.error(message);
+  process.exit(2);
+}
+
+/** Reads an option that lists some of `all`, which is also its default. */
+export function chosen<Name extends string, const Word extends string>(
+  options: Readonly<Record<NoInfer<Name>, string>>,
+  name: Name,
+  all: readonly Word[],
+): Word[] {
+  if (options[name] === '') return [...all];
+  const unknown = (word: string): never => refuse(`--${name} has "${word}". Choose from ${all.join()}.`);
+  return [...new Set(options[name].split(','))].map((word) => all.find((one) => one === word) ?? unknown(word));
 }
 
 /**
@@ -97,6 +114,10 @@ export function medianAndRange(name: string, rounds: readonly (number | null | u
   const samples = rounds.filter((sample) => typeof sample === 'number');
   return { [name]: quantile(samples, 0.5), [`${name}Min`]: quantile(samples, 0), [`${name}Max`]: quantile(samples, 1) };
 }
+
+/** Joins the parts of a figure's name, of which some may be empty. */
+export const camelCase = (...words: readonly string[]): string =>
+  words.reduce((start, word) => (start === '' ? word : start + word.charAt(0).toUpperCase() + word.slice(1)), '');
 
 /** Returns a size as it stands in the name of a figure: `10k`. */
 export const labelOf = (size: number): string => (size >= 1e6 ? `${size / 1e6}M` : `${size / 1e3}k`);

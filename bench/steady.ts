@@ -25,7 +25,7 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { buildPackageIn } from '../scripts/build.ts';
-import { benchArguments, report } from './harness.ts';
+import { benchArguments, chosen, refuse, report } from './harness.ts';
 import { moveToLoopback } from './peers/loopback.ts';
 import { Place } from './peers/place.ts';
 import { missingForRestate } from './peers/restate-server.ts';
@@ -48,22 +48,12 @@ const options = benchArguments({
   ageSeconds: 0,
 });
 
-function refuse(message: string): never {
-  console.error(message);
-  process.exit(2);
-}
-
-/** Reads an option that lists some of `all`, which is also its default. */
-function chosen<const Word extends string>(name: 'parts' | 'validators' | 'systems', all: readonly Word[]): Word[] {
-  if (options[name] === '') return [...all];
-  const unknown = (word: string): never => refuse(`--${name} has "${word}". Choose from ${all.join()}.`);
-  return options[name].split(',').map((word) => all.find((one) => one === word) ?? unknown(word));
-}
-
 const { base, stores, rounds, seconds, ageSeconds } = options;
-const partNames = chosen('parts', Object.keys(parts) as (keyof typeof parts)[]);
-const groupSizes = chosen('validators', ['1', '3']).map(Number);
-const systems = new Set(chosen('systems', base === '' ? ['quorate', 'restate'] : ['quorate', 'base', 'restate']));
+const partNames = chosen(options, 'parts', Object.keys(parts) as (keyof typeof parts)[]);
+const groupSizes = chosen(options, 'validators', ['1', '3']).map(Number);
+const systems = new Set(
+  chosen(options, 'systems', base === '' ? ['quorate', 'restate'] : ['quorate', 'base', 'restate']),
+);
 for (const name of ['history', 'threeHistory', 'agents', 'rounds'] as const) {
   if (!Number.isInteger(options[name]) || options[name] < 1) refuse(`--${name} must be a whole number above 0.`);
 }

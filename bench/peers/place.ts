@@ -5,6 +5,8 @@ import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
+const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+
 export class Place implements AsyncDisposable {
   readonly folder = mkdtempSync(join(tmpdir(), 'quorate-peers-'));
   readonly #processes = new Map<ChildProcess, NodeJS.Signals>();
@@ -17,7 +19,8 @@ export class Place implements AsyncDisposable {
 
   constructor() {
     chmodSync(this.folder, 0o755); // PostgreSQL may run as another user.
-    process.on('exit', this.#onExit).on('SIGINT', this.#onSignal).on('SIGTERM', this.#onSignal);
+    process.on('exit', this.#onExit);
+    for (const signal of signals) process.on(signal, this.#onSignal);
   }
 
   /** Starts a server. Only its errors are shown. */
@@ -45,6 +48,7 @@ export class Place implements AsyncDisposable {
     for (const [child, signal] of [...this.#processes].reverse()) if (child.kill(signal)) await once(child, 'exit');
     for (const stop of this.#stops) await stop();
     this.#onExit();
-    process.off('exit', this.#onExit).off('SIGINT', this.#onSignal).off('SIGTERM', this.#onSignal);
+    process.off('exit', this.#onExit);
+    for (const signal of signals) process.off(signal, this.#onSignal);
   }
 }

@@ -29,7 +29,14 @@ export async function freePorts(): Promise<Ports> {
   return { fabric: await freePort(), admin: await freePort(), ingress: await freePort() };
 }
 
-export function startRestate(place: Place, folder: string, ports: Ports, more: object = {}): ChildProcess {
+/** `launcher` is a command that runs the rest of its arguments. */
+export function startRestate(
+  place: Place,
+  folder: string,
+  ports: Ports,
+  more: object = {},
+  launcher: readonly string[] = [],
+): ChildProcess {
   const { fabric, admin, ingress } = ports;
   const settings = Object.entries({
     'base-dir': join(folder, 'data'),
@@ -50,7 +57,8 @@ export function startRestate(place: Place, folder: string, ports: Ports, more: o
     ...more,
   }).map(([name, value]) => `${name} = ${JSON.stringify(value)}\n`);
   writeFileSync(join(folder, 'restate.toml'), settings.join(''));
-  return place.start(join(folderOf(serverPackage), 'bin/restate-server'), ['--no-logo', '-c', 'restate.toml'], {
+  const [program, ...words] = [...launcher, join(folderOf(serverPackage), 'bin/restate-server')];
+  return place.start(program, [...words, '--no-logo', '-c', 'restate.toml'], {
     cwd: folder,
     env: { ...process.env, DO_NOT_TRACK: 'true' },
   });
@@ -67,9 +75,10 @@ export function loadSdk(): Library {
   return load<Library>('@restatedev/restate-sdk');
 }
 
-/** Serves the handlers, and tells Restate where they are. */
-export async function serveHandlers(admin: string, services: readonly unknown[]): Promise<void> {
-  const server = createServer(loadSdk().createEndpointHandler({ services })).listen(0, '127.0.0.1');
+/** Serves the handlers, and tells Restate where they are. Several processes may share a `port`. */
+export async function serveHandlers(admin: string, services: readonly unknown[], port = 0): Promise<void> {
+  const server = createServer(loadSdk().createEndpointHandler({ services }));
+  server.listen({ host: '127.0.0.1', port, reusePort: port !== 0 });
   await once(server, 'listening');
   const body = JSON.stringify({ uri: `http://127.0.0.1:${(server.address() as AddressInfo).port}` });
   const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body };

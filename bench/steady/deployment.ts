@@ -2,61 +2,34 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Place } from '../peers/place.ts';
+import { type Usage, usageOf } from '../peers/usage.ts';
+import { answerWithinMs, Worker } from '../peers/worker.ts';
 import type { Agents, Limits, Load, Outcome } from './loads.ts';
 import type { Setup } from './system.ts';
 import { systems } from './systems.ts';
 import type { Requests } from './worker.ts';
 
-export type Usage = Readonly<Record<'cpuMs' | 'readKB' | 'writtenKB' | 'rssMB', number>>;
-
-const answerWithinMs = 300_000;
-/** Linux reports processor time in hundredths of a second. */
-const tickMs = 10;
 const restingKBPerSec = 500;
 
-class Worker {
-  readonly process: ChildProcess;
-
-  constructor(place: Place) {
-    this.process = place.own(fork(join(import.meta.dirname, 'worker.ts'), { cwd: place.folder }));
-  }
-
-  /** One request at a time. */
-  async ask<Name extends keyof Requests>(
-    name: Name,
-    ...args: Parameters<Requests[Name]>
-  ): Promise<Awaited<ReturnType<Requests[Name]>>> {
-    const over = new AbortController();
-    const timer = setTimeout(() => over.abort(`"${name}" got no answer in ${answerWithinMs} ms.`), answerWithinMs);
-    const ended = once(this.process, 'exit', over).then(() => assert.fail(`"${name}" failed: see the error above.`));
-    this.process.send([name, ...args]);
-    try {
-      const [{ answer }] = await Promise.race([once(this.process, 'message', over), ended]);
-      return answer;
-    } finally {
-      clearTimeout(timer);
-      over.abort();
-    }
-  }
-}
+const startWorker = (place: Place): Worker<Requests> =>
+  new Worker(place.own(fork(join(import.meta.dirname, 'worker.ts'), { cwd: place.folder })));
 
 export class Deployment {
   readonly setup: Setup;
-  readonly application: Worker;
+  readonly application: Worker<Requests>;
   /** How many additions each group of agents must have stored. */
   readonly totals = new Map<Agents, number>();
   readonly #place: Place;
   readonly #processes: ChildProcess[];
   #clientAddress = '';
-  #client: Worker | undefined;
+  #client: Worker<Requests> | undefined;
 
   private constructor(setup: Setup, place: Place, servers: readonly ChildProcess[]) {
     this.setup = setup;
-    this.application = new Worker(place);
+    this.application = startWorker(place);
     this.#place = place;
     this.#processes = [this.application.process, ...servers];
   }
@@ -89,19 +62,7 @@ export class Deployment {
 
   /** Returns the sums over the application and the servers. The client does not count. */
   usage(): Usage {
-    const sums = { cpuMs: 0, readKB: 0, writtenKB: 0, rssMB: 0 };
-    for (const { pid } of this.#processes) {
-      const read = (file: string): string => readFileSync(`/proc/${pid}/${file}`, 'utf8');
-      const [userTicks, systemTicks] = read('stat')
-        .replace(/^.*\) /, '')
-        .split(' ')
-        .slice(11);
-      sums.cpuMs += (Number(userTicks) + Number(systemTicks)) * tickMs;
-      sums.readKB += Number(/^rchar: (\d+)/m.exec(read('io'))?.[1]) / 1e3;
-      sums.writtenKB += Number(/^wchar: (\d+)/m.exec(read('io'))?.[1]) / 1e3;
-      sums.rssMB += (Number(/^VmRSS:\s+(\d+)/m.exec(read('status'))?.[1]) * 1_024) / 1e6;
-    }
-    return sums;
+    return usageOf(this.#processes);
   }
 
   /** Waits until the processes hardly read. A validator sweeps its whole store once, beginning 10 s after its start. */
@@ -122,9 +83,9 @@ export class Deployment {
     }
   }
 
-  async #connectedClient(): Promise<Worker> {
+  async #connectedClient(): Promise<Worker<Requests>> {
     if (this.#client === undefined) {
-      this.#client = new Worker(this.#place);
+      this.#client = startWorker(this.#place);
       await this.#client.ask('connect', this.setup, this.#clientAddress);
     }
     return this.#client;

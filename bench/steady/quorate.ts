@@ -5,12 +5,12 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import type * as Admin from '../../src/admin.ts';
 import type * as Client from '../../src/client.ts';
 import type * as Http from '../../src/http.ts';
 import type * as Quorate from '../../src/index.ts';
 import { freePort } from '../harness.ts';
+import { loadEntry } from '../peers/checkout.ts';
 import { until } from '../peers/loops.ts';
 import type { Place } from '../peers/place.ts';
 import { type Account, changes, emptyAccount, ledgerKey, totalOf } from './account.ts';
@@ -18,11 +18,8 @@ import type { Application, Call, Servers, Setup, System } from './system.ts';
 
 export const quorate: System = { serve, host, connect };
 
-const load = <Exports>(checkout: string, entry: string): Promise<Exports> =>
-  import(pathToFileURL(join(checkout, 'dist', `${entry}.js`)).href);
-
 async function serve({ checkout, validators: length }: Setup, place: Place, folder: string): Promise<Servers> {
-  const { ensureNodeKey } = await load<typeof Admin>(checkout, 'admin');
+  const { ensureNodeKey } = await loadEntry<typeof Admin>(checkout, 'admin');
   const nodes = await Array.fromAsync({ length }, async (_, at) => {
     const dataDir = join(folder, `node-${at}`);
     return { dataDir, id: await ensureNodeKey(dataDir), address: `/ip4/127.0.0.1/tcp/${await freePort()}` };
@@ -43,14 +40,14 @@ async function serve({ checkout, validators: length }: Setup, place: Place, fold
 }
 
 async function startNode(checkout: string, options: string): Promise<Quorate.Mesh> {
-  const { createMesh } = await load<typeof Quorate>(checkout, 'index');
+  const { createMesh } = await loadEntry<typeof Quorate>(checkout, 'index');
   const mesh = await createMesh(JSON.parse(options));
   process.once('SIGTERM', () => void mesh.stop().then(() => process.exit(0)));
   return mesh;
 }
 
 async function host({ checkout, eager = false, keepMs }: Setup, options: string): Promise<Application> {
-  const { defineAgent } = await load<typeof Quorate>(checkout, 'index');
+  const { defineAgent } = await loadEntry<typeof Quorate>(checkout, 'index');
   const account = defineAgent({
     name: 'account',
     eager,
@@ -89,7 +86,7 @@ async function host({ checkout, eager = false, keepMs }: Setup, options: string)
 }
 
 async function openToClients(checkout: string, mesh: Quorate.Mesh): Promise<string> {
-  const { serveClients } = await load<typeof Http>(checkout, 'http');
+  const { serveClients } = await loadEntry<typeof Http>(checkout, 'http');
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   serveClients(mesh, { server });
@@ -100,7 +97,7 @@ async function openToClients(checkout: string, mesh: Quorate.Mesh): Promise<stri
 
 async function connect({ checkout }: Setup, clientAddress: string): Promise<Call> {
   const { url, token } = JSON.parse(clientAddress);
-  const library = await load<typeof Client>(checkout, 'client');
+  const library = await loadEntry<typeof Client>(checkout, 'client');
   // Each caller has a connection, as each user has. A node takes one request of a connection in each turn of its loop.
   const idle: ReturnType<typeof library.connect>[] = [];
   return (key, method, input, idempotencyKey) => {

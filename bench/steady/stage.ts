@@ -1,10 +1,11 @@
 /** The deployments of one part. They take turns, so that a change of the machine's speed does not hit one alone. */
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
-import { quantile } from '../harness.ts';
+import { camelCase, quantile } from '../harness.ts';
 import { inParallel } from '../peers/loops.ts';
 import type { Place } from '../peers/place.ts';
-import { Deployment, type Usage } from './deployment.ts';
+import type { Usage } from '../peers/usage.ts';
+import { Deployment } from './deployment.ts';
 import { type History, startAged } from './history.ts';
 import type { Load, Outcome } from './loads.ts';
 import type { Setup } from './system.ts';
@@ -35,10 +36,8 @@ interface Measurement {
 }
 
 /** Returns a figure's full name, such as `threeRestateLoneMs` for `loneMs`. */
-function nameOf({ system, validators }: Setup, name: string): string {
-  const words = [...(validators === 3 ? ['three'] : []), ...(system === 'quorate' ? [] : [system]), name];
-  return words.reduce((start, word) => start + word.charAt(0).toUpperCase() + word.slice(1));
-}
+const nameOf = ({ system, validators }: Setup, name: string): string =>
+  camelCase(validators === 3 ? 'three' : '', system === 'quorate' ? '' : system, name);
 
 export class Stage {
   readonly plan: Plan;

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { timed } from '../harness.ts';
 import { inParallel } from '../peers/loops.ts';
+import { answerParent } from '../peers/worker.ts';
 import { itemsOf } from './account.ts';
 import { type Agents, type Limits, type Load, runLoad } from './loads.ts';
 import type { Application, Call, Setup } from './system.ts';
@@ -47,7 +48,4 @@ const requests = {
 };
 export type Requests = typeof requests;
 
-process.on('disconnect', () => process.exit(1));
-process.on('message', async ([name, ...args]: [keyof Requests, ...unknown[]]) => {
-  process.send?.({ answer: await Reflect.apply(requests[name], undefined, args) });
-});
+answerParent(requests);
