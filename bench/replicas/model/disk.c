@@ -62,8 +62,11 @@ int main(int count, char **words) {
     execvp(words[3], words + 3);
     fail(words[3]);
   }
-  /* The child is the disk, so its processor time is not the program's. It ends with the program. */
+  /* The child is the disk, so its processor time is not the program's. It ends with the program, not before. */
   prctl(PR_SET_PDEATHSIG, SIGKILL);
+  signal(SIGINT, SIG_IGN);
+  signal(SIGTERM, SIG_IGN);
+  signal(SIGHUP, SIG_IGN);
   for (int inherited = 3; inherited < listener; inherited++) close(inherited);
   if (getppid() == program) delay_arrivals(listener, atof(words[1]), take_sync, end_sync);
 }
