@@ -28,6 +28,7 @@ export const mayLast: Reasons = {
   ),
   'A history of fixed length': memory(
     'Backlog.#history',
+    'QueueTrends.#history',
     'PeerDigests.#own',
     'RunReports.recent',
     'RunReports.#awaited',
