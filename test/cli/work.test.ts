@@ -102,6 +102,9 @@ describe('queues', () => {
     await quorate('tasks add mail 2 --key k --group acme --delay 600000 --replace');
     expect(await json('tasks get mail k')).toMatchObject([{ state: 'waiting', group: 'acme', input: 2 }]);
     expect(await out('tasks list mail')).toMatch(/^k +acme +waiting/m);
+    expect(await out('tasks list group=acme')).toMatch(/^mail +k +waiting/m);
+    await mesh.coordination.tasks('group=acme').add({ key: 'own', input: 1 });
+    expect(await out('tasks list group=acme')).toMatch(/^own +ready/m);
   });
 
   it('show their limits, and their busiest groups first', async () => {

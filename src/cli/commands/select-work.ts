@@ -1,5 +1,7 @@
 /** `quorate tasks list`, `tasks questions` and `schedules list`. Without terms or counts, their own operations answer. */
 
+import { ignoring } from '../../base/catching.ts';
+import { isQuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { originOf } from '../../base/reporting/error-group.ts';
 import { fieldProblem, type Vocabulary, type Where } from '../../base/selection/conditions.ts';
@@ -9,6 +11,7 @@ import { explainThrown } from '../../base/thrown.ts';
 import { argument, type Field, type Kind } from '../../control/field.ts';
 import { preview } from '../../control/json.ts';
 import type { Fields, Input, Operation, Typed } from '../../control/operation.ts';
+import { chooseNode } from '../../control/shell/running-node.ts';
 import { ago, paintState, table } from '../../control/text.ts';
 import { paging } from '../../features/selections/control/operations.ts';
 import { scheduleTerms, taskTerms, withFields } from '../../features/selections/control/terms.ts';
@@ -82,16 +85,33 @@ export function listTasks(own: Operation): CliCommand {
     arrange(typed) {
       const { queue, where, ...flags } = typed;
       const isSelection = Boolean(where?.toString()) || Object.keys(flags).some((flag) => isNew(own, typed, flag));
-      if (typeof queue !== 'string' || !isTerm(queue, ofTasks, isSelection)) return typed;
+      if (typeof queue !== 'string' || !isSelection || !isTerm(queue, ofTasks, true)) return typed;
       return { ...flags, where: [queue, ...(where as string[])] };
     },
+    async run(input, context) {
+      const { queue, ...flags } = input;
+      const mayBeTerm = typeof queue === 'string' && hasOnly(input, own.input) && isTerm(queue, ofTasks, false);
+      const isQueue = !mayBeTerm || (await hasTasks(input as Record<string, Value>, context));
+      return listing.run(isQueue ? input : { ...flags, where: [queue] }, context);
+    },
   };
+}
+
+/** If the node refuses, the word is tried as a term, and the selection reports its own error. */
+async function hasTasks(
+  { queue, scope, timeoutMs }: Record<string, Value>,
+  { node, interrupted }: Parameters<CliCommand['run']>[1],
+): Promise<boolean> {
+  using client = (await chooseNode(node)).client;
+  const asked = client.request('tasks list', { queue, scope, timeoutMs, limit: 1 }, interrupted);
+  const found = await asked.catch(ignoring(isQuorateError));
+  return Array.isArray(found) && found.length > 0;
 }
 
 const isNew = (own: Operation, typed: Typed, flag: string): boolean =>
   typed[flag] !== undefined && !(flag in own.input);
 
-/** A queue may have any name. So a word that stands alone is a term only if it names a field. */
+/** A queue may have any name. So a word that stands alone can be a term only if it names a field. */
 function isTerm(word: string, vocabulary: Vocabulary, isSelection: boolean): boolean {
   const term = readTerm(word);
   if (isSelection) return term !== undefined || /^(all$|[[{])/.test(word);

@@ -97,7 +97,7 @@ export class Batch {
   }
 }
 
-/** The stop of this node is no failure of an item, so it is thrown again. Any other error must not end the change. */
+/** An item has not failed if this node stops, so that error is thrown again. Any other error must not end the change. */
 export function outcomeOfError(error: unknown): Outcome {
   if (isQuorateError(error, 'STOPPED')) throw error;
   return skipFor(error) ?? failed(reasonOf(error));
