@@ -73,5 +73,5 @@ export {
   trace,
   whole,
 } from './machine/shapes.ts';
-export { aliasesOf, mayOpenWork, nextThing, shareOf, someSharers, subjectsBySize, useOf } from './machine/shares.ts';
+export { aliasesOf, largestSubjects, mayOpenWork, nextThing, shareOf, someSharers, useOf } from './machine/shares.ts';
 export { kindsOf, since } from './machine/since.ts';

@@ -47,6 +47,10 @@ export const mayLast: Reasons = {
     ...['Ledger.#base', 'Ledger.#start', 'Ledger.#view'],
   ),
   'The 32 accounts that were charged last': ['memory RowStore.totals', 'snapshot totals'],
+  'Up to 256 shares and uses of subjects whose rows lag': [
+    ...memory('RecentShares.#shares', 'RecentShares.#numbers', 'RecentShares.#uses'),
+    'snapshot recentShares',
+  ],
   'A copy of the revocations, up to a fixed number': memory('LedgerCache.#listed'),
   'The latest changes of the validators': memory('ClientDriver.#parts', 'ClientDriver.#state', 'Anchoring.#stored'),
   'The client table of PBFT keeps silent sessions for a week, and a few for longer': [
@@ -120,6 +124,8 @@ export const mayBeIdle: Reasons = {
     ...['journal.free', 'journal.doubt', 'schedules.stalled', 'schedules.failed', 'streams.gap', 'states.withdrawn'],
     ...['channels.aside', 'channels.asideByAction', 'channels.asideCount', 'proposals.gone'],
   ),
+  'Only while the calls of users wait for each other. A property test checks that no row is left':
+    tables('journal.lane'),
   'Only while an agent with open work moves to another host': tables('states.next'),
   'Only while a channel has a backlog. The property tests of turns check that no row is left': tables(
     ...['channels.queue', 'channels.queued', 'channels.queuedParcel', 'channels.line', 'channels.inLine'],

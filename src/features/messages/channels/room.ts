@@ -9,9 +9,9 @@ import {
   aliasesOf,
   type Fill,
   isCrowded,
+  largestSubjects,
   type RowReader,
   referencesIn,
-  subjectsBySize,
   useOf,
 } from '../../../protocols/store/declare.ts';
 import { backlogOf, largestBacklogs, ofLink } from '../../../work/workflows/journal/rows/backlogs.ts';
@@ -103,8 +103,8 @@ function largeLinks(rows: RowReader, fill: Fill): LargeBacklogs['links'] {
   const waiting = largestBacklogs(rows, 'link', maxRead)
     .map((key) => ({ peer: key[1], bytes: backlogOf(rows, key)[0], isStored: false }))
     .filter(({ bytes }) => 2 * bytes > free * linkFactor);
-  const subjects = rows.range(subjectsBySize, [], { reverse: true }).take(isCrowded(fill) ? maxRead : 0);
-  const peers = new Set(subjects.toArray().flatMap(([[, subject]]) => peerIn(subject) ?? []));
+  const subjects = isCrowded(fill) ? largestSubjects(rows, maxRead) : [];
+  const peers = new Set(subjects.flatMap((subject) => peerIn(subject) ?? []));
   const stored = [...peers.difference(new Set(waiting.map(({ peer }) => peer)))]
     .map((peer) => ({ peer, bytes: storedBy(rows, peer), isStored: true }))
     .filter(({ bytes }) => 2 * bytes > free * storedFactor);

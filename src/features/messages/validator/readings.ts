@@ -104,6 +104,6 @@ function drop(change: Change, run: Run, reason: DropReason): void {
   const next = number === undefined ? undefined : runs.get(number);
   if (next === undefined || asReading.of(next) === undefined || next.subject !== subject) return;
   next.place = place;
-  if (turn !== undefined) setTurn(rows, next, turn, laneOf(rows, next));
+  if (turn !== undefined) setTurn(change.context, next, turn, laneOf(rows, next));
   runs.saveOne(next);
 }

@@ -247,6 +247,7 @@ export class CoordinationMachine implements Application {
   snapshot(): Uint8Array {
     const { time, dateOffset, peakOffset, setBack, token, revision } = this.#sequencer;
     const root = this.tree.seal();
+    const recentShares = this.#rows.store.recentShares.snapshot();
     return encodeValue({
       format: this.format,
       time,
@@ -258,6 +259,7 @@ export class CoordinationMachine implements Application {
       ...this.#memory.snapshot(),
       ...(root !== undefined && { root }),
       ...(this.#rows.isUsed && { totals: this.#rows.store.totals }),
+      ...(recentShares && { recentShares }),
     });
   }
 
@@ -272,6 +274,7 @@ export class CoordinationMachine implements Application {
     this.#sequencer.takeEvents();
     this.tree.open(state.root);
     this.#rows.store.restore(state.totals ?? noTotals(this.#firstQuota));
+    this.#rows.store.recentShares.restore(state.recentShares);
     this.#rows.format = state.format;
     this.#use(reducers);
     this.#memory.restore(state);

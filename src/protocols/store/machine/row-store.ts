@@ -6,6 +6,7 @@ import type { RowValue } from '../../../storage/tree/page.ts';
 import type { RowTree } from '../../../storage/tree/row-tree.ts';
 import type { ProofStore } from '../../pbft/application.ts';
 import { type Follows, newestFormat, rulesOf } from './formats.ts';
+import type { RecentShares } from './recent-shares.ts';
 import { type Key, type Payer, type RowReader, type Rows, type Table, table, uncharged } from './rows.ts';
 import { chargedShare, Shares } from './shares.ts';
 import { encodedRow, heldRow, markIn, Tables, valueIn } from './tables.ts';
@@ -50,12 +51,17 @@ export class RowStore {
     this.#committed = { ...this.totals };
     this.#tables = new Tables(tree);
     this.#accounts = new Accounts(this.#tables, this.totals);
-    this.#shares = new Shares(this.#tables, this.#accounts);
+    this.#shares = new Shares(this.#tables, this.#accounts, follows);
     this.values = new ValueCounts(this.#tables, this.#shares);
   }
 
   get reader(): RowReader {
     return this.#tables;
+  }
+
+  /** They are part of the snapshot, like `totals`. */
+  get recentShares(): Pick<RecentShares, 'snapshot' | 'restore'> {
+    return this.#tables.recent;
   }
 
   /** The number of rows written so far. Only differences are the same at every replica. */
@@ -89,6 +95,7 @@ export class RowStore {
   rowsOf(reducer: string): Rows {
     const tables = this.#tables;
     return {
+      recent: tables.recent,
       get: (table, key) => tables.get(table, key),
       has: (table, key) => tables.has(table, key),
       first: (table, prefix, options) => tables.first(table, prefix, options),
@@ -109,6 +116,7 @@ export class RowStore {
   }
 
   commit(): void {
+    this.#shares.catchUp();
     this.#tables.commit();
     this.#committed = { ...this.totals };
     this.values.commit();

@@ -39,6 +39,18 @@ export type Sort = (typeof sorts)[number] | 'message' | 'seat';
 /** What one subject has in one thing. `key` is that of a task or an entry, and otherwise empty. */
 export type Share = readonly [subject: string, sort: Sort, name: string, key: string];
 
+/** The sum of a subject's shares. `answerBytes` are part of `bytes`. */
+export type Use = readonly [bytes: number, openWork: number, answerBytes: number];
+
+/** What the rows of subjects do not say yet (`recent-shares.ts`). */
+export interface RecentReader {
+  /** Sorted by subject. */
+  readonly uses: readonly (readonly [subject: string, use: Use])[];
+  useOf(subject: string): Use | undefined;
+  /** Returns a subject's shares of one sort that no index lists yet, in any order. */
+  unstored(subject: string, sort: Sort): Share[];
+}
+
 /** Whom a row is charged to. */
 export interface Payer {
   readonly node: NodeId;
@@ -63,6 +75,8 @@ export interface RangeOptions<K extends Key> {
 }
 
 export interface RowReader {
+  /** Only for `shares.ts`. */
+  readonly recent: RecentReader;
   /** Returns a fresh copy: a change counts only when it is `put`. Bytes may be shared, and must never be modified. */
   get<K extends Key, V>(table: Table<K, V>, key: NoInfer<K>): V | undefined;
   has<K extends Key>(table: Table<K, unknown>, key: NoInfer<K>): boolean;

@@ -30,4 +30,6 @@ export const storeRules = defineRules({
   packedIndex: 10,
   /** The move to a format calls each reducer's `upgraded`. */
   upgradeHooks: 10,
+  /** The last changes of shares are in the snapshot, and reach their rows later. */
+  recentShares: 11,
 });

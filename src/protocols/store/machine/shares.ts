@@ -6,26 +6,29 @@
  * and no reducer keeps that in step. Only its runs are too many for that: they have one *common share*, without a name,
  * and the journal lists them.
  *
- * Invariant: a subject's `Use` is the sum of its shares.
+ * The rows of shares and uses may *lag*: their last changes are in `RecentShares`, and every reader here looks there too.
+ * So the calls of a subject write no row for its account, and the share of a short run never has one.
+ *
+ * Invariants:
+ * - A subject's `Use` is the sum of its shares.
+ * - What has become empty goes at once, from both places. So nothing names a subject that was erased.
  */
 
 import { subjectOfLink } from '../../../base/links/links.ts';
 import { peerIn, subjectFrom } from '../../../base/links/users.ts';
 import { type Answer, refused } from './context.ts';
 import type { Follows } from './formats.ts';
-import { type RowReader, type Share, type Sort, table } from './rows.ts';
+import type { CountedShare } from './recent-shares.ts';
+import { type RowReader, type Share, type Sort, table, type Use } from './rows.ts';
 import { storeRules } from './rules.ts';
 import type { Tables } from './tables.ts';
-
-/** `answerBytes` are part of `bytes`. */
-export type Use = readonly [bytes: number, openWork: number, answerBytes: number];
 
 const shares = table<[number: number], readonly [account: number, bytes: number, ...Share]>('subjects.share');
 const sharesBySubject = table<readonly [...Share, account: number], number>('subjects.of');
 /** Who has a share in each thing that several may write. */
 const sharers = table<[sort: Sort, name: string, subject: string, number: number]>('subjects.in');
 const uses = table<[subject: string], Use>('subjects.use');
-export const subjectsBySize = table<[bytes: number, subject: string]>('subjects.size');
+const subjectsBySize = table<[bytes: number, subject: string]>('subjects.size');
 
 export const shareOf = (subject: string | undefined, sort: Sort, name: string, key = ''): Share | undefined =>
   subject === undefined ? undefined : [subject, sort, name, key];
@@ -47,7 +50,25 @@ const firstShare = 2 ** 44;
 /** About what the rows of a share take. They are charged to it, because they can outweigh a small entry. */
 const overheadOf = (share: Share): number => 96 + 2 * Buffer.byteLength(share.join(''));
 
-export const useOf = (rows: RowReader, subject: string): Use => rows.get(uses, [subject]) ?? [0, 0, 0];
+/** When more shares and uses lag, all are written. That takes about a thousand rows. */
+const maxLagging = 256;
+
+const storedUseOf = (rows: RowReader, subject: string): Use => rows.get(uses, [subject]) ?? [0, 0, 0];
+
+export const useOf = (rows: RowReader, subject: string): Use =>
+  rows.recent.useOf(subject) ?? storedUseOf(rows, subject);
+
+/** Returns the subjects that store most, the largest first. */
+export function largestSubjects(rows: RowReader, count: number): string[] {
+  const stored = rows
+    .range(subjectsBySize, [], { reverse: true })
+    .map(([key]) => key)
+    .filter(([, subject]) => rows.recent.useOf(subject) === undefined);
+  return [...stored.take(count), ...rows.recent.uses.map(([subject, [bytes]]) => [bytes, subject] as const)]
+    .sort((a, b) => b[0] - a[0] || (a[1] < b[1] ? 1 : -1))
+    .slice(0, count)
+    .map(([, subject]) => subject);
+}
 
 type Limits = readonly [until: number, storedBytes: number | undefined, openWork: number | undefined, isPooled?: true];
 export const limits = table<[subject: string], Limits>('subjects.limit');
@@ -55,9 +76,11 @@ export const limits = table<[subject: string], Limits>('subjects.limit');
 /** A peer can name as many users as it likes. So a link with limits has a *pool*: its use together with theirs. */
 const pools = table<[link: string], Use>('subjects.pool');
 
+const isOfLink = (subject: string): boolean => subject.startsWith('link:');
+
 function linkOf(subject: string): string | undefined {
   // Each write of a user comes through here.
-  if (!subject.startsWith('link:')) return undefined;
+  if (!isOfLink(subject)) return undefined;
   const peer = peerIn(subject);
   return peer && subjectOfLink(peer);
 }
@@ -101,7 +124,7 @@ export function* aliasesOf(rows: RowReader, subject: string, after = ''): Genera
   }
   // '0' follows '/', so this skips the other users of a link.
   const behind = (one: string): string => (one.includes('/') ? `${one.split('/', 1)[0]}0` : `${one}\0`);
-  for (let one = firstFrom(after ? behind(after) : 'link:'); one.startsWith('link:'); one = firstFrom(behind(one))) {
+  for (let one = firstFrom(after ? behind(after) : 'link:'); isOfLink(one); one = firstFrom(behind(one))) {
     const alias = subjectFrom(peerIn(one) ?? '', subject);
     if (one.includes('/') && rows.has(uses, [alias])) yield alias;
   }
@@ -126,10 +149,15 @@ export function mayOpenWork(rows: RowReader, subject: string): boolean {
 
 export type Thing = readonly [name: string, key: string];
 
+const precedes = (a: Thing, b: Thing): boolean => (a[0] === b[0] ? a[1] < b[1] : a[0] < b[0]);
+
 /** Returns a subject's next thing of a sort. It has a share in the account of each node that has written it. */
 export function nextThing(rows: RowReader, subject: string, sort: Sort, after: Thing | undefined): Thing | undefined {
   const [key] = rows.first(sharesBySubject, [subject, sort], { after: after && [subject, sort, ...after] }) ?? [];
-  return key && [key[2], key[3]];
+  let next: Thing | undefined = key && [key[2], key[3]];
+  for (const [, , ...thing] of rows.recent.unstored(subject, sort))
+    if ((after === undefined || precedes(after, thing)) && (next === undefined || precedes(thing, next))) next = thing;
+  return next;
 }
 
 /** Returns the first and the last subject with a share in a thing. They are the same if it has only one. */
@@ -150,35 +178,56 @@ interface Accounts {
 export class Shares {
   readonly #tables: Tables;
   readonly #accounts: Accounts;
-  /** The charges that are not yet in the rows, by share. */
-  readonly #charges = new Map<number, number>();
+  readonly #follows: () => Follows;
+  /** The charges since the last `settle`, by share. */
+  #charges = new Map<number, number>();
   /** The last share that this command has looked up. Most rows of a command have the same one. */
   #last: { readonly account: number; readonly share: Share; readonly number: number } | undefined;
 
-  constructor(tables: Tables, accounts: Accounts) {
+  constructor(tables: Tables, accounts: Accounts, follows: () => Follows) {
     this.#tables = tables;
     this.#accounts = accounts;
+    this.#follows = follows;
   }
 
   /** Returns the number of a share, and opens it if necessary. */
   of(account: number, share: Share): number {
     const last = this.#last;
     if (last?.account === account && last.share.every((part, at) => part === share[at])) return last.number;
-    const number = this.#tables.get(sharesBySubject, [...share, account]) ?? this.#open(account, share);
+    const number =
+      this.#tables.recent.numberOf(account, share) ??
+      this.#tables.get(sharesBySubject, [...share, account]) ??
+      this.#open(account, share);
     this.#last = { account, share, number };
     return number;
   }
 
+  /** Pools and aliases are read from the rows alone, so those of a link never lag. */
+  #mayLag(subject: string): boolean {
+    return this.#follows()(storeRules.recentShares) && !isOfLink(subject);
+  }
+
+  /** `sharers` is read from the rows alone too, so a share that belongs there gets its rows at once. */
   #open(account: number, share: Share): number {
     const number = firstShare + this.#accounts.nextNumber();
-    this.#tables.set(shares, [number], [account, 0, ...share]);
-    this.#index(number, account, share, true);
+    const isStored = !this.#mayLag(share[0]) || mayBeShared(share[1]);
+    if (isStored) this.#write({ number, account, share, bytes: 0, isStored: false });
+    this.#tables.recent.set(number, { number, account, share, bytes: 0, isStored });
     return number;
+  }
+
+  #read(number: number): CountedShare | undefined {
+    const recent = this.#tables.recent.get(number);
+    if (recent !== undefined) return recent;
+    const stored = this.#tables.get(shares, [number]);
+    if (stored === undefined) return undefined;
+    const [account, bytes, ...share] = stored;
+    return { number, account, share, bytes, isStored: true };
   }
 
   /** Takes the number of a share or of an account, as `charge` does. */
   subjectOf(number: number): string | undefined {
-    return number < firstShare ? undefined : this.#tables.get(shares, [number])?.[2];
+    return number < firstShare ? undefined : this.#read(number)?.share[0];
   }
 
   charge(number: number, bytes: number): void {
@@ -186,31 +235,46 @@ export class Shares {
     else this.#charges.set(number, (this.#charges.get(number) ?? 0) + bytes);
   }
 
-  /** Writes the charges, passes them on to their accounts, and closes the shares that have become empty. */
+  /** Counts the charges, passes them on to their accounts, and closes the shares that have become empty. */
   settle(): void {
     if (this.#charges.size === 0) return;
     const changed = new Map<string, Use>();
     for (const [number, charged] of this.#charges) this.#settle(number, charged, changed);
-    for (const [subject, use] of changed) this.#writeUse(subject, use);
+    for (const [subject, use] of changed) {
+      if (use[0] > 0 && this.#mayLag(subject)) this.#tables.recent.setUse(subject, use);
+      else this.#writeUse(subject, use);
+    }
     this.discard();
+  }
+
+  /** Writes all that lags, if that is much. Call it only in a transaction that stays, or each refusal would repeat it. */
+  catchUp(): void {
+    const { recent } = this.#tables;
+    if (recent.size <= maxLagging) return;
+    for (const counted of recent.shares) this.#write(counted);
+    for (const [subject, use] of recent.uses) this.#writeUse(subject, use);
   }
 
   discard(): void {
     this.#last = undefined;
-    this.#charges.clear();
+    // Cheaper than `clear`, which gives a long-lived map its new table in the old generation.
+    this.#charges = new Map();
   }
 
   #settle(number: number, charged: number, changed: Map<string, Use>): void {
-    const found = this.#tables.get(shares, [number]);
+    const { recent } = this.#tables;
+    // A row was rewritten at the same size. A share that this command has opened is recent, and has no bytes yet.
+    if (charged === 0 && recent.get(number)?.bytes !== 0) return;
+    const found = this.#read(number);
     if (found === undefined) throw new Error(`A row is charged to share ${number}, which does not exist.`);
-    const [account, before, ...share] = found;
-    if (charged === 0 && before > 0) return;
+    const { account, share, bytes: before, isStored } = found;
     const [subject, sort] = share;
-    const now = before + charged;
-    this.#tables.set(shares, [number], now === 0 ? undefined : [account, now, ...share]);
-    if (now === 0) this.#index(number, account, share, false);
-    const opened = Math.sign(now) - Math.sign(before);
-    const more = charged + opened * overheadOf(share);
+    const now = { number, account, share, bytes: before + charged, isStored };
+    if (now.bytes === 0) this.#close(now);
+    else if (this.#mayLag(subject)) recent.set(number, now);
+    else this.#write(now);
+    const opened = Math.sign(now.bytes) - Math.sign(before);
+    const more = opened === 0 ? charged : charged + opened * overheadOf(share);
     this.#accounts.charge(account, more);
     const [bytes, openWork, answerBytes] = changed.get(subject) ?? useOf(this.#tables, subject);
     const isWork = sort === 'openRun' || sort === 'openTask';
@@ -221,7 +285,21 @@ export class Shares {
     ]);
   }
 
-  #index(number: number, account: number, share: Share, isOpen: boolean): void {
+  #write(counted: CountedShare): void {
+    const { number, account, share, bytes, isStored } = counted;
+    this.#tables.recent.set(number, undefined);
+    this.#tables.set(shares, [number], [account, bytes, ...share]);
+    if (!isStored) this.#index(counted, true);
+  }
+
+  #close(counted: CountedShare): void {
+    this.#tables.recent.set(counted.number, undefined);
+    if (!counted.isStored) return;
+    this.#tables.set(shares, [counted.number], undefined);
+    this.#index(counted, false);
+  }
+
+  #index({ number, account, share }: CountedShare, isOpen: boolean): void {
     const [subject, sort, name] = share;
     this.#tables.set(sharesBySubject, [...share, account], isOpen ? number : undefined);
     if (mayBeShared(sort)) this.#tables.set(sharers, [sort, name, subject, number], isOpen || undefined);
@@ -238,7 +316,8 @@ export class Shares {
 
   #writeUse(subject: string, use: Use): void {
     this.#writePool(subject, use);
-    const [before] = useOf(this.#tables, subject);
+    this.#tables.recent.setUse(subject, undefined);
+    const [before] = storedUseOf(this.#tables, subject);
     const [bytes] = use;
     this.#tables.set(uses, [subject], bytes === 0 ? undefined : use);
     this.#tables.set(subjectsBySize, [before, subject], undefined);

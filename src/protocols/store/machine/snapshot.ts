@@ -5,6 +5,7 @@ import { decodeValue } from '../../../base/encoding/codec.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import { requireReadable } from './formats.ts';
 import { historySchema } from './quota.ts';
+import { recentSharesSchema } from './recent-shares.ts';
 import { knownNode } from './shapes.ts';
 
 const count = v.number();
@@ -38,6 +39,8 @@ const schema = v.strictObject({
       recent: v.array(v.strictTuple([count, knownNode, v.string(), v.string(), count, count])),
     }),
   ),
+  /** Missing while the rows of all subjects are up to date. */
+  recentShares: v.optional(recentSharesSchema),
 });
 export type MachineSnapshot = v.InferOutput<typeof schema>;
 

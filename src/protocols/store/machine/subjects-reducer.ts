@@ -13,13 +13,13 @@ import { type RowReader, sorts } from './rows.ts';
 import { name, whole } from './shapes.ts';
 import {
   aliasesOf,
+  largestSubjects,
   limitedUseOf,
   limits,
   nextThing,
   sharedSorts,
   sharersOf,
   someSharers,
-  subjectsBySize,
   type Thing,
   useOf,
 } from './shares.ts';
@@ -90,10 +90,8 @@ export class SubjectsReducer implements RowReducer<Command, Query> {
     switch (query.kind) {
       case 'subjects.use':
         return done((query.isPooled ? limitedUseOf : useOf)(rows, query.of));
-      case 'subjects.largest': {
-        const largest = rows.range(subjectsBySize, [], { reverse: true }).take(query.limit);
-        return done(largest.map(([[, subject]]) => subject).toArray());
-      }
+      case 'subjects.largest':
+        return done(largestSubjects(rows, query.limit));
       case 'subjects.things':
         return done(pageOfThings(thingsOf(rows, query, this.#runsOf)));
       case 'subjects.aliases':

@@ -7,9 +7,11 @@ import { messageOf } from '../../../base/errors.ts';
 import type { DeferredValue, RowValue } from '../../../storage/tree/page.ts';
 import type { RowTree } from '../../../storage/tree/row-tree.ts';
 import { FatalApplicationError } from '../../pbft/application.ts';
+import { RecentShares } from './recent-shares.ts';
 import type { Key, Prefix, RangeOptions, RowReader, Table } from './rows.ts';
 
 export class Tables implements RowReader {
+  readonly recent = new RecentShares();
   readonly #tree: RowTree;
   /** The rows as they were before each write since the last `commit`. */
   #undo: (readonly [key: string, row: RowValue | undefined])[] = [];
@@ -83,10 +85,12 @@ export class Tables implements RowReader {
 
   commit(): void {
     this.#undo = [];
+    this.recent.commit();
   }
 
   rollBack(): void {
     for (let last = this.#undo.pop(); last !== undefined; last = this.#undo.pop()) this.#write(...last);
+    this.recent.rollBack();
   }
 
   #read(key: string): RowValue | undefined {

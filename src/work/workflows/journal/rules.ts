@@ -32,4 +32,6 @@ export const journalRules = defineRules({
   datedOffers: 11,
   /** Signals and approvals for a run that has failed or was cancelled reach its open rerun, and it is kept for that. */
   successors: 11,
+  /** The lowest turn has no row in its lane. */
+  fewerLanes: 11,
 });

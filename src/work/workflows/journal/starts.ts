@@ -156,7 +156,7 @@ export function startCall(
   if (held !== undefined) return held;
   const run = createCall(change, node, command, mayHaveBegun(change, agent, command) ? command.at : date);
   if (!run.isBeside) revive(change, agent);
-  takeTurn(rows, run, takesTurns && subject);
+  takeTurn(change.context, run, takesTurns && subject);
   add(rows, run, { kind: 'started', at: run.startedAt, node, name: command.trace, value: input });
   if (endsAtStart(change, run, command)) return done();
   enqueue(change, run, agent);
@@ -333,7 +333,7 @@ export function continueAsNew(change: Change, former: Run, entry: Written & { ki
   run.dependent = former.dependent;
   giveTo(run, former);
   for (const one of change.declared.parts) one.onSuccessor?.(change, former, run, 'continued');
-  takeTurn(rows, run);
+  takeTurn(change.context, run);
   runs.add(run);
   putBack(rows, former, entry.unread);
   passMail(former, run);
@@ -399,7 +399,7 @@ export function rerun(
   run.sender = source.sender && { ...source.sender, call: undefined, since: undefined };
   run.dueDate = source.dueDate;
   adjust?.(run);
-  takeTurn(rows, run);
+  takeTurn(change.context, run);
   add(rows, run, { kind: 'started', at: date, node, value: entryAt(rows, source, 0).value });
   const hasNoRetention = isOwed(source);
   source.rerunAs = as;

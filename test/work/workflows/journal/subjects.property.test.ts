@@ -7,7 +7,9 @@ import type { Value } from '../../../../src/base/value.ts';
 import { createJournal } from '../../../../src/features/journal.ts';
 import { MapReducer } from '../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import { TasksReducer } from '../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
+import { newestFormat } from '../../../../src/protocols/store/machine/formats.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
+import { readSnapshot } from '../../../../src/protocols/store/machine/snapshot.ts';
 import { runs } from '../../../simulation/seeds.ts';
 import { day, Journals, nodes, type Owned } from './journals.ts';
 
@@ -15,14 +17,17 @@ const agent = 'shop/main';
 const users = ['ada', 'bob', 'eve'];
 const input = encodeValue('x'.repeat(500));
 const task = { input, priority: 0, after: [], notBefore: 0, attempts: 1, backoffMs: 0 };
-const machineOf = (format = 8) =>
+const machineOf = (format: number) =>
   new CoordinationMachine([createJournal(), new StatesReducer(), new MapReducer(), new TasksReducer()], undefined, {
     format,
   });
 const scriptsOf = <Verb extends string>(...verbs: Verb[]) =>
   fc.array(fc.tuple(fc.constantFrom(...verbs), fc.nat(3), fc.nat(3)), { maxLength: 50, size: 'max' });
-const sharesIn = (journals: Journals) =>
-  journals.keys().filter((key) => /^(subjects\.|journal\.(turn|lane))/.test(key));
+const formats = fc.constantFrom(8, newestFormat);
+const sharesIn = (journals: Journals) => [
+  ...journals.keys().filter((key) => /^(subjects\.|journal\.(turn|lane))/.test(key)),
+  ...Object.values(readSnapshot(journals.machine.snapshot()).recentShares ?? {}),
+];
 
 interface Call {
   readonly id: string;
@@ -33,8 +38,8 @@ interface Call {
 
 it('subjects take turns, each in its own order, and nobody passes the server or is passed by it', () => {
   const verbs = scriptsOf('call', 'call', 'call', 'end', 'end', 'end', 'end', 'continue', 'withdraw', 'delete');
-  const property = fc.property(verbs, (script) => {
-    const journals = new Journals(machineOf());
+  const property = fc.property(verbs, formats, (script, format) => {
+    const journals = new Journals(machineOf(format));
     let [queue, token, count, hasGaps] = [[] as Call[], 0, 0, false];
     const say = (command: object) => {
       const answer = journals.say(0, command as Value);
@@ -109,8 +114,8 @@ const mixed = scriptsOf(...(Object.keys(commands) as (keyof typeof commands)[]))
 
 it('limits hold, a refusal changes nothing, replicas agree, and no share outlasts its rows', () => {
   const refusals = new Set<unknown>();
-  const property = fc.property(mixed, (script) => {
-    const [machine, restarted] = [machineOf(), machineOf()];
+  const property = fc.property(mixed, formats, (script, format) => {
+    const [machine, restarted] = [machineOf(format), machineOf(format)];
     const [journals, replica] = [new Journals(machine), new Journals(restarted)];
     const say = (node: number, command: object) => {
       restarted.restore(restarted.snapshot());

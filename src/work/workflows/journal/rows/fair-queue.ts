@@ -7,27 +7,32 @@
  * - A call that takes no turns, such as the server's, neither overtakes nor is overtaken.
  * - The open calls without a turn have earlier places than all that have one. So an agent without users has no turns.
  */
-import type { RowReader, Rows } from '../../../../protocols/store/declare.ts';
+import type { RowContext, RowReader, Rows } from '../../../../protocols/store/declare.ts';
+import { journalRules } from '../rules.ts';
 import { isOutOfQueue, payerOf, type Run, readRun } from './run.ts';
 import { dropped, lanes, queued, turns } from './tables.ts';
 
 const last = { reverse: true };
+/** No turn is lower, so a lane need not remember this one. A call that finds no other has it. */
+const lowestTurn = 1;
 
 /** Gives a new call its turn. `subject` is undefined for one that goes to the end of the queue. */
-export function takeTurn(rows: Rows, run: Run, subject?: string): void {
+export function takeTurn(context: RowContext, run: Run, subject?: string): void {
+  const { rows } = context;
   const { agent } = run;
   if (agent === undefined || run.isBeside || isOutOfQueue(run)) return;
   const first = rows.first(turns, [agent])?.[0][1];
   // The calls of a deleted agent keep their turns until they are gone, and must not come before this one.
   if ((first ?? subject) === undefined || rows.has(dropped, [agent])) return;
-  const turn = turnAfter(run, subject, first, (lane) => lastTurnOf(rows, agent, lane));
-  setTurn(rows, run, turn, subject);
+  const lastOf = (lane: string | undefined): number => (first === undefined ? 0 : lastTurnOf(rows, agent, lane));
+  setTurn(context, run, turnAfter(run, subject, first, lastOf), subject);
 }
 
-export function setTurn(rows: Rows, run: Run, turn: number, lane = ''): void {
+export function setTurn({ rows, follows }: RowContext, run: Run, turn: number, lane = ''): void {
   const agent = run.agent as string;
   run.turn = turn;
   rows.put(turns, [agent, turn, run.number], true, payerOf(run));
+  if (turn === lowestTurn && follows(journalRules.fewerLanes)) return;
   rows.put(lanes, [agent, lane, turn, run.number], true, payerOf(run));
 }
 
@@ -50,6 +55,7 @@ export function turnAfter(
 export function endTurn(rows: Rows, { agent, subject = '', turn, number }: Run): void {
   if (agent === undefined || turn === undefined) return;
   rows.delete(turns, [agent, turn, number]);
+  if (turn === lowestTurn && rows.first(lanes, [agent]) === undefined) return;
   if (!rows.delete(lanes, [agent, subject, turn, number])) rows.delete(lanes, [agent, '', turn, number]);
 }
 

@@ -44,7 +44,7 @@ export function joinQueue({ rows, runs, context }: Change, message: Run): void {
   const lane = laneOf(rows, message);
   if (lane !== undefined || rows.first(turns, [agent]) !== undefined) {
     message.place = context.nextToken();
-    takeTurn(rows, message, lane);
+    takeTurn(context, message, lane);
     return;
   }
   const number = firstOpenOf(rows, agent);
