@@ -104,6 +104,11 @@ export class RowTree {
     return this.#root;
   }
 
+  /** Grows whenever a row may have changed. */
+  get version(): number {
+    return this.#changes;
+  }
+
   /** True if a seal might now have to write more than a slice. */
   get isSealSlow(): boolean {
     return this.#changedBytes > sliceBytes;
@@ -214,6 +219,7 @@ export class RowTree {
   /** Drops all changes, and continues from this root. Reads nothing yet. */
   open(root: Hash | undefined): void {
     this.#root = root;
+    this.#changes++;
     this.#changedBytes = 0;
     this.observer?.onOpened(root);
   }

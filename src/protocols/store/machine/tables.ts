@@ -10,6 +10,23 @@ import { FatalApplicationError } from '../../pbft/application.ts';
 import { RecentShares } from './recent-shares.ts';
 import type { Key, Prefix, RangeOptions, RowReader, Table } from './rows.ts';
 
+/**
+ * What is known of a table without a search. A third of an action's lookups go to tables that are empty, and reducers
+ * often read a row again, or write the one that they have read.
+ *
+ * Replicas know different things, so only the time of an operation may depend on this: neither its result nor its error.
+ */
+interface Known {
+  readonly name: string;
+  /** Undefined until it is needed. Once false, it stays so. */
+  isEmpty: boolean | undefined;
+  /** The last key, and its stored form. */
+  key: Key;
+  text: string;
+  /** The row of that key, or null if it has not been read. */
+  row: RowValue | undefined | null;
+}
+
 export class Tables implements RowReader {
   readonly recent = new RecentShares();
   readonly #tree: RowTree;
@@ -17,8 +34,11 @@ export class Tables implements RowReader {
   #undo: (readonly [key: string, row: RowValue | undefined])[] = [];
   /** How many rows were ever written here. Only differences are the same at every replica. */
   writes = 0;
-  /** The last key of one part. A reducer often reads a row, asks for its subject, and writes it. */
-  #last: { readonly name: string; readonly part: unknown; readonly text: string } | undefined;
+  readonly #known = new Map<string, Known>();
+  /** The version of the tree that `#known` describes. */
+  #version = -1;
+  /** The table of the last `textOf`, which a write usually follows. */
+  #lastName = '';
 
   constructor(tree: RowTree) {
     this.#tree = tree;
@@ -26,24 +46,22 @@ export class Tables implements RowReader {
 
   /** Returns the stored form of a key. */
   textOf({ name }: { readonly name: string }, key: Key): string {
-    if (key.length !== 1) return encodeKey(name, key);
-    const part = key[0];
-    if (this.#last?.name !== name || this.#last.part !== part) this.#last = { name, part, text: encodeKey(name, key) };
-    return this.#last.text;
+    this.#lastName = name;
+    return turnTo(this.#about(name), key).text;
   }
 
   get<K extends Key, V>(table: Table<K, V>, key: K): V | undefined {
-    const row = this.#read(this.textOf(table, key));
+    const row = this.#row(table.name, key);
     return row && valueIn<V>(row);
   }
 
   markOf<K extends Key>(table: Table<K, unknown>, key: K): number | undefined {
-    const row = this.#read(this.textOf(table, key));
+    const row = this.#row(table.name, key);
     return row && markIn(row);
   }
 
   has<K extends Key>(table: Table<K, unknown>, key: K): boolean {
-    return this.#read(this.textOf(table, key)) !== undefined;
+    return this.#row(table.name, key) !== undefined;
   }
 
   first<K extends Key, V>(
@@ -51,6 +69,7 @@ export class Tables implements RowReader {
     prefix: Prefix<K>,
     options?: RangeOptions<K>,
   ): readonly [K, V] | undefined {
+    if (options === undefined && this.#lacks(this.#about(table.name), prefix)) return undefined;
     const start = encodeKey(table.name, prefix);
     const row = this.#seek(cursorOf(table.name, start, options), options?.reverse ?? false);
     return row?.[0].startsWith(start) ? [decodeKey(table.name, row[0]) as K, valueIn<V>(row[1])] : undefined;
@@ -93,6 +112,36 @@ export class Tables implements RowReader {
     this.recent.rollBack();
   }
 
+  #about(name: string): Known {
+    if (this.#version !== this.#tree.version) {
+      this.#known.clear();
+      this.#version = this.#tree.version;
+    }
+    let known = this.#known.get(name);
+    if (known === undefined) {
+      known = { name, isEmpty: undefined, key: [], text: encodeKey(name, []), row: null };
+      this.#known.set(name, known);
+    }
+    return known;
+  }
+
+  /** Returns true if the table is empty. An invalid key takes the long way, on which it throws. */
+  #lacks(known: Known, key: Key): boolean {
+    if (known.isEmpty === undefined) {
+      const start = encodeKey(known.name, []);
+      known.isEmpty = !this.#seek(start, false)?.[0].startsWith(start);
+    }
+    return known.isEmpty && key.every(isKeyPart);
+  }
+
+  #row(name: string, key: Key): RowValue | undefined {
+    const known = this.#about(name);
+    if (this.#lacks(known, key)) return undefined;
+    turnTo(known, key);
+    if (known.row === null) known.row = this.#read(known.text);
+    return known.row;
+  }
+
   #read(key: string): RowValue | undefined {
     try {
       return this.#tree.get(key);
@@ -110,12 +159,32 @@ export class Tables implements RowReader {
   }
 
   #write(key: string, row: RowValue | undefined): RowValue | undefined {
+    let known = this.#about(this.#lastName);
+    if (known.text !== key) known = this.#about(key.slice(0, key.indexOf(' ')));
     try {
-      return row === undefined ? this.#tree.delete(key) : this.#tree.put(key, row);
+      const before = row === undefined ? this.#tree.delete(key) : this.#tree.put(key, row);
+      this.#version = this.#tree.version;
+      if (row !== undefined) known.isEmpty = false;
+      if (known.text === key) known.row = row;
+      return before;
     } catch (error) {
       throw fatal(error);
     }
   }
+}
+
+const isKeyPart = (part: unknown): boolean => typeof part === 'string' || Number.isSafeInteger(part);
+
+/** Makes `key` the last of its table. */
+function turnTo(known: Known, key: Key): Known {
+  const last = known.key;
+  let isSame = last.length === key.length;
+  for (let at = 0; isSame && at < key.length; at++) isSame = last[at] === key[at];
+  if (isSame) return known;
+  known.text = encodeKey(known.name, key);
+  known.key = key.slice();
+  known.row = null;
+  return known;
 }
 
 /** Returns where a range begins whose keys all start with `start`. */
