@@ -72,6 +72,7 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
   readonly #gathered: GatheredEntries;
   readonly #expected: ExpectedEntries;
   readonly #unlisted = new Set<AgentId>();
+  readonly #fading = new Set<AgentId>();
   #malformed = 0;
   #stopping: Promise<void> | undefined;
 
@@ -93,7 +94,11 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
     this.#premature = new PrematureClaims(clock, (author, ids) => this.#living.read(author, ids));
     this.#gathered = new GatheredEntries(feeds, clock);
     this.#expected = new ExpectedEntries(clock, (author, id) => this.#living.read(author, [id]));
-    this.late = { gathered: this.#gathered, expect: (...sent) => this.#expect(...sent) };
+    this.late = {
+      gathered: this.#gathered,
+      fade: (id) => this.#fading.add(id),
+      expect: (...sent) => this.#expect(...sent),
+    };
     this.unlisted = { told: new ToldRecords(clock), has: (id) => this.#unlisted.has(id), list: (id) => this.#list(id) };
     this.#living.start();
   }
@@ -141,7 +146,8 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
   }
 
   protected override erase(id: AgentId): void {
-    if (!this.#unlisted.delete(id)) this.#withdraw(id);
+    const isGathered = this.#fading.delete(id) && !this.#unlisted.has(id) && this.#gathered.addDeletion(id);
+    if (!this.#unlisted.delete(id) && !isGathered) this.#withdraw(id);
     super.erase(id);
   }
 

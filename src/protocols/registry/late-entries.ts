@@ -1,6 +1,7 @@
 /**
  * The records of agents that a message wakes. An envelope costs each node more than the wake does, so the host gathers
- * these records for a moment. The sender needs its record at once, and gets that with the answer.
+ * these records for a moment, and the deletions of agents that fall asleep meanwhile. The sender needs its record at
+ * once, and gets that with the answer.
  */
 import { encodeInOrder } from '../../base/encoding/codec.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -19,6 +20,8 @@ const roomFactor = 16;
 
 export interface LateEntries {
   readonly gathered: GatheredEntries;
+  /** Lets the deletion of an own record, which is about to come, wait for the gathered entries. */
+  fade(id: AgentId): void;
   /** Shows a record that its author has sent ahead of its feed. */
   expect(author: NodeId, id: AgentId, entry: Value): void;
 }
@@ -29,6 +32,7 @@ export class GatheredEntries {
   readonly #clock: Clock;
   readonly #alarm: Alarm;
   readonly #entries = new Map<AgentId, Value>();
+  readonly #deletions = new Set<AgentId>();
   #bytes = 0;
 
   constructor(feeds: Feeds, clock: Clock) {
@@ -44,6 +48,8 @@ export class GatheredEntries {
   /** Returns false if the entry cannot wait. */
   add(id: AgentId, entry: Value): boolean {
     const feeds = this.#feeds;
+    // Watchers see the end of one registration before the next.
+    if (this.#deletions.has(id)) this.publish();
     const { length } = encodeInOrder([id, entry]);
     const fits = length <= maxEntryBytes && roomFactor * (this.#bytes + length) <= feeds.roomBytes('registry');
     // Other nodes keep nothing of an author without a feed.
@@ -54,9 +60,20 @@ export class GatheredEntries {
     return true;
   }
 
+  /** Lets the deletion of a published entry go with the entries that wait. Returns false if there are none. */
+  addDeletion(id: AgentId): boolean {
+    if (this.#entries.size === 0 || this.#entries.has(id)) return false;
+    this.#deletions.add(id);
+    return true;
+  }
+
   publish(): void {
     this.#alarm.cancel();
     this.#bytes = 0;
+    for (const id of this.#deletions) {
+      this.#deletions.delete(id);
+      this.#feeds.delete('registry', id);
+    }
     for (const [id, entry] of this.#entries) {
       this.#entries.delete(id);
       this.#feeds.set('registry', id, entry);

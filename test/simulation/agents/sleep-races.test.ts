@@ -1,9 +1,10 @@
 /** Messages race with agents that fall asleep, wake, move and lose their hosts. */
 import { expect, it } from 'vitest';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
-import { type AgentContext, isQuorateError, type Mesh } from '../../../src/index.ts';
+import { type AgentContext, defineAgent, isQuorateError, type Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
-import { seeds } from '../seeds.ts';
+import { count } from '../round-trips/count.ts';
+import { costly, seeds } from '../seeds.ts';
 
 type Message = readonly [sender: number, number: number];
 const keys = ['ada', 'bob'];
@@ -96,4 +97,74 @@ it.each(seeds(6, [19]))('every message is handled once and in order (seed %i)', 
 
 it.each(seeds(6))('when hosts are killed, every answered call counts once and in order (seed %i)', (seed) =>
   race(seed, true),
+);
+
+it.each(seeds(costly(6)))(
+  'an action that wakes its agent runs once, or never if it says so (seed %i)',
+  async (seed) => {
+    const rng = seededRng(seed);
+    const latency = { minMs: 0.2, maxMs: [2, 10][seed % 2] as number };
+    await using mesh: SimulatedMesh = await simulateMesh({ nodes: 4, validators: 3, seed, latency, loss: 0.01 });
+    const log = defineAgent({
+      name: 'log',
+      idleMs: 1 + rng.below(40),
+      state: { numbers: [] as number[] },
+      actions: { add: ({ state }, number: number) => state.numbers.push(number) },
+      queries: { all: ({ state }) => state.numbers },
+    });
+    const at = (index: number) => mesh.nodes[index] as Mesh;
+    // Nodes 0 and 1 call. The others come and go, and node 2 also validates.
+    for (const index of [1, 2, 3]) at(index).agents.host(log);
+    await mesh.advance(5_000);
+
+    const agents = Array.from({ length: 8 }, (_, key) => at(key % 2).agents.get(log, `${key}`));
+    /** By agent and number: the place that the answer has named, or the code of the error. */
+    const outcomes = agents.map(() => [] as (number | string)[]);
+    const callAll = (number: number) =>
+      agents.map(async (agent, key) => {
+        const options = rng.below(5) === 0 ? { timeoutMs: 1 + rng.below(8 * latency.maxMs) } : {};
+        const outcome = await agent.add(number, options).catch((error) => error.code);
+        outcomes[key]?.push(outcome);
+        if (options.timeoutMs === undefined) expect(outcome).toBeTypeOf('number');
+      });
+    const disturb = async (choice: number) => {
+      const host = at(2 + rng.below(2));
+      const { id } = agents[rng.below(agents.length)] as (typeof agents)[0];
+      if (choice === 0) await at(0).agents.stop(id);
+      else if (choice === 1) {
+        const moving = at(0).agents.move(id);
+        await moving.catch((error) => expect(['NOT_FOUND', 'CONFLICT', 'NO_MATCH']).toContain(error.code));
+      } else if (choice === 2) {
+        mesh.cut([host]);
+        await mesh.advance(rng.below(3_000));
+        mesh.heal();
+      } else if (choice < 6) {
+        if (choice > 3) mesh.crash(host);
+        (await mesh.restart(host)).agents.host(log);
+      }
+    };
+    const rounds = 16;
+    const { commands } = await count(async () => {
+      for (let number = 0; number < rounds; number++) {
+        // The fault meets the wakes, the ends of the calls, or the releases.
+        const fault = mesh.advance(rng.below(rng.below(2) === 0 ? 6 * latency.maxMs : 20 * latency.maxMs + 40));
+        await Promise.all([...callAll(number), fault.then(() => disturb(rng.below(10)))]);
+        await mesh.advance(rng.below(4) === 0 ? rng.below(40) : 1_200);
+      }
+    });
+    await mesh.advance(15_000);
+
+    for (const [key, agent] of agents.entries()) {
+      const applied = await agent.all();
+      expect(new Set(applied).size).toBe(applied.length);
+      for (const [number, outcome] of outcomes[key]?.entries() ?? []) {
+        if (typeof outcome === 'number') expect(applied[outcome - 1]).toBe(number);
+        else if (outcome !== 'UNKNOWN_OUTCOME') expect(applied, outcome).not.toContain(number);
+      }
+    }
+    expect(commands['journal.start']).toBeLessThan(rounds * agents.length);
+    await mesh.advance(5_000);
+    for (const node of mesh.nodes) expect(node.registry.count()).toBe(0);
+    for (const { id } of agents) expect(await at(0).agents.inspect(id)).toMatchObject({ node: undefined });
+  },
 );

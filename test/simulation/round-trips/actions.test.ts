@@ -75,30 +75,21 @@ it('a call takes these commits, rows and packets', async () => {
     step host new               2        0       16       19        5     1256        4     1087
     step host warm              2        0        6       15        4     1089        4      903
     step host asleep            2        0        9       17        4     1244        4     1200
-    step member new             2        0       16       19        5     1328        8     1473
+    step member new             2        0       16       19        5     1328        8     1484
     step member warm            2        0        6       15        4     1150        6     1002
-    step member asleep          2        0        9       17        4     1305        8     1570
+    step member asleep          2        0        9       17        4     1305        8     1581
     step user new               2        0       24       26        6     1882        4     1145
     step user warm              2        0        9       16        5     1393        4      961
     step user asleep            2        0       12       18        5     1565        4     1260
     plain host new              2        0       17       18        5     1456        4     1035
     plain host warm             1        0        3        9        0      870        2      570
     plain host asleep           2        0       10       16        4     1437        4     1148
-    plain member new            2        0       17       18        5     1522        8     1423
+    plain member new            2        0       17       18        5     1522        8     1434
     plain member warm           1        0        3        9        0      936        4      670
-    plain member asleep         2        0       10       16        4     1503        8     1520
+    plain member asleep         2        0       10       16        4     1503        8     1531
     plain user new              2        0       22       25        6     2069        4     1089
     plain user warm             1        0        4        9        0     1094        2      624
     plain user asleep           2        0       12       17        5     1748        4     1202
     "
   `);
-});
-
-it('without eager, a call is stored after its wake, and before its code runs', async () => {
-  await using mesh = await simulateMesh({ nodes: 2, validators: 1, latency: 1, seed: 1 });
-  const bells = mesh.nodes[1].agents.host(defineAgent({ name: 'bell', actions: { ring: () => 1 } }));
-  await mesh.advance(5_000);
-  await bells.get('first').ring();
-  for (const commits of [3, 2, 2])
-    expect(await count(() => bells.get('a').ring())).toMatchObject({ commits, commands: { 'journal.start': 1 } });
 });

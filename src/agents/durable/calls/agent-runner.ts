@@ -95,6 +95,10 @@ export class AgentRunner {
   readonly #briefCalls: BriefCalls;
   /** Made for the first call of an eager action. */
   #storedCalls: StoredCalls | undefined;
+  /** The run that has begun before its call has arrived. */
+  #ahead:
+    | { readonly id: string; readonly until: number; readonly ended: Promise<RunEnd | undefined> | undefined }
+    | undefined;
   #end: 'agent-gone' | 'agent-deleted' | undefined;
   /** Agreed time less local time, as far as the entries of the journal show. */
   #offsetMs = Number.NEGATIVE_INFINITY;
@@ -133,8 +137,36 @@ export class AgentRunner {
     );
   }
 
+  /** Whether the call that has woken the agent is still on its way, although its run has begun. */
+  get expectsCall(): boolean {
+    return this.#ahead !== undefined && this.#parts.worker.store.clock.now() < this.#ahead.until;
+  }
+
+  /** Begins the run that the wake has stored, while the sender hears of the wake and sends the call itself. */
+  beginFirstRun(): void {
+    const { worker, record } = this.#parts;
+    const run = record.firstRun?.mayBegin ? this.#adoptFirstRun() : undefined;
+    if (run !== undefined) this.#ahead = { id: run.id, until: run.until, ended: worker.endOf(run.id, undefined) };
+  }
+
+  /** Begins the run that the wake has stored, at most once. Returns it unless that is long ago. */
+  #adoptFirstRun(): FencedStore['firstRun'] {
+    const { worker, owned, record } = this.#parts;
+    const { firstRun, id, token } = record;
+    record.firstRun = undefined;
+    if (firstRun === undefined || worker.store.clock.now() >= firstRun.until) return undefined;
+    owned.adopt({ ...firstRun, agent: { id, token } }, firstRun.claimed);
+    return firstRun;
+  }
+
   /** Resolves when the call is stored. */
   async accept(id: string, call: DurableCall, isNew: boolean | undefined): Promise<Ending> {
+    const ahead = this.#ahead;
+    if (ahead?.id === id) {
+      this.#ahead = undefined;
+      this.events += 1;
+      return async () => ahead.ended;
+    }
     const input = encodeInput('The message of a durable call', call.message);
     // The result would come when this node may be gone, and only a call with a key can then ask for it again.
     if (this.#closing !== undefined && call.isAwaited && call.key === undefined)
@@ -216,15 +248,11 @@ export class AgentRunner {
   async #start(arrivals: readonly Arrival[], at: number | undefined): Promise<boolean> {
     const { id, input } = arrivals[0] as Arrival;
     const { worker, owned, config, memory, record } = this.#parts;
-    const { id: agent, token: hold, signal } = record;
+    const { id: agent, signal } = record;
     if (this.#isDeleted) throw rejected(agent, 'agent-deleted');
     if (this.#end !== undefined || !record.isHeld) throw rejected(agent, 'agent-gone');
-    const { firstRun } = record;
-    record.firstRun = undefined;
-    if (firstRun !== undefined && worker.store.clock.now() < firstRun.until) {
-      owned.adopt({ ...firstRun, agent: { id: agent, token: hold } }, firstRun.claimed);
-      if (firstRun.id === id && Buffer.compare(firstRun.input, input) === 0) return true;
-    }
+    const firstRun = this.#adoptFirstRun();
+    if (firstRun?.id === id && Buffer.compare(firstRun.input, input) === 0) return true;
     const calls = arrivals.map((arrival) => ({ start: startOf(config, record, arrival, at) }));
     const only = calls.length === 1 ? calls[0]?.start : undefined;
     const command = only ?? { kind: 'journal.queue', calls };

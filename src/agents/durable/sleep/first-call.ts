@@ -6,6 +6,8 @@
  * - A copy is stored only where no code of the application could refuse the call: no schema, `local` or `migrate`.
  * - Any party may drop a copy, and none reports why. The call itself then meets every check.
  * - The sender takes a copy for stored until the host says otherwise, so it never reports that nothing has run.
+ * - Without `eager`, a caller who gives up during a wake learns that nothing has run. So only the call of a *patient*
+ *   caller is copied: one who cannot cancel it, and waits for at least a lease.
  */
 
 import { calledMethod, isGeneratedKey, runIdOf } from '../../../base/access/owned-ids.ts';
@@ -16,13 +18,17 @@ import type { Clock } from '../../../base/runtime/clock.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import type { Outgoing } from '../../../protocols/messaging/outgoing.ts';
 import { readTicket } from '../../../protocols/messaging/receipts.ts';
+import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import { hasQuorum } from '../../../protocols/store/status.ts';
-import { parseReply } from '../../../protocols/store/store.ts';
+import { parseReply, type Store } from '../../../protocols/store/store.ts';
+import { recordLeaseMs } from '../../../work/holds.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
 import { journalRules } from '../../../work/workflows/journal/rules.ts';
+import type { KindHost } from '../../shared/hosts/kind-hosts.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import { isUnsent, type SendTake } from '../../shared/states/agent-records.ts';
 import { takenSchema } from '../../shared/states/commands.ts';
+import { agentRules } from '../../shared/states/rules.ts';
 import { startOf } from '../calls/intake.ts';
 import type { CallCopy, WakeAnswer, WakeReply } from './requests.ts';
 
@@ -33,16 +39,28 @@ const keptMs = 50;
 /** A call that follows its copy later than this is started again, because the run may be gone. Milliseconds. */
 const trustedMs = 1_000;
 
-/** Returns undefined unless the call is one of these actions, and its key alone identifies its run. */
-export function copyOf(call: Outgoing, actions: readonly string[] | undefined, clock: Clock): CallCopy | undefined {
+type Offer = Pick<KindHost, 'firstCalls' | 'patientCalls'>;
+
+function isOffered(offer: Offer, method: string, mayBePatient: boolean, { client }: Store): boolean {
+  if (offer.firstCalls?.includes(method)) return true;
+  return (
+    mayBePatient && offer.patientCalls?.includes(method) === true && client.isKnownToSupport(agentRules.patientCalls)
+  );
+}
+
+/** Returns undefined unless the host takes a copy of the call, and its key alone identifies its run. */
+export function copyOf(call: Outgoing, host: Offer, store: Store): CallCopy | undefined {
+  const { clock } = store;
   const { idempotencyKey: key, message, subject, hasBegun, cause, dependent, chain, trace } = call;
   const method = calledMethod(call);
   // The host asks an alarm whether its call is still wanted, and gives the message of an outbox another key.
   const isDirect = call.callerAgent === undefined && !call.isForwarded && readTicket(key) === undefined;
-  if (key === undefined || !isDirect || !actions?.includes(method) || inputOf(message) === undefined) return undefined;
+  const isPatient = (call.signal === undefined || call.isRequested) && call.deadlineAt - clock.now() >= recordLeaseMs;
+  if (key === undefined || !isDirect || !isOffered(host, method, isPatient, store)) return undefined;
+  if (inputOf(message) === undefined) return undefined;
   const sentAt = Math.floor(clock.wallNow());
   const copy = { method, key, message, subject, hasBegun, cause, trace: trace?.traceparent, sentAt };
-  return { ...copy, ...(dependent && { dependent }), ...(chain && { chain }) };
+  return { ...copy, isAwaited: method === call.method, ...(dependent && { dependent }), ...(chain && { chain }) };
 }
 
 function inputOf(message: unknown): Uint8Array | undefined {
@@ -53,6 +71,7 @@ function inputOf(message: unknown): Uint8Array | undefined {
 interface Parts {
   readonly clock: Clock;
   readonly homes: Pick<Homes, 'at'>;
+  readonly registry: Pick<LocalRegistry, 'hasSchema'>;
 }
 
 /** A copy on the host that was asked to wake its agent. */
@@ -81,12 +100,18 @@ export class FirstCall {
   /** Sends the command that takes the record. The copy goes along at most once. */
   async sendTake(config: KindConfig, ...[take, record, options]: Parameters<SendTake>): ReturnType<SendTake> {
     const { id: agent, attempt, store } = record;
-    const { method, key, message, subject, hasBegun, trace, sentAt } = this.#copy;
+    const { method, key, message, subject, hasBegun, trace, sentAt, isAwaited = false } = this.#copy;
     const input = inputOf(message);
     if (input === undefined || !this.#maySend(config, record)) return store.client.submit(take, options);
     const run = { id: runIdOf(agent, method, key), workflow: `${config.name}.${method}`, input, trace, subject };
     const isKeyless = isGeneratedKey(key);
-    const call = { ...this.#copy, isKeyless, hasBegun: hasBegun && subject !== undefined, beganAt: this.#beganAt };
+    const call = {
+      ...this.#copy,
+      isKeyless,
+      isAwaited,
+      hasBegun: hasBegun && subject !== undefined,
+      beganAt: this.#beganAt,
+    };
     const start = startOf(config, { id: agent, token: attempt, store }, { ...run, call });
     const command = { ...take, call: { start, sentAt } };
     this.#phase = 'sent';
@@ -97,15 +122,17 @@ export class FirstCall {
     const started = answer.ok ? parseReply(takenSchema, answer.value).started : undefined;
     this.#phase = started === undefined ? 'dropped' : 'stored';
     const until = store.clock.now() + trustedMs;
-    if (started?.claimed !== undefined) record.firstRun = { ...run, claimed: started.claimed, until };
+    // Somebody who knows the key could delete the run after its end, and mean a new one with the next call.
+    const mayBegin = isKeyless && isAwaited;
+    if (started?.claimed !== undefined) record.firstRun = { ...run, claimed: started.claimed, until, mayBegin };
     // The validators may have refused only the call, and the agent must wake to say so.
     return answer.ok || answer.code === 'CONFLICT' ? answer : store.client.submit(take, options);
   }
 
-  #maySend({ firstCalls }: KindConfig, { store }: Parameters<SendTake>[1]): boolean {
+  #maySend(config: KindConfig, { store }: Parameters<SendTake>[1]): boolean {
     return (
       this.#phase === 'kept' &&
-      firstCalls.includes(this.#copy.method) &&
+      isOffered(config, this.#copy.method, !this.#parts.registry.hasSchema, store) &&
       (this.#copy.chain === undefined || store.client.isKnownToSupport(journalRules.chains)) &&
       hasQuorum(this.#parts.homes.at(store.home).coordination.status()) &&
       // This admits the call too, which is not refused once its copy is stored.

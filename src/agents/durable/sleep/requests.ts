@@ -34,6 +34,8 @@ const callCopy = v.object({
   chain: v.optional(chain),
   trace: v.optional(text(maxTraceBytes)),
   sentAt: claim,
+  /** The caller waits for the result. */
+  isAwaited: v.optional(v.boolean()),
 });
 
 export const wakeRequest = v.object({

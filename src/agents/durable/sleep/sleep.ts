@@ -243,7 +243,9 @@ export class Sleep {
     const mailbox = this.#parts.messaging.progressOf(id);
     const runner = this.#parts.durable.runnerOf(id);
     const isBusy = mailbox.isBusy || this.#parts.messaging.dispatcher.waiting?.has(id) === true;
-    return runner ? { isBusy: isBusy || runner.isBusy, ended: mailbox.ended + runner.events } : mailbox;
+    return runner
+      ? { isBusy: isBusy || runner.isBusy || runner.expectsCall, ended: mailbox.ended + runner.events }
+      : mailbox;
   }
 
   define(kind: SleepingKind): void {

@@ -48,6 +48,8 @@ export const backlogIds = 100;
 export const maxSpans = 64;
 export const maxFoundIds = 32;
 export const maxCandidates = 500;
+/** The most records in one `states.release`. So many of the longest ids fit into a command. */
+export const maxReleased = 64;
 /** So many of the longest ids fit into a query. */
 export const maxLatestIds = 128;
 
@@ -160,6 +162,8 @@ const ofRecords = v.variant('kind', [
     isDoubtful: v.boolean(),
     /** If the agent becomes an orphan, it is kept for this node for a moment. */
     next: since(11, v.optional(node)),
+    /** Further records and their attempts, which are released in the same way. */
+    others: since(11, v.optional(v.pipe(v.array(v.strictTuple([name, attempt])), v.maxLength(maxReleased - 1)))),
   }),
   /** The trial of a suspect has begun, so that crashes count against it, or has been passed, which resets its count. */
   v.strictObject({

@@ -21,11 +21,11 @@ import {
   unwrap,
 } from '../../../protocols/store/store.ts';
 import { holderTopic, type IncarnationId, recordLeaseMs } from '../../../work/holds.ts';
-import { workRules } from '../../../work/rules.ts';
 import type { Claimed } from '../../../work/workflows/worker/owned-runs.ts';
 import { attendedSchema, type ListEdit, type Listing, withdrawnSchema } from './commands.ts';
 import { minPatchedBytes } from './patch-rows.ts';
 import { asPatch, type Encoded, type KnownSave, maxPatchedBytes } from './patching.ts';
+import { type Release, Releases } from './releases.ts';
 import { agentRules } from './rules.ts';
 import { encodeState, type ReleaseOptions, SaveQueue, type StateStore, snapshotToStore } from './state-store.ts';
 import { defaultZone } from './terms.ts';
@@ -67,6 +67,8 @@ interface FirstRun extends Claimed {
   /** The answer to the run's start, and until when that is trusted (`clock.now`). */
   readonly claimed: Value;
   readonly until: number;
+  /** The run need not wait for its call to arrive. */
+  readonly mayBegin: boolean;
 }
 
 export class FencedStore implements StateStore {
@@ -97,8 +99,6 @@ export class FencedStore implements StateStore {
   readonly store: Store;
   readonly #holder: RecordHolder;
   readonly #lost = new AbortController();
-  /** Aborts the release. */
-  readonly #done = new AbortController();
   readonly #queue = new SaveQueue(async (next: () => Write) => this.#write(next()));
   /** The saves that the next one replaces. */
   #parents: readonly SaveName[] = [];
@@ -205,7 +205,6 @@ export class FencedStore implements StateStore {
 
   lose(reason: LossReason): void {
     this.#abort(reason);
-    if (reason !== 'withdrawn') this.#done.abort(this.signal.reason);
     void this.release();
   }
 
@@ -289,22 +288,8 @@ export class FencedStore implements StateStore {
     await this.#queue.last;
     this.#abort('released');
     const { id, attempt, isDoubtful } = this;
-    const { signal } = this.#done;
-    const command = { kind: 'states.release', turn: this.#holder.turn, id, attempt, isUnfinished, isDoubtful };
-    try {
-      if (signal.aborted) return;
-      const { client } = this.store;
-      const hasNext = next !== undefined && client.isKnownToSupport(workRules.nextHolders);
-      const answer = await client.repeat(hasNext ? { ...command, next } : command, resentUntil(signal));
-      this.#holder.confirm(parseReply(v.number(), unwrap(answer)));
-    } catch (error) {
-      if (signal.aborted) return;
-      // The validators must not go on counting a record as held that this node has forgotten.
-      this.#holder.end('unknown');
-      if (!isQuorateError(error, 'STOPPED')) this.store.onError(error, `releasing the record of agent ${id}`);
-    } finally {
-      this.drop();
-    }
+    await this.#holder.release({ id, attempt, isUnfinished, isDoubtful, next });
+    this.drop();
   }
 
   #abort(reason: LossReason): void {
@@ -344,6 +329,8 @@ export class RecordHolder {
   readonly #store: Store;
   readonly #lease: KeptLease;
   readonly #unsubscribe: () => void;
+  readonly #over = new AbortController();
+  readonly #releases: Releases;
   #number: number | undefined;
   #isOver = false;
 
@@ -352,6 +339,7 @@ export class RecordHolder {
     this.mayPatch = () => allReadPatches() && store.client.isKnownToSupport(agentRules.statePatches);
     this.#store = store;
     this.turn = turn;
+    this.#releases = new Releases(store.client, turn, resentUntil(this.#over.signal));
     this.#lease = store.sessions.keep({
       leaseMs: recordLeaseMs,
       lease: leaseFromNow(store.clock, recordLeaseMs),
@@ -385,7 +373,20 @@ export class RecordHolder {
     this.#isOver = true;
     this.#lease.end();
     this.#unsubscribe();
+    this.#over.abort();
     for (const member of [...this.members.values()]) member.lose(reason);
+  }
+
+  /** Resolves at the latest when the incarnation ends. Never rejects. */
+  async release(release: Release): Promise<void> {
+    try {
+      if (!this.#isOver) this.confirm(parseReply(v.number(), unwrap(await this.#releases.send(release))));
+    } catch (error) {
+      if (this.#isOver) return;
+      // The validators must not go on counting a record as held that this node has forgotten.
+      this.end('unknown');
+      if (!isQuorateError(error, 'STOPPED')) this.#store.onError(error, `releasing the record of agent ${release.id}`);
+    }
   }
 
   /** Releases all records, if the validators are reachable. */

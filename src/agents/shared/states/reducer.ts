@@ -373,9 +373,21 @@ function asIncarnation(
     lease(session, context);
     return done({ session: number, withdrawn: withdrawnFrom(rows, number) });
   }
-  const { id, attempt, isUnfinished, isDoubtful, next } = command;
+  release(command, session, agentRows, context);
+  for (const [id, attempt] of command.others ?? []) release({ ...command, id, attempt }, session, agentRows, context);
+  return done(number);
+}
+
+function release(
+  { id, attempt, isUnfinished, isDoubtful, next }: CommandOf<'release'>,
+  session: Incarnation,
+  agentRows: readonly AgentRows[],
+  context: RowCommandContext,
+): void {
+  const { rows } = context;
+  const { number } = session;
   const [last, isKept] = rows.get(attempts, [number, id]) ?? [0, false];
-  if (last > attempt) return done(number);
+  if (last > attempt) return;
   const hold = validHoldOf(rows, id);
   letGo(session, id, isUnfinished, context);
   if (hold?.incarnation === number) moveRun(id, 'left', context);
@@ -384,7 +396,6 @@ function asIncarnation(
   if (fallsAsleep && context.follows(agentRules.dropsBlank)) dropIfBlank(id, agentRows, context);
   if (isDoubtful || isKept) rows.put(attempts, [number, id], [attempt, true], asHolder(session.node));
   else rows.delete(attempts, [number, id]);
-  return done(number);
 }
 
 function take(command: CommandOf<'take'>, { node, number: session }: Incarnation, context: RowCommandContext): Answer {

@@ -24,4 +24,8 @@ export const agentRules = defineRules({
   listRevisions: 10,
   /** Each change of a durable document has a numbered notice, and the latest deletions are listed. */
   documentChanges: 11,
+  /** One command releases the records of several agents. */
+  sharedReleases: 11,
+  /** A wake stores the call of a patient caller also without `eager`. */
+  patientCalls: 11,
 });

@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import type { TakeOptions } from '../../../../src/agents/shared/states/agent-records.ts';
 import { AgentRecords } from '../../../../src/agents/shared/states/agent-records.ts';
 import type { FencedStore } from '../../../../src/agents/shared/states/fenced-store.ts';
@@ -58,6 +58,16 @@ it('gives a record to one node at a time, with its input and its last state, how
   await expect(b.records.take('chat/a', 'other')).rejects.toMatchObject({ code: 'ALREADY_REGISTERED' });
   const second = await b.take('chat/a', { input: 'ignored' });
   expect([second.open(), second.token > first.token]).toEqual([['hello', large], true]);
+});
+
+it('releases 70 records with two commands', async () => {
+  const { a, b } = scene();
+  const ids = Array.from({ length: 70 }, (_, key) => `chat/${String(key).padStart(250, '0')}`);
+  const records = await Promise.all(ids.map((id) => a.take(id)));
+  using sent = vi.spyOn(a.store.client, 'repeat');
+  await Promise.all(records.map((record) => record.release()));
+  expect(sent).toHaveBeenCalledTimes(2);
+  for (const id of ids) expect((await b.records.take(id, 'chat')).outcome).toBe('taken');
 });
 
 it('a save waits for a quorum as long as the lease lasts, and the agent then is an orphan', async () => {
@@ -204,7 +214,19 @@ it('no save without a token displaces a fenced one, and conflicts are merged at 
 
 it('each take finds the last acknowledged save or a later one, whatever is lost, repeated or late', async () => {
   const step = fc.record({
-    act: fc.constantFrom('take', 'take', 'save', 'save', 'save', 'release', 'delete', 'exit', 'wait', 'late'),
+    act: fc.constantFrom(
+      'take',
+      'take',
+      'save',
+      'save',
+      'save',
+      'release',
+      'releaseAll',
+      'delete',
+      'exit',
+      'wait',
+      'late',
+    ),
     who: fc.nat(1),
     id: fc.constantFrom('chat/a', 'chat/b'),
     faults: fc.array(fc.constantFrom<Fault>('before', 'after', 'later'), { maxLength: 2 }),
@@ -233,6 +255,7 @@ it('each take finds the last acknowledged save or a later one, whatever is lost,
           if (record !== undefined) known.state = index;
         },
         release: async () => record?.release(),
+        releaseAll: () => Promise.all(['chat/a', 'chat/b'].map((one) => held.get(who + one)?.release())),
         delete: async () => {
           await reader.records.delete(id);
           known.state = undefined;
@@ -241,7 +264,7 @@ it('each take finds the last acknowledged save or a later one, whatever is lost,
         wait: () => pass(recordLeaseMs / 2),
         late: async () => shared.runLate(),
       };
-      if (act === 'take' || act === 'save' || act === 'release') shared.fail(self.store.self, ...faults);
+      if (act === 'take' || act === 'save' || act.startsWith('release')) shared.fail(self.store.self, ...faults);
       const acting = acts[act]().then(
         () => undefined,
         (error) => error,

@@ -79,6 +79,13 @@ export const actions: Clauses = {
     assert.deepEqual(await ada.read(), { total: 3, added: [1, 1, 1], alarms: [] });
   },
 
+  async 'A call that wakes its agent begins from the last commit'({ stage, ada, bo, interlude }) {
+    await Promise.all([ada.act(['add', 1]), bo.act(['add', 2])]);
+    await interlude(ada, bo);
+    const totals = [ada, bo].map((agent) => stage.ask((mesh) => agent.on(mesh).act([['total']])));
+    assert.deepEqual(await Promise.all(totals), [[1], [2]]);
+  },
+
   async 'A call of another agent in a step takes effect once'({ ada, bo, interlude }) {
     const busy = await bo.start(['wait']);
     const run = await ada.start(['call', bo.id, [['add', 1], ['total']]]);

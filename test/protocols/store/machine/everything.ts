@@ -372,6 +372,10 @@ const command: fc.Arbitrary<Value> = fc.oneof(
     save: fc.tuple(whole(9), stored).map(([at, state]) => ({ ...fencedAfter([], at), state })),
   }),
   make('states.release', { turn, attempt: whole(3), id: name, isUnfinished: fc.boolean(), isDoubtful: fc.boolean() }),
+  make('states.release', {
+    ...{ turn, attempt: whole(3), id: name, isUnfinished: fc.boolean(), isDoubtful: fc.boolean() },
+    others: fc.array(fc.tuple(name, whole(3)), { maxLength: 3 }),
+  }),
   make('states.attend', { turn }),
   make('states.close', { turn }),
   make('states.delete', { id: name }),
