@@ -1,6 +1,6 @@
 /**
  * The records of agents that a message wakes. An envelope costs each node more than the wake does, so the host gathers
- * these records for a moment, and the deletions of agents that fall asleep meanwhile. The sender needs its record at
+ * these records for a moment, and so it does with the deletions of agents that fall asleep. The sender needs its record at
  * once, and gets that with the answer.
  */
 import { encodeInOrder } from '../../base/encoding/codec.ts';
@@ -34,6 +34,7 @@ export class GatheredEntries {
   readonly #entries = new Map<AgentId, Value>();
   readonly #deletions = new Set<AgentId>();
   #bytes = 0;
+  #publishedAt = Number.NEGATIVE_INFINITY;
 
   constructor(feeds: Feeds, clock: Clock) {
     this.#feeds = feeds;
@@ -60,16 +61,20 @@ export class GatheredEntries {
     return true;
   }
 
-  /** Lets the deletion of a published entry go with the entries that wait. Returns false if there are none. */
+  /** Lets the deletion of a published entry wait. Returns false if it cannot, or need not because all has been quiet. */
   addDeletion(id: AgentId): boolean {
-    if (this.#entries.size === 0 || this.#entries.has(id)) return false;
+    const now = this.#clock.now();
+    const isQuiet = this.#entries.size + this.#deletions.size === 0 && now - this.#publishedAt >= gatherMs;
+    if (isQuiet || this.#entries.has(id)) return false;
     this.#deletions.add(id);
+    this.#alarm.setBy(now + gatherMs);
     return true;
   }
 
   publish(): void {
     this.#alarm.cancel();
     this.#bytes = 0;
+    this.#publishedAt = this.#clock.now();
     for (const id of this.#deletions) {
       this.#deletions.delete(id);
       this.#feeds.delete('registry', id);

@@ -75,3 +75,17 @@ it('watchers see each agent come and go, from one envelope in 100 ms', async () 
       `counter/${key} down`,
     ]);
 });
+
+it.each(['stops', 'is asked to stop the agent'])('a host that %s publishes a deletion that waits', async (how) => {
+  const { mesh, watcher, host } = await scene();
+  await host.agents.get(counter, 'a').add();
+  await mesh.advance(idleMs - 20);
+  await host.registry.register('other', () => 0);
+  while (host.registry.lookup('counter/a') !== undefined) await mesh.advance(1);
+  await mesh.advance(10);
+  expect(watcher.registry.lookup('counter/a')).toBeDefined();
+  const acting = how === 'stops' ? host.stop() : watcher.agents.stop('counter/a');
+  await mesh.advance(15);
+  expect(watcher.registry.lookup('counter/a')).toBeUndefined();
+  await acting;
+});

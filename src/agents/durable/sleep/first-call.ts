@@ -19,10 +19,8 @@ import { within } from '../../../base/runtime/waiting.ts';
 import type { Outgoing } from '../../../protocols/messaging/outgoing.ts';
 import { readTicket } from '../../../protocols/messaging/receipts.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
-import { hasQuorum } from '../../../protocols/store/status.ts';
 import { parseReply, type Store } from '../../../protocols/store/store.ts';
 import { recordLeaseMs } from '../../../work/holds.ts';
-import type { Homes } from '../../../work/homes/homes.ts';
 import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import type { KindHost } from '../../shared/hosts/kind-hosts.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
@@ -70,7 +68,6 @@ function inputOf(message: unknown): Uint8Array | undefined {
 
 interface Parts {
   readonly clock: Clock;
-  readonly homes: Pick<Homes, 'at'>;
   readonly registry: Pick<LocalRegistry, 'hasSchema'>;
 }
 
@@ -134,7 +131,7 @@ export class FirstCall {
       this.#phase === 'kept' &&
       isOffered(config, this.#copy.method, !this.#parts.registry.hasSchema, store) &&
       (this.#copy.chain === undefined || store.client.isKnownToSupport(journalRules.chains)) &&
-      hasQuorum(this.#parts.homes.at(store.home).coordination.status()) &&
+      store.client.hasQuorum() &&
       // This admits the call too, which is not refused once its copy is stored.
       store.load?.retryAfterMs(0) === undefined &&
       store.load?.tryBegin() !== false

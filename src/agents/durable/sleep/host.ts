@@ -275,7 +275,6 @@ export class Host {
   }
 
   #ownerOf(activation: Activation, record: FencedStore): InstanceOwner {
-    const { registry } = this.#parts;
     return {
       claim: Math.max(0, firstClaim - record.token),
       needsLease: false, // The record has one holder.
@@ -288,15 +287,12 @@ export class Host {
         return record.open();
       },
       retryMs: (error) => {
-        if (isQuorateError(error, 'LIMIT_EXCEEDED')) this.#makeRoom(batchShare * registry.usage.agents);
+        if (isQuorateError(error, 'LIMIT_EXCEEDED')) this.#makeRoom(batchShare * this.#parts.registry.usage.agents);
         // The registry may still show a supervised run.
         else if (!isQuorateError(error, 'ALREADY_REGISTERED')) return undefined;
         return againMs;
       },
-      onDone: () => {
-        if (activation.instance?.isRegistered && activation.ending === undefined) registry.late?.fade(record.id);
-        this.#stop(activation, { why: 'idle' });
-      },
+      onDone: () => this.#stop(activation, { why: 'idle' }),
       onFailed: (error) => this.#stop(activation, { why: 'failed', error }),
       onStale: () => this.#stop(activation, { why: 'stale' }),
       onLost: () => this.#stop(activation, { why: 'lost' }),

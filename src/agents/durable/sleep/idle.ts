@@ -94,11 +94,14 @@ export class Activity {
 export class IdleWatch {
   readonly #clock: Clock;
   readonly #sampleMs: number;
+  readonly #onIdle: (id: AgentId) => void;
   readonly #activities = new Map<AgentId, Activity>();
   #stopSampling: (() => void) | undefined;
 
-  constructor(clock: Clock, idleMs: number) {
+  /** `onIdle` is called before an agent is put to sleep because its time is up. */
+  constructor(clock: Clock, idleMs: number, onIdle: (id: AgentId) => void) {
     this.#clock = clock;
+    this.#onIdle = onIdle;
     this.#sampleMs = Math.min(longestSampleMs, Math.max(shortestSampleMs, idleMs / 8));
   }
 
@@ -130,6 +133,10 @@ export class IdleWatch {
 
   #sample(): void {
     const now = this.#clock.now();
-    for (const [activity, since] of this.idle()) if (now - since >= activity.idleMs) activity.sleep();
+    for (const [activity, since] of this.idle()) {
+      if (now - since < activity.idleMs) continue;
+      this.#onIdle(activity.id);
+      activity.sleep();
+    }
   }
 }

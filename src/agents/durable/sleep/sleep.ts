@@ -162,6 +162,8 @@ export class Sleep {
       sleep: async (request: unknown, { callerNode }: CallContext) => {
         const { id, next, isDeleted } = v.parse(sleepRequest, request);
         policies.require(id, senderOf(callerNode));
+        // The agent may have just fallen asleep, while other nodes still show it.
+        registry.late?.gathered.publish();
         if (isDeleted) messaging.dispatcher.refuseWaiting(id, 'agent-deleted');
         const dropping = isDeleted ? this.#parts.durable.runnerOf(id)?.drop() : undefined;
         const ending = this.host.end(id, { why: next === undefined ? 'idle' : 'leaving', next });
@@ -206,8 +208,12 @@ export class Sleep {
 
   /** Returns a kind whose instances, under the supervisor or not, end when they are idle. */
   kindOf(config: KindConfig, idleMs: number, make: HostedKind['factory']): SleepingKind {
-    const { clock } = this.#parts;
-    const idle = new IdleWatch(clock, idleMs);
+    const { clock, registry } = this.#parts;
+    const idle = new IdleWatch(clock, idleMs, (id) => {
+      // Senders place by what the registry shows, so they must hear at once of room that has become free.
+      const takesRoom = config.rules.requires !== undefined;
+      if (!takesRoom && this.host.instanceOf(id)?.isOpen) registry.late?.fade(id);
+    });
     const parts = { clock, progressOf: (id: AgentId) => this.#progressOf(id) };
     const factory = async (context: PlainContext) => {
       const { id, signal } = context;
@@ -303,7 +309,8 @@ export class Sleep {
 
   /** Other nodes send here until their registries catch up. A refusal is safe to repeat, and a closed connection is not. */
   async #linger(): Promise<void> {
-    const { clock, entries, membership } = this.#parts;
+    const { clock, entries, membership, registry } = this.#parts;
+    registry.late?.gathered.publish();
     const others = entries.nodes().filter((node) => node !== this.#self);
     const rttMs = Math.max(...others.map((node) => membership.get(node)?.rttMs ?? 0));
     if (others.length > 0) await pause(clock, Math.min(longestLingerMs, shortestLingerMs + lingerTrips * rttMs));

@@ -119,6 +119,11 @@ export class CommandClient {
     return this.#replica;
   }
 
+  /** Like `hasQuorum` of the status, at a small part of its cost. */
+  hasQuorum(): boolean {
+    return this.#parts.ordering.hasQuorum?.() ?? true;
+  }
+
   /** Ends all waits and watches with `STOPPED`. They would otherwise notice only at their next read. */
   stop(): void {
     this.#hasStopped = true;

@@ -63,6 +63,8 @@ export interface Ordering {
   subscribe(topic: string, subscriber: Subscriber): () => void;
   /** Returns a result signed by enough validators. It may lack its succession. Rejects with `NOT_SETTLED` until it is final. */
   certify(query: Uint8Array, options?: OrderingOptions): Promise<Certificate>;
+  /** Whether a quorum of validators announces itself. It asks nobody. Omitted where none is needed. */
+  hasQuorum?(): boolean;
   /** Says how full the caps of the state are, if this process has a copy of it. It asks nobody. */
   fills?(): readonly Fill[];
   /** Adds the succession, as far as the validators have it. Omitted where validators never change. */

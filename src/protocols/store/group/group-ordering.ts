@@ -9,7 +9,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Fill } from '../../../base/reporting/caps.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../../base/runtime/waiting.ts';
 import type { ClientRequestOptions } from '../../pbft/driver/client-driver.ts';
-import { type Group, isValidator } from '../../pbft/group.ts';
+import { type Group, isValidator, quorum } from '../../pbft/group.ts';
 import { type Certificate, isComplete } from '../certificates/certificate.ts';
 import type { CertificateTrust, GroupTrust } from '../certificates/verify.ts';
 import type { CommandOptions, Ordering, Subscriber } from '../client/ordering.ts';
@@ -355,6 +355,11 @@ export class GroupOrdering implements Ordering {
   /** The validators that are alive and announce that they validate for this group. */
   get present(): readonly NodeId[] {
     return this.presentIn(this.#group, this.group?.validators ?? []);
+  }
+
+  hasQuorum(): boolean {
+    const { group } = this;
+    return group !== undefined && this.present.length >= quorum(group.validators.length, group.f);
   }
 
   presentIn(group: string | undefined, validators: readonly NodeId[]): readonly NodeId[] {
