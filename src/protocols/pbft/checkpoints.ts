@@ -16,6 +16,7 @@ import { type Group, isValidator, quorumOf } from './group.ts';
 import { collectGarbage } from './log.ts';
 import { type Checkpoint, type CheckpointProof, checkpointBytes, type Message } from './messages.ts';
 import { resetForNewView } from './pending.ts';
+import { persist } from './persistence.ts';
 import { type Snapshot, takeSnapshot } from './replicated.ts';
 import {
   broadcast,
@@ -85,7 +86,7 @@ export function noteDecisions(turn: Turn): void {
 
 /** Persists the digests of the batches that were executed after a sequence, and any batch that is not yet on disk. */
 function persistExecuted(turn: Turn, after: number): void {
-  const { state, effects } = turn;
+  const { state } = turn;
   const { epoch } = state.group;
   const view = formatOf(state);
   for (let seq = after + 1; seq <= executedBy(state); seq++) {
@@ -95,7 +96,7 @@ function persistExecuted(turn: Turn, after: number): void {
     const batch = slot.proposal?.digest === digest ? undefined : slot.batches.get(digest);
     const message: Message =
       batch === undefined ? { type: 'committed', epoch, seq, digest } : { type: 'batch', seq, batch };
-    effects.push({ type: 'persist', record: { kind: 'executed', epoch, seq, view, bytes: encodeMessage(message) } });
+    persist(turn, { kind: 'executed', epoch, seq, view, bytes: encodeMessage(message) });
     state.noted = seq;
   }
 }
@@ -169,7 +170,7 @@ export function makeStable(
   state.previous = state.stable.snapshot;
   state.stable = { proof, snapshot };
   const bytes = stableRecordOf(state);
-  turn.effects.push({ type: 'persist', record: { kind: 'checkpoint', epoch: group.epoch, seq, view: 0, bytes } });
+  persist(turn, { kind: 'checkpoint', epoch: group.epoch, seq, view: 0, bytes });
   collectGarbage(state.log, seq);
   for (const map of [state.snapshots, state.unstored, state.checkpoints, state.ownCheckpoints]) {
     for (const at of map.keys()) if (at <= seq) map.delete(at);

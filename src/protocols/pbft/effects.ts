@@ -3,9 +3,9 @@
  *
  * The driver's contract:
  * 1. Feed one input at a time, and carry out the returned effects strictly in order.
- * 2. Release a `send` or an `event` only when every earlier `persist`, in this array or an earlier one, is on disk.
- *    This rule alone makes votes survive a crash. Several records may share one sync. (A replica counts its own vote
- *    at once, so what it executed is final only when that vote is on disk.)
+ * 2. Release a `send` or an `event` only when every earlier `persist`, in this array or an earlier one, is on disk,
+ *    except the last `overtakes` of them. This rule alone makes votes survive a crash. Several records may share one
+ *    sync. Effects keep their order, unless the later one waits for fewer records.
  * 3. A `wake` replaces the previous one. Feed `{ type: 'wake' }` at or after that time on the monotonic clock.
  * 4. At startup, pass the log's records to `restore` in order, then feed `{ type: 'start' }`.
  * 5. A `checkpoint` record makes earlier records about sequences up to its own obsolete (see `recordsToKeep`).
@@ -105,12 +105,20 @@ export type ReplicaEvent =
   /** A quorum certified a state that differs from this replica's, so it fetches theirs. Look for non-determinism. */
   | { readonly kind: 'diverged'; readonly seq: number; readonly own: Digest; readonly certified: Digest };
 
+/** What others can see, and so must wait for the disk. */
+export type Outward = (
+  | { readonly type: 'send'; readonly to: readonly NodeId[]; readonly message: Message }
+  | { readonly type: 'event'; readonly event: ReplicaEvent }
+) & {
+  /** How many of the latest records it does not depend on (persistence.ts). Default 0. */
+  readonly overtakes?: number;
+};
+
 export type Effect =
   | { readonly type: 'persist'; readonly record: LogRecord }
-  | { readonly type: 'send'; readonly to: readonly NodeId[]; readonly message: Message }
+  | Outward
   | { readonly type: 'wake'; readonly atMs: number }
   /** Make this state durable. The application has just computed it. */
   | ({ readonly type: 'store' } & Referenced)
   /** Copy this state from peers. It replaces the previous `fetch`, and may be given up once `state.fetching` is unset. */
-  | ({ readonly type: 'fetch'; readonly from: readonly NodeId[] } & Referenced)
-  | { readonly type: 'event'; readonly event: ReplicaEvent };
+  | ({ readonly type: 'fetch'; readonly from: readonly NodeId[] } & Referenced);

@@ -12,6 +12,7 @@ import type { Slot } from './log.ts';
 import { type Batch, type FetchBatch, type Message, nullBatch, type Request } from './messages.ts';
 import { batchesToCheckpoint, noteExecuted, sliceCost } from './pacing.ts';
 import { admit, hasFilled, passOnNow, removeExecuted } from './pending.ts';
+import { needVotes, persist } from './persistence.ts';
 import { answerWaitingReads } from './reads.ts';
 import { executeBatch } from './replicated.ts';
 import { requestStatus } from './sessions.ts';
@@ -44,6 +45,7 @@ export function executeReady(turn: Turn): boolean {
       break;
     }
     if (next.proposal?.digest !== batch.digest) persistLearnt(turn, next.seq, batch);
+    needVotes(state.records, next);
     run(turn, batch);
     // The timestamp of an old batch does not reflect the current time.
     const isOld = next.seq <= Math.max(state.viewFloor, state.readFromLog);
@@ -64,13 +66,13 @@ export function executeReady(turn: Turn): boolean {
  * Persists a decided batch whose proposal this replica missed. A restart would fetch it again, but a mesh that is
  * recovered from this log alone would lose everything after the gap.
  */
-function persistLearnt({ state, effects }: Turn, seq: number, batch: Batch): void {
-  const { epoch } = state.group;
+function persistLearnt(turn: Turn, seq: number, batch: Batch): void {
+  const { epoch } = turn.state.group;
   const { digest } = batch;
   const message: Message =
     digest === nullBatch.digest ? { type: 'committed', epoch, seq, digest } : { type: 'batch', seq, batch };
-  const { view } = state;
-  effects.push({ type: 'persist', record: { kind: 'proposal', epoch, seq, view, bytes: encodeMessage(message) } });
+  const { view } = turn.state;
+  persist(turn, { kind: 'proposal', epoch, seq, view, bytes: encodeMessage(message) });
 }
 
 function run(turn: Turn, batch: Batch): void {

@@ -30,6 +30,8 @@ export interface Slot {
   committed: Digest | undefined;
   /** True if the decision came from `committed` claims rather than votes, because this replica was behind. */
   byClaims: boolean;
+  /** The number of this replica's latest vote among the records since its start, or 0. */
+  lastRecord: number;
   /** When the batch was last requested, and how many times. */
   fetchedAt: number;
   fetches: number;
@@ -66,6 +68,7 @@ export function slotAt(log: Log, seq: number): Slot {
     commitView: -1,
     committed: undefined,
     byClaims: false,
+    lastRecord: 0,
     fetchedAt: Number.NEGATIVE_INFINITY,
     fetches: 0,
     shown: new Set(),

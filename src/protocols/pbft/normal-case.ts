@@ -13,6 +13,7 @@
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { noteProposalDelay, noteRound, noteWithheld } from './adaptive-timeout.ts';
+import type { LogRecord } from './effects.ts';
 import { encodeCertificate, encodeMessage } from './encoding.ts';
 import { preparesNeededBy, primaryOf, quorumOf, weakQuorumOf } from './group.ts';
 import { dropUnneededBatches, type Slot, slotAt } from './log.ts';
@@ -32,6 +33,7 @@ import {
 } from './messages.ts';
 import { costOfRequest, isOverdrawn, needsFiller, sliceCost } from './pacing.ts';
 import { admit, longestWait, markProposed, restartThrottledWaits, takeRequests } from './pending.ts';
+import { overtakable, persist, persistVote } from './persistence.ts';
 import { requestStatus } from './sessions.ts';
 import {
   armSuspicion,
@@ -194,12 +196,14 @@ function accept(turn: Turn, slot: Slot, from: Proposal, batch: Batch, announce: 
   dropUnneededBatches(slot);
   const message: PrePrepare = { ...proposal, type: 'prePrepare', batch };
   // Sending before the sync lets the backups work in parallel with this disk. A restarted primary may have lost its
-  // last proposal, and must not propose again. It detects a restart by a non-empty log, so its very first proposal
-  // waits for the disk.
+  // last proposal, and must not propose again. It detects a restart by a non-empty log, so its proposals wait
+  // for the very first record.
   const early = announce && state.recorded;
-  if (early) broadcast(turn, message);
+  if (early) broadcast(turn, message, overtakable(state.records));
+  const record: LogRecord = { kind: 'proposal', epoch, seq, view, bytes: encodeMessage(message) };
+  if (state.recorded) persistVote(turn, record, slot);
+  else persist(turn, record);
   state.recorded = true;
-  turn.effects.push({ type: 'persist', record: { kind: 'proposal', epoch, seq, view, bytes: encodeMessage(message) } });
   // Keep the requests pending, so that the next primary can propose them again and a stall is detected.
   for (const request of batch.requests) {
     const status = requestStatus(state.replicated.sessions, request, parametersOf(state));
@@ -258,10 +262,8 @@ function checkPrepared(turn: Turn, slot: Slot): void {
   slot.certificate = certificate;
   slot.commitView = view;
   if (seq > state.promised) state.promised = seq;
-  if (needed > 0) {
-    const bytes = encodeCertificate(certificate);
-    turn.effects.push({ type: 'persist', record: { kind: 'prepared', epoch, seq, view, bytes } });
-  }
+  if (needed > 0)
+    persistVote(turn, { kind: 'prepared', epoch, seq, view, bytes: encodeCertificate(certificate) }, slot);
   slot.commits.set(state.self, { view, digest });
   sendCommit(turn, { type: 'commit', epoch, view, seq, digest, replica: state.self });
   checkCommitted(turn, slot, view, digest);

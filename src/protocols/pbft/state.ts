@@ -18,6 +18,7 @@ import {
 import { createLog, type Log } from './log.ts';
 import type { Checkpoint, CheckpointProof, Digest, Message, NewView, Read, ViewChange } from './messages.ts';
 import { createPending, type Pending } from './pending.ts';
+import { overtakable, type Records } from './persistence.ts';
 import { createReplicated, type Replicated, type Snapshot, takeSnapshot } from './replicated.ts';
 import type { Follower, Succession } from './succession.ts';
 import type { ValidationContext } from './validate.ts';
@@ -184,6 +185,7 @@ export interface ReplicaState extends Timekeeping, Follower {
   fillTo: number;
   /** True if the log is not empty, so that a restart can be detected. */
   recorded: boolean;
+  readonly records: Records;
   /** A view in which this primary must not propose, because proposals of its previous run may be lost. */
   steppedDown: { readonly epoch: number; readonly view: number } | undefined;
   /** The next sequence this replica would propose. */
@@ -273,6 +275,7 @@ export function createReplica(setup: ReplicaSetup): ReplicaState {
     excess: 0,
     fillTo: 0,
     recorded: false,
+    records: { written: 0, needed: 0 },
     steppedDown: undefined,
     nextSeq: 1,
     promised: 0,
@@ -369,14 +372,14 @@ export function send(turn: Turn, to: NodeId, message: Message): void {
 
 /** Sends to a client. Unlike `send`, also to this node itself: a validator is a client of its own group. */
 export function answer(turn: Turn, client: NodeId, message: Message): void {
-  turn.effects.push({ type: 'send', to: [client], message });
+  turn.effects.push({ type: 'send', to: [client], message, overtakes: overtakable(turn.state.records) });
 }
 
 /** Sends to every other validator except silent ones. Messages to those would pile up; they catch up on return. */
-export function broadcast(turn: Turn, message: Message): void {
+export function broadcast(turn: Turn, message: Message, overtakes = 0): void {
   const { state } = turn;
   const to = state.group.validators.filter((id) => id !== state.self && !isSilent(turn, id));
-  if (to.length > 0) turn.effects.push({ type: 'send', to, message });
+  if (to.length > 0) turn.effects.push({ type: 'send', to, message, overtakes });
 }
 
 /** Returns true if the validator has missed several status messages. */
@@ -386,7 +389,7 @@ export function isSilent({ state, now }: Pick<Turn, 'state' | 'now'>, id: NodeId
 }
 
 export function report(turn: Turn, event: ReplicaEvent): void {
-  turn.effects.push({ type: 'event', event });
+  turn.effects.push({ type: 'event', event, overtakes: overtakable(turn.state.records) });
 }
 
 /** Returns a peer's record, creating it if needed. Evicts the non-validator that was answered longest ago. */

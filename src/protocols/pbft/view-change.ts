@@ -36,6 +36,7 @@ import {
 } from './messages.ts';
 import { adoptReProposals, signProposal } from './normal-case.ts';
 import { passOn, resetForNewView, waitingSince } from './pending.ts';
+import { persist } from './persistence.ts';
 import { planNewView } from './re-proposals.ts';
 import {
   broadcast,
@@ -216,7 +217,7 @@ function startViewChange(turn: Turn, view: number): void {
   const signature = state.sign(bodyBytes(state.context.groupId, 'viewChange', body));
   const change: ViewChange = { type: 'viewChange', ...content, signature, body };
   const bytes = encodeMessage(change);
-  turn.effects.push({ type: 'persist', record: { kind: 'viewChange', epoch, seq: 0, view, bytes } });
+  persist(turn, { kind: 'viewChange', epoch, seq: 0, view, bytes });
   broadcast(turn, change);
   // The new primary needs this message. If it is unreachable, the failed send reveals that at once.
   const primary = primaryOf(state.group, view);
@@ -343,7 +344,7 @@ function enterView(turn: Turn, message: NewView, announce: boolean): void {
   const { state, now } = turn;
   const { epoch, view } = message;
   const bytes = encodeMessage(message);
-  turn.effects.push({ type: 'persist', record: { kind: 'newView', epoch, seq: 0, view, bytes } });
+  persist(turn, { kind: 'newView', epoch, seq: 0, view, bytes });
   if (announce) broadcast(turn, message);
   setView(state, message);
   state.viewSince = now.monotonicMs;

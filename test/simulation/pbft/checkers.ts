@@ -86,6 +86,8 @@ export class Checkers {
       throw new Violation(`linearizability: a read saw ${length} entries after ${atLeast} were acknowledged`);
     if (length > this.#submitted.size)
       throw new Violation(`validity: a read saw ${length} of ${this.#submitted.size} entries`);
+    if (length > 0 && this.#ledger[length] === undefined)
+      throw new Violation(`durability: a read saw ${length} entries, which no replica has called final`);
     this.acknowledgedLength = Math.max(this.acknowledgedLength, length);
   }
 

@@ -1,10 +1,10 @@
 /**
- * A replica with a driver for virtual time: a disk whose writes can be lost until they are synced, an effect
- * queue in which no message overtakes an earlier write, a skewed clock, and at most one adversary between it
- * and the network.
+ * A replica with a driver for virtual time: a disk with two writes in flight, which end in any order and can be lost
+ * until then, the real driver's gate, a skewed clock, and at most one adversary between it and the network.
  */
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
-import type { Effect, Input, LogRecord, ReplicaEvent } from '../../../src/protocols/pbft/effects.ts';
+import { DiskGate } from '../../../src/protocols/pbft/driver/disk-gate.ts';
+import type { Effect, Input, LogRecord, Outward, ReplicaEvent } from '../../../src/protocols/pbft/effects.ts';
 import { encodeMessage } from '../../../src/protocols/pbft/encoding.ts';
 import type { Message } from '../../../src/protocols/pbft/messages.ts';
 import { recordsToKeep, restore } from '../../../src/protocols/pbft/recovery.ts';
@@ -54,13 +54,17 @@ export interface NodeOptions {
   /** Every message as the honest core sends it. */
   readonly onSend: (message: Message) => void;
   readonly onVerdict: (verdict: string, from: NodeId) => void;
+  /** Every record, once it and all before it are on disk. */
+  readonly onStored?: (record: LogRecord, state: ReplicaState) => void;
 }
 
 /** What the wall clocks show when virtual time begins. */
 export const epochMs = 1_700_000_000_000;
 
-/** What others may see, and so must wait for the disk. */
-type Outward = Extract<Effect, { type: 'send' | 'event' }>;
+interface Write {
+  readonly records: readonly LogRecord[];
+  isDone: boolean;
+}
 
 export class SimulatedReplica {
   readonly id: NodeId;
@@ -69,10 +73,10 @@ export class SimulatedReplica {
   readonly #options: NodeOptions;
   #disk: LogRecord[] = [];
   #unsynced: LogRecord[] = [];
-  #syncing = false;
+  #writes: Write[] = [];
   #written = 0;
   #synced = 0;
-  #queue: { readonly needs: number; readonly effect: Outward }[] = [];
+  readonly #gate = new DiskGate((position) => position <= this.#synced);
   #life = 0;
   #wakeAt = Number.NEGATIVE_INFINITY;
 
@@ -98,8 +102,8 @@ export class SimulatedReplica {
     this.state = undefined;
     this.#life++;
     this.#unsynced = [];
-    this.#queue = [];
-    this.#syncing = false;
+    this.#writes = [];
+    this.#gate.clear();
     this.#written = 0;
     this.#synced = 0;
     this.#wakeAt = Number.NEGATIVE_INFINITY;
@@ -141,8 +145,7 @@ export class SimulatedReplica {
         break;
       case 'send':
       case 'event':
-        if (this.#queue.length === 0 && this.#synced === this.#written) this.#release(effect);
-        else this.#queue.push({ needs: this.#written, effect });
+        this.#gate.after(this.#written - (effect.overtakes ?? 0), () => this.#release(effect));
         break;
       case 'wake':
         this.#wake(effect.atMs);
@@ -157,23 +160,25 @@ export class SimulatedReplica {
 
   #sync(): void {
     const { world, maxSyncMs } = this.#options;
-    if (this.#syncing) return;
-    this.#syncing = true;
+    if (this.#writes.length === 2 || this.#unsynced.length === 0) return;
     const life = this.#life;
     // Everything written until the sync begins shares it; what comes later takes the next one.
-    const group = this.#unsynced.splice(0);
+    const write = { records: this.#unsynced.splice(0), isDone: false };
+    this.#writes.push(write);
     world.after(0.05 + world.rng.float() * maxSyncMs, () => {
       if (life !== this.#life) return;
-      this.#disk.push(...group);
-      if (group.some(({ kind }) => kind === 'checkpoint')) this.#disk = recordsToKeep(this.#disk);
-      this.#synced += group.length;
-      this.#syncing = false;
-      while ((this.#queue[0]?.needs ?? Number.POSITIVE_INFINITY) <= this.#synced) {
-        const next = this.#queue.shift();
-        if (next !== undefined) this.#release(next.effect);
-      }
-      if (this.#unsynced.length > 0) this.#sync();
+      write.isDone = true;
+      while (this.#writes[0]?.isDone) this.#store(this.#writes.shift()!);
+      this.#gate.release();
+      this.#sync();
     });
+  }
+
+  #store({ records }: Write): void {
+    this.#disk.push(...records);
+    for (const record of records) this.#options.onStored?.(record, this.state!);
+    if (records.some(({ kind }) => kind === 'checkpoint')) this.#disk = recordsToKeep(this.#disk);
+    this.#synced += records.length;
   }
 
   #transmit({ to, message }: Effect & { type: 'send' }): void {

@@ -11,6 +11,7 @@ import { corrupt } from './adversaries/catalogue.ts';
 import { startBadClient } from './adversaries/clients.ts';
 import { Checkers, Violation } from './checkers.ts';
 import { describe } from './describe.ts';
+import { DiskChecker } from './disk-checker.ts';
 import { Keys, nodeNumber } from './keys.ts';
 import { type Applied, Ledger, readLedgerResult, readLength } from './ledger.ts';
 import { epochMs, SimulatedReplica } from './node.ts';
@@ -56,6 +57,7 @@ export class Simulation {
   readonly replicas: SimulatedReplica[] = [];
   readonly clients: SimulatedClient[] = [];
   readonly liars = new Set<NodeId>();
+  readonly #disks = new DiskChecker(this.liars);
   readonly #applied = new Map<NodeId, Applied[]>();
   readonly #founders: Group;
   readonly #groupId: Uint8Array;
@@ -138,7 +140,9 @@ export class Simulation {
         if (isHonest && verdict === 'bad-signature')
           throw new Violation(`justice: r${index} blames ${this.#name(from)}`);
       },
+      onStored: (record, { group }) => this.#disks.stored(id, record, group),
       onSend: (message) => {
+        if (!liars.has(id)) this.#disks.sent(id, message);
         if (!liars.has(id)) checkers.sent(id, message);
         if (!liars.has(id)) checkers.sentUnsigned(message, this.#groupId, this.plan.upgradesAt);
         world.note(() => `r${index} sends ${describe(message)}`);
@@ -149,7 +153,9 @@ export class Simulation {
         if (liars.has(id)) return;
         if (event.kind === 'evidence') this.#evidence++;
         checkers.event(event, id, liars, replica.state, keys.verify, epochMs + world.now);
-        if (event.kind === 'executed') this.#countApplied(id, event.seq);
+        if (event.kind !== 'executed') return;
+        this.#disks.executed(event.seq);
+        this.#countApplied(id, event.seq);
       },
     });
     return replica;

@@ -2,8 +2,8 @@
  * Runs a replica on a real disk, clock and network. Carries out the core's effects in the order that effects.ts
  * requires.
  *
- * A message or event is released only when every earlier record is on disk. An error in the core or a disk failure
- * stops only this replica: its votes stay in its log, and it sends nothing more.
+ * A message or event is released only when the records that it depends on are on disk. An error in the core or a disk
+ * failure stops only this replica: its votes stay in its log, and it sends nothing more.
  */
 
 import { messageOf, QuorateError } from '../../../base/errors.ts';
@@ -11,7 +11,7 @@ import type { NodeId, SignatureClaim } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { maxSlewedMs } from '../agreed-time.ts';
-import type { Effect, Input, Now, ReplicaEvent, Timing } from '../effects.ts';
+import type { Effect, Input, Now, Outward, ReplicaEvent, Timing } from '../effects.ts';
 import { bytesOf, type Packet, type SendPacket, sendPackets } from '../encoding.ts';
 import { isValidator, primaryOf } from '../group.ts';
 import type { Message } from '../messages.ts';
@@ -25,6 +25,7 @@ import { isNeeded } from '../triage.ts';
 import { type Accepted, inspect, type Verdict } from '../validate.ts';
 import { type Position, positionOf, voteIn } from '../vote-history.ts';
 import type { CheckpointStore } from './checkpoint-store.ts';
+import { DiskGate } from './disk-gate.ts';
 import type { SignatureVerifier } from './verifier.ts';
 import type { WriteAheadLog } from './write-ahead-log.ts';
 
@@ -39,7 +40,7 @@ export interface ReplicaDriverParts {
   readonly send: SendPacket;
   /** While this returns false, messages and events wait as they do for the disk. Call `release` when that ends. */
   readonly mayRelease?: (() => boolean) | undefined;
-  /** Called for each event, once the records before it are on disk. */
+  /** Called for each event, in order, once the records that it depends on are on disk. */
   readonly onEvent: (event: ReplicaEvent) => void;
   /** Called with a position that is in the log of a validator. For this one, that comes before the vote is sent. */
   readonly onVote?: ((voter: NodeId, vote: Position) => void) | undefined;
@@ -75,17 +76,9 @@ const turnMs = 25;
 
 const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-type Outward = Extract<Effect, { type: 'send' | 'event' }>;
-
 interface WaitingMessages {
   readonly messages: Uint8Array[];
   bytes: number;
-}
-
-/** An action that waits until the log is durable up to a position. */
-interface Gated {
-  readonly needs: number;
-  readonly run: () => void;
 }
 
 /**
@@ -102,7 +95,7 @@ export class ReplicaDriver {
   #running = false;
   /** Position in the log of the last record written. */
   #written: number;
-  readonly #gated: Gated[] = [];
+  readonly #gate = new DiskGate((position) => position <= this.#parts.log.durable && !this.#isHeld);
   /** Messages queued behind a verification in the pool, by peer, so that each peer's messages stay in order. */
   readonly #waiting = new Map<NodeId, WaitingMessages>();
   #handling = false;
@@ -145,7 +138,7 @@ export class ReplicaDriver {
     this.#alarm.cancel();
     this.#compacting.cancel();
     this.#fetch?.abort();
-    this.#gated.length = 0;
+    this.#gate.clear();
     this.#inputs.length = 0;
     this.#waiting.clear();
   }
@@ -206,8 +199,7 @@ export class ReplicaDriver {
 
   /** Calls `run` once the current state is on disk, or never if this replica stops first. Callbacks run in order. */
   whenDurable(run: () => void): void {
-    if (this.#gated.length === 0 && this.#parts.log.durable >= this.#written && !this.#isHeld) run();
-    else this.#gated.push({ needs: this.#written, run });
+    this.#gate.after(this.#written, run);
   }
 
   /** This replica's estimate of the current agreed time, in milliseconds since 1970. */
@@ -332,10 +324,9 @@ export class ReplicaDriver {
         break;
       }
       case 'send':
-        if (!this.#isBackedUp) this.whenDurable(() => this.#emit(effect));
-        break;
       case 'event':
-        this.whenDurable(() => this.#emit(effect));
+        if (effect.type === 'event' || !this.#isBackedUp)
+          this.#gate.after(this.#written - (effect.overtakes ?? 0), () => this.#emit(effect));
         break;
       case 'wake':
         this.#alarm.set(effect.atMs);
@@ -393,7 +384,7 @@ export class ReplicaDriver {
 
   /** A replica that is held for long drops messages in both directions, as a network may. */
   get #isBackedUp(): boolean {
-    return this.#gated.length >= maxHeld && this.#isHeld;
+    return this.#gate.size >= maxHeld && this.#isHeld;
   }
 
   get #isHeld(): boolean {
@@ -402,15 +393,10 @@ export class ReplicaDriver {
 
   /** Sends and reports what has waited, as far as the disk and `mayRelease` allow. */
   release(): void {
-    if (this.#isHeld) return;
-    const { durable } = this.#parts.log;
-    for (let first = this.#gated[0]; first !== undefined && first.needs <= durable; first = this.#gated[0]) {
-      this.#gated.shift();
-      try {
-        first.run();
-      } catch (error) {
-        this.fail(error);
-      }
+    try {
+      this.#gate.release();
+    } catch (error) {
+      this.fail(error);
     }
   }
 
