@@ -52,6 +52,78 @@ const mutations: readonly PbftMutation[] = [
       "  const sends = turn.effects.filter(({ type }) => type === 'send');\n  return [...sends, ...turn.effects.filter(({ type }) => type !== 'send')];",
   },
   {
+    name: 'disk: a result overtakes the votes for its batch',
+    file: 'execution.ts',
+    find: '    needVotes(state.records, next);\n',
+    replace: '',
+  },
+  {
+    name: 'disk: a result waits for the proposal, and not for the certificate',
+    file: 'persistence.ts',
+    find: 'slot.lastRecord = ++records.written;',
+    replace: 'records.written++;\n  slot.lastRecord ||= records.written;',
+  },
+  {
+    name: 'disk: a proposal overtakes the record of its view',
+    file: 'persistence.ts',
+    find: 'records.needed = ++records.written;',
+    replace: 'records.written++;\n  if (record.seq > 0) records.needed = records.written;',
+  },
+  {
+    name: 'disk: the second proposal overtakes the very first record',
+    file: 'normal-case.ts',
+    find: 'if (state.recorded) persistVote(',
+    replace: 'if (seq > 0) persistVote(',
+  },
+  {
+    name: 'disk: a vote overtakes its own record',
+    file: 'state.ts',
+    find: 'overtakes = 0): void',
+    replace: 'overtakes = overtakable(turn.state.records)): void',
+  },
+  {
+    name: 'disk: the driver overtakes one record too many',
+    file: 'driver/replica-driver.ts',
+    find: '(effect.overtakes ?? 0)',
+    replace: '(effect.overtakes ?? 0) - 1',
+  },
+  {
+    name: 'disk: a write is acknowledged before the earlier one',
+    file: 'driver/log-writer.ts',
+    find: '.finally(() => previous)',
+    replace: '',
+  },
+  {
+    name: 'disk: a write in flight counts as settled',
+    file: 'driver/log-writer.ts',
+    find: '    const count = this.#ordinal;\n',
+    replace: '    const count = this.#ordinal;\n    this.#settled = count;\n',
+  },
+  {
+    name: 'disk: a write beside another does not say what has settled',
+    file: 'driver/log-writer.ts',
+    find: 'settled: this.#settled }',
+    replace: 'settled: fillsPage ? 0 : this.#settled }',
+  },
+  {
+    name: 'disk: two writes share a buffer',
+    file: 'driver/log-writer.ts',
+    find: '    if (filled > 0) await flush();\n    this.#chunks.push(chunk);',
+    replace: '    this.#chunks.push(chunk);\n    if (filled > 0) await flush();',
+  },
+  {
+    name: 'disk: a write begins in the middle of another',
+    file: 'driver/log-writer.ts',
+    find: '!this.#isEncoding && ',
+    replace: '',
+  },
+  {
+    name: 'disk: the log is replaced while a write is in flight',
+    file: 'driver/write-ahead-log.ts',
+    find: '    if (this.#working.length > 0) {',
+    replace: '    if (this.#working.length > 0 && !(this.#isOpen && compaction?.writer)) {',
+  },
+  {
     name: 'lowest view wins in a new view',
     against: 'equivocator',
     file: 're-proposals.ts',
@@ -466,8 +538,10 @@ plantEach(mutations, {
   ...values,
   folder: 'src/protocols/pbft',
   suites: [simulation, [...simulation, '--only', 'former'], scenarios],
-  catch({ against }, failureOf) {
-    const bySimulation = failureOf([...simulation, ...(against === undefined ? [] : ['--only', against])]);
+  catch({ against, file }, failureOf) {
+    const only = against === undefined ? [] : ['--only', against];
+    // The simulation has a driver of its own.
+    const bySimulation = file.startsWith('driver/') ? undefined : failureOf([...simulation, ...only]);
     const byScenarios = bySimulation === undefined || values.both ? failureOf(scenarios) : undefined;
     const output = bySimulation ?? byScenarios;
     if (output === undefined) return undefined;

@@ -13,6 +13,7 @@ import { rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import type { Sealing } from '../base/encoding/sealing.ts';
+import type { Clock } from '../base/runtime/clock.ts';
 import { systemOf } from '../base/system.ts';
 import { openFile, syncDirectory } from './file-system.ts';
 import { type Fence, fenceOf, isAt } from './ownership.ts';
@@ -33,10 +34,12 @@ export interface LogFile {
 export interface LogFiles {
   /** Seals the records of these logs. Their frames stay plain, so torn writes look the same with it. */
   readonly cipher?: Sealing | undefined;
+  /** Times the writes. Without it, they count as taking no time, and so never overlap. */
+  readonly clock?: Pick<Clock, 'now'> | undefined;
   /** Returns the whole content, or undefined if the file does not exist. */
   read(name: string): Promise<Uint8Array | undefined>;
-  /** Creates an empty file, replacing any file of that name. */
-  create(name: string): Promise<LogFile>;
+  /** Creates an empty file, replacing any file of that name. With `overlaps`, two of its writes may be in flight. */
+  create(name: string, options?: { readonly overlaps: boolean }): Promise<LogFile>;
   /** Replaces `to`, which must not be open: Windows would refuse. */
   rename(from: string, to: string): Promise<void>;
   /** Removes the file, if it exists. */
@@ -51,7 +54,7 @@ const readChunkBytes = 64 << 20;
  * Other systems use `fdatasync`, which on macOS flushes the disk cache, unlike O_DSYNC.
  */
 const writesAreSynced = systemOf().syncsWrites;
-const createFlags = constants.O_CREAT | constants.O_EXCL | constants.O_RDWR | (writesAreSynced ? constants.O_DSYNC : 0);
+const writeFlags = constants.O_RDWR | (writesAreSynced ? constants.O_DSYNC : 0);
 
 const openFd = promisify(fsOpen);
 const closeFd = promisify(fsClose);
@@ -70,10 +73,11 @@ export async function openLogFiles(directory: string, cipher?: Sealing): Promise
   const created = new Map<string, DiskFile>();
   return {
     cipher,
+    clock: performance,
     read: (name) => readWhole(join(path, name)),
-    async create(name) {
+    async create(name, options) {
       await rm(ownPath(name), { force: true });
-      const file = new DiskFile(await openFd(ownPath(name), createFlags, 0o600), join(path, name), fence);
+      const file = new DiskFile(await createDescriptors(ownPath(name), options?.overlaps), join(path, name), fence);
       created.set(name, file);
       return file;
     },
@@ -87,6 +91,22 @@ export async function openLogFiles(directory: string, cipher?: Sealing): Promise
     remove: async (name) => rm(ownPath(name), { force: true }),
     sync: () => syncDirectory(path),
   };
+}
+
+type Descriptors = readonly [number, number?];
+
+/**
+ * Creates a file, with a descriptor for each write in flight. Linux reports a failed writeback once per descriptor. So
+ * of two writes that shared one, the wrong one could get the error, and the lost one would succeed.
+ */
+async function createDescriptors(path: string, overlaps = false): Promise<Descriptors> {
+  const first = await openFd(path, writeFlags | constants.O_CREAT | constants.O_EXCL, 0o600);
+  try {
+    return overlaps ? [first, await openFd(path, writeFlags)] : [first];
+  } catch (error) {
+    await closeFd(first);
+    throw error;
+  }
 }
 
 /** Reads a whole file. `readFile` is not used because it rejects files of 2 GiB or more. */
@@ -110,33 +130,40 @@ const sampleBytes = 32;
 class DiskFile implements LogFile {
   path: string;
   readonly #fd: number;
+  /** The descriptor of a write that begins while `#fd` is busy. */
+  readonly #spareFd: number | undefined;
+  #isBusy = false;
   readonly #fence: Fence;
   /** The start of the last write. `cp` overwrites a file in place, so only the content shows an older copy. */
   #sample = { offset: 0, bytes: Buffer.alloc(0) };
 
-  constructor(fd: number, path: string, fence: Fence) {
+  constructor([fd, spareFd]: Descriptors, path: string, fence: Fence) {
     this.#fd = fd;
+    this.#spareFd = spareFd;
     this.path = path;
     this.#fence = fence;
   }
 
   async write(bytes: Uint8Array, offset: number): Promise<number> {
     this.#checkSample();
+    const fd = this.#isBusy ? (this.#spareFd ?? this.#fd) : this.#fd;
+    this.#isBusy = true;
     // The callback API has half the overhead per call of a FileHandle.
     const count = await new Promise<number>((done, failed) => {
-      fsWrite(this.#fd, bytes, 0, bytes.length, offset, (error, written) => {
+      fsWrite(fd, bytes, 0, bytes.length, offset, (error, written) => {
         if (error !== null) failed(error);
         else if (writesAreSynced) done(written);
-        else fdatasync(this.#fd, (syncError) => (syncError === null ? done(written) : failed(syncError)));
+        else fdatasync(fd, (syncError) => (syncError === null ? done(written) : failed(syncError)));
       });
     });
+    if (fd === this.#fd) this.#isBusy = false;
     return this.#confirm(bytes, offset, count);
   }
 
   readonly writeNow = writesAreSynced ? this.#writeNow.bind(this) : undefined;
 
-  close(): Promise<void> {
-    return closeFd(this.#fd);
+  async close(): Promise<void> {
+    await Promise.all([closeFd(this.#fd), this.#spareFd === undefined ? undefined : closeFd(this.#spareFd)]);
   }
 
   #writeNow(bytes: Uint8Array, offset: number): number {

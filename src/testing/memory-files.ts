@@ -11,16 +11,18 @@ import type { LogFile, LogFiles } from '../storage/log-files.ts';
 export type DiskDelay = () => Promise<void> | undefined;
 
 export class MemoryFiles implements LogFiles {
+  readonly clock: LogFiles['clock'];
   readonly #files = new Map<string, { bytes: Uint8Array }>();
   readonly #delay: DiskDelay | undefined;
 
-  constructor(delay?: DiskDelay) {
+  constructor(delay?: DiskDelay, clock?: LogFiles['clock']) {
     this.#delay = delay;
+    this.clock = clock;
   }
 
   /** Returns an independent copy. */
   copy(): MemoryFiles {
-    const copy = new MemoryFiles(this.#delay);
+    const copy = new MemoryFiles(this.#delay, this.clock);
     for (const [name, { bytes }] of this.#files) copy.#files.set(name, { bytes: bytes.slice() });
     return copy;
   }

@@ -53,14 +53,14 @@ export class SimulatedDisk implements ValidatorFiles {
       this.#former = groups;
     },
   };
-  readonly #clock: Pick<Clock, 'wallNow'>;
+  readonly #clock: Pick<Clock, 'now' | 'wallNow'>;
   readonly #delay: DiskDelay | undefined;
   readonly #groups = new Map<string, GroupFiles>();
   #followed: Uint8Array | undefined;
   #anchor: Uint8Array | undefined;
   #former: Uint8Array | undefined;
 
-  constructor(clock: Pick<Clock, 'wallNow'>, delay?: DiskDelay) {
+  constructor(clock: Pick<Clock, 'now' | 'wallNow'>, delay?: DiskDelay) {
     this.#clock = clock;
     this.#delay = delay;
     this.feeds = new MemoryFiles(delay);
@@ -136,7 +136,7 @@ export class SimulatedDisk implements ValidatorFiles {
     );
     await formerLog.close();
     this.dropSeats();
-    this.#groups.set(idOf(definition), { log: new MemoryFiles(this.#delay), stores, beganAt: undefined });
+    this.#groups.set(idOf(definition), { log: new MemoryFiles(this.#delay, this.#clock), stores, beganAt: undefined });
     const log = await this.openLog(definition);
     log.append(checkpoint);
     await log.close();
@@ -151,7 +151,7 @@ export class SimulatedDisk implements ValidatorFiles {
 
   #filesOf(group: GroupDefinition): GroupFiles {
     return getOrInsert(this.#groups, idOf(group), () => ({
-      log: new MemoryFiles(this.#delay),
+      log: new MemoryFiles(this.#delay, this.#clock),
       stores: new MemoryStores(this.#delay),
       beganAt: undefined,
     }));

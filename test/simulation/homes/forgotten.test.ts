@@ -42,7 +42,7 @@ describe.each(half(Object.entries(homes)))('a forgotten %s', (_, { rule, node, s
     const nodes = [{ logger }, { logger, home: 'a' }, ...Array(size + 1).fill({ logger, ...node })];
     let isWiped = false;
     const sim = await startSimulation(resolveSimulation({ nodes, validators: 1 }), () =>
-      isWiped ? { homeFiles: new SimulatedDisk({ wallNow: () => 2e12 }) } : {},
+      isWiped ? { homeFiles: new SimulatedDisk({ now: () => 0, wallNow: () => 2e12 }) } : {},
     );
     const [root, a, ...members] = sim.nodes as [Mesh, Mesh, ...Mesh[]];
     const spare = members.pop() as Mesh;

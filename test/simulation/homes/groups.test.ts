@@ -35,7 +35,7 @@ async function start<const Nodes extends readonly SimulatedNodeOptions[]>(nodes:
       channels.push(channel);
       return channel;
     };
-    return wiped.has(identity.id) ? { homeFiles: new SimulatedDisk({ wallNow: () => 2e12 }) } : {};
+    return wiped.has(identity.id) ? { homeFiles: new SimulatedDisk({ now: () => 0, wallNow: () => 2e12 }) } : {};
   };
   const options = resolveSimulation({
     seed,

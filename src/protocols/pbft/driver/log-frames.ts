@@ -2,11 +2,11 @@
  * The file format of a validator's log, and the rules for reading it after a crash. Pure.
  *
  * A file is a 512-byte header followed by frames. A frame is a 64-byte head and a body, padded to a multiple of
- * 64 bytes (a granule), so no head spans two sectors. Frames are written in batches. A batch is written once the
- * previous batch is on disk, and its records are acknowledged once it is on disk itself.
+ * 64 bytes (a granule), so no head spans two sectors. Frames are written in batches, at most two at a time. A batch's
+ * records are acknowledged once it and all earlier batches are on disk.
  *
- * So a crash can tear only the last batch. Any of its sectors may be missing, because a disk may reorder the sectors
- * of one write. At a missing sector the file has zeros or ends, since frames only overwrite zeros or extend the file.
+ * So a crash can tear only the last two batches. Any of their sectors may be missing, because a disk may reorder the
+ * sectors of its writes. At a missing sector the file has zeros or ends, since frames only overwrite zeros or extend the file.
  *
  * Recovery must never truncate an acknowledged record, and a torn batch must not stop a validator. Hence:
  *
@@ -14,8 +14,8 @@
  *    "never reached the disk", whatever the record contains, and no peer can craft a record that changes this.
  * 2. The first unreadable frame ends the log only if one of its granules is zero or beyond the end of the file.
  *    A complete frame with a wrong checksum was corrupted after it was written, and the log is rejected.
- * 3. Every head records how many frames were on disk before its batch was written (`settled`). The header records how
- *    many were on disk before the file was renamed (`carried`), and a closed file ends with a `closed` frame.
+ * 3. Every head records how many frames were on disk, without a gap, before it was written (`settled`). The header
+ *    records how many were on disk before the file was renamed (`carried`), and a closed file ends with a filler.
  *    If any of these counts includes the unreadable frame, that frame was acknowledged, and the log is rejected.
  * 4. Head checksums are seeded with the file's random bytes, and heads carry their number. So neither a block of an
  *    older file nor a misplaced block passes for a frame.
@@ -24,8 +24,8 @@
  * space reads as zeros, as on ext4, XFS and others by default. Otherwise a torn batch is rejected rather than
  * truncated, which errs on the safe side.
  *
- * One case is undetectable: the disk loses sectors of the last batch after reporting them durable, and no frame
- * follows. That looks like a crash before the acknowledgement, so the batch is truncated.
+ * One case is undetectable: the disk loses sectors of a batch after reporting them durable, and no frame was written
+ * after that report. That looks like a crash before the acknowledgement, so the log is truncated there.
  *
  * Sources: torn and lost writes in Pillai et al., "All File Systems Are Not Created Equal" (OSDI '14); the
  * difference between a torn and a damaged log in Alagappan et al., "Protocol-Aware Recovery" (FAST '18).
@@ -36,6 +36,8 @@ import type { LogRecord } from '../effects.ts';
 
 export const headerBytes = 512;
 export const granuleBytes = 64;
+/** The unit in which file systems write. */
+export const pageBytes = 4_096;
 /** A checkpoint holds the whole state of the application. No valid record is larger. */
 export const maxRecordBytes = 1 << 30;
 
@@ -47,7 +49,7 @@ const headMagic = 0x314c4157;
 const maxGroupIdBytes = 64;
 /** These codes are stored in the file. Never reuse one. */
 const kindCodes: Readonly<Record<Entry['kind'], number>> = {
-  closed: 0,
+  filler: 0,
   proposal: 1,
   prepared: 2,
   viewChange: 3,
@@ -57,8 +59,18 @@ const kindCodes: Readonly<Record<Entry['kind'], number>> = {
 };
 const kindsByCode = new Map(Object.entries(kindCodes).map(([kind, code]) => [code, kind as Entry['kind']]));
 
-/** A record, or the marker at the end of a cleanly closed file. */
-export type Entry = LogRecord | { readonly kind: 'closed' };
+/** A record, or a frame without one, which fills a page or ends a cleanly closed file. */
+export type Entry = LogRecord | { readonly kind: 'filler'; readonly bytes: Uint8Array };
+
+export const endOfFile: Entry = { kind: 'filler', bytes: new Uint8Array(0) };
+
+const zeros = new Uint8Array(pageBytes);
+
+/** Returns the frame that reaches from this offset to the end of its page, or undefined if a page begins here. */
+export function fillerFrom(offset: number): Entry | undefined {
+  const used = offset % pageBytes;
+  return used === 0 ? undefined : { kind: 'filler', bytes: zeros.subarray(used + granuleBytes) };
+}
 
 export interface Header {
   readonly groupId: Uint8Array;
@@ -86,12 +98,12 @@ export function encodeHeader({ groupId, pad, carried, length, isEncrypted }: Hea
 
 /** Returns the size of a whole frame in a plain file. */
 export function frameBytes(entry: Entry): number {
-  return granuleBytes + roundUp(entry.kind === 'closed' ? 0 : entry.bytes.length);
+  return granuleBytes + roundUp(entry.bytes.length);
 }
 
 const roundUp = (length: number): number => Math.ceil(length / granuleBytes) * granuleBytes;
 
-/** Number of the frame in its file, and how many were on disk before its batch. */
+/** Number of the frame in its file, and how many were on disk before it was written. */
 export interface FramePosition {
   readonly ordinal: number;
   readonly settled: number;
@@ -100,8 +112,6 @@ export interface FramePosition {
 /** Binds a sealed body to its file, its position and its head. */
 const placeOf = ({ kind, epoch, seq, view }: Head | LogRecord, ordinal: number, pad: Uint8Array): string =>
   `log ${pad.subarray(0, 12).join()} ${ordinal} ${kind} ${epoch} ${seq} ${view}`;
-
-const zeros = new Uint8Array(granuleBytes);
 
 /** Returns the parts of a frame in order. Copy them before `whiten`. */
 export function frameParts(
@@ -113,9 +123,7 @@ export function frameParts(
   // From the pool: a small array of its own is moved off the heap for its checksum, which costs more than the rest.
   const head = Buffer.allocUnsafe(granuleBytes).fill(0);
   const body =
-    entry.kind === 'closed'
-      ? new Uint8Array(0)
-      : (cipher?.seal(entry.bytes, placeOf(entry, ordinal, pad)) ?? entry.bytes);
+    entry.kind === 'filler' || !cipher ? entry.bytes : cipher.seal(entry.bytes, placeOf(entry, ordinal, pad));
   const padding = zeros.subarray(0, roundUp(body.length) - body.length);
   head.writeUInt32LE(headMagic, 0);
   head.writeUInt32LE(body.length, 4);
@@ -123,7 +131,7 @@ export function frameParts(
   head.writeUInt32LE(settled, 12);
   head.writeUInt32LE(kindCodes[entry.kind], 16);
   head.writeUInt32LE(crc32(padding, crc32(body)), 20);
-  if (entry.kind !== 'closed') {
+  if (entry.kind !== 'filler') {
     writeUint(head, entry.epoch, 24);
     writeUint(head, entry.seq, 32);
     writeUint(head, entry.view, 40);
@@ -257,7 +265,7 @@ function readFrames(file: Buffer, header: Header, cipher: Sealing | undefined): 
       if (!isMissing(file, start, end)) return damaged(at, `record ${ordinal} was changed after it was written`);
       break;
     }
-    if (head.kind !== 'closed') {
+    if (head.kind !== 'filler') {
       const { kind, epoch, seq, view } = head;
       const body = file.subarray(start, start + head.length);
       const bytes = cipher ? cipher.open(body, placeOf(head, ordinal, pad)) : body;

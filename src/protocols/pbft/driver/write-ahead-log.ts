@@ -1,14 +1,14 @@
 /**
  * The write-ahead log of a validator. Each vote is persisted here before it is sent to any peer.
  *
- * Group commit (DeWitt et al., SIGMOD '84): one batch is written at a time, and everything appended meanwhile forms the
- * next. A lone record does not wait: its write starts in the microtask after `append`, so that the records of one
- * turn share a write. While the disk is quick (`DiskPace`), a small batch is written by this thread instead, once the
- * event loop has read its sockets and sent what was ready.
+ * Group commit (DeWitt et al., SIGMOD '84): everything that is appended while no write can begin forms the next batch.
+ * A lone record does not wait: its write starts in the microtask after `append`, so that the records of one turn share
+ * a write. While the disk is quick (`DiskPace`), a small batch is written by this thread instead, once the event loop
+ * has read its sockets and sent what was ready. While it is slow and busy (`Overlap`), two batches are in flight.
  *
  * Compaction starts on request, or when the file has grown and a checkpoint has made most of it obsolete. The records that
- * `recordsToKeep` returns are written to a second file while appends continue. Then, between two batches, the second
- * file gets the remaining records and its header, and is renamed over the first. The next batch is written only after
+ * `recordsToKeep` returns are written to a second file while appends continue. Then, with no batch in flight, the
+ * second file gets the remaining records and its header, and is renamed over the first. The next batch is written only after
  * the directory is synced. So whichever file survives a crash holds every acknowledged record. A half-written second
  * file has another name and is never read.
  *
@@ -17,28 +17,19 @@
  * failed write is never retried. The log fails, and the next opening recovers it by the rules in log-frames.ts.
  */
 
-import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { callUncaught, isOneOf } from '../../../base/catching.ts';
 import type { QuorateError } from '../../../base/errors.ts';
-import { type LogFile, type LogFiles, openLogFiles } from '../../../storage/log-files.ts';
+import { type LogFiles, openLogFiles } from '../../../storage/log-files.ts';
 import type { LogRecord } from '../effects.ts';
 import { recordsToKeep } from '../recovery.ts';
+import { DiskPace, maxBlockingBytes, Overlap } from './disk-pace.ts';
 import { damagedLog, outOfDescriptors, unwritableLog } from './log-errors.ts';
-import {
-  type Entry,
-  encodeHeader,
-  frameBytes,
-  frameParts,
-  granuleBytes,
-  headerBytes,
-  maxRecordBytes,
-  readLog,
-  whiten,
-} from './log-frames.ts';
+import { endOfFile, frameBytes, maxRecordBytes, readLog } from './log-frames.ts';
+import { LogWriter } from './log-writer.ts';
 
 export interface LogListener {
-  /** Called when a batch begins to be written and synced. The function that it returns is called once that succeeds. */
+  /** Called when a write begins, perhaps beside another. The function that it returns is called once it is synced. */
   onWrite?(bytes: number): () => void;
   /** Called when everything up to this position is on disk. Positions increase, and may skip numbers. */
   onDurable(position: number): void;
@@ -140,7 +131,8 @@ export async function openLog(
     await discard();
     throw error;
   }
-  return new FileLog({ writer, begin, discard, install, file, maxQueuedBytes, reserveBytes }, recovered, kept);
+  const now = (): number => files.clock?.now() ?? 0;
+  return new FileLog({ writer, begin, discard, install, now, file, maxQueuedBytes, reserveBytes }, recovered, kept);
 }
 
 function recordsOf(content: Uint8Array, file: string, groupId: Uint8Array, { cipher }: LogFiles): LogRecord[] {
@@ -158,6 +150,7 @@ interface FileLogParts {
   readonly discard: () => Promise<void>;
   /** Makes the second file the log. */
   readonly install: (writer: LogWriter) => Promise<void>;
+  readonly now: () => number;
   readonly file: string;
   readonly maxQueuedBytes: number;
   readonly reserveBytes: number;
@@ -177,6 +170,7 @@ class FileLog implements WriteAheadLog {
   readonly #parts: FileLogParts;
   readonly #listeners: LogListener[] = [];
   readonly #pace = new DiskPace();
+  readonly #overlap = new Overlap();
   #writer: LogWriter;
   /** The durable records that are still needed, in the order in which they must be kept. */
   #live: LogRecord[];
@@ -186,8 +180,13 @@ class FileLog implements WriteAheadLog {
   #reserveBytes: number;
   /** A checkpoint has followed the start of the last compaction. */
   #hasObsolete = false;
-  /** Defined while a write is in progress. Never rejects. */
-  #draining: Promise<void> | undefined;
+  /** The work in progress, oldest first. None rejects. */
+  readonly #working: Promise<void>[] = [];
+  /** True while a batch is in flight that another may overlap. */
+  #isOpen = false;
+  /** Defined while the next write is about to be considered. */
+  #starting: Promise<void> | undefined;
+  #lastEnded = 0;
   #compaction: Compaction | undefined;
   #failure: QuorateError | undefined;
   #closed: Promise<void> | undefined;
@@ -232,36 +231,44 @@ class FileLog implements WriteAheadLog {
   }
 
   #drain(): void {
-    if (this.#failure !== undefined) return;
-    this.#draining ??= Promise.resolve()
-      .then(() => this.#writeAll())
-      .catch((error: unknown) => {
-        this.#draining = undefined;
-        this.#fail(error);
-      });
+    this.#starting ??= Promise.resolve().then(() => {
+      this.#starting = undefined;
+      this.#writeNext();
+    });
   }
 
-  async #writeAll(): Promise<void> {
-    let writing = this.#writeNext();
-    while (writing !== undefined) {
-      const batch = await writing;
-      if (this.#failure !== undefined) break;
+  /** Starts the next write, if there is one and it may begin. */
+  #writeNext(): void {
+    if (this.#failure !== undefined) return;
+    const compaction = this.#compaction;
+    if (this.#working.length > 0) {
+      if (this.#queue.length === 0 || !this.#isOpen) return;
+      this.#overlap.noteBusy();
+      const hasRoom = this.#working.length === 1 && compaction?.writer === undefined;
+      if (hasRoom && this.#overlap.isWorthwhile && this.#writer.canOverlap) this.#track(this.#writeQueue(false));
+    } else if (compaction?.writer !== undefined) this.#track(this.#switchTo(compaction.writer, compaction));
+    else if (this.#queue.length === 0) return;
+    else if (!this.#pace.mayBlock || !this.#writer.canBlock) this.#track(this.#writeQueue(false));
+    else this.#track(new Promise((resolve) => setImmediate(() => resolve(this.#writeQueue(true)))));
+  }
+
+  /** Acknowledges a batch when its write has ended. `LogWriter` ends its writes in order. */
+  #track(writing: Promise<readonly LogRecord[]>): void {
+    const finish = (batch: readonly LogRecord[]): void => {
+      void this.#working.shift();
+      if (this.#working.length === 0) this.#isOpen = false;
+      if (this.#failure !== undefined) return;
       this.#markDurable(batch);
       const position = this.durable;
       // Start the next write before the listeners handle this one.
-      writing = this.#writeNext();
+      this.#writeNext();
       if (batch.length > 0) for (const listener of this.#listeners) callUncaught(() => listener.onDurable(position));
-      writing ??= this.#writeNext();
-    }
-    this.#draining = undefined;
-  }
-
-  /** Starts the next write. Returns undefined if there is nothing to write. */
-  #writeNext(): Promise<readonly LogRecord[]> | undefined {
-    if (this.#compaction?.writer !== undefined) return this.#switchTo(this.#compaction.writer, this.#compaction);
-    if (this.#queue.length === 0) return undefined;
-    if (!this.#pace.mayBlock || !this.#writer.canBlock) return this.#writeQueue(false);
-    return new Promise((resolve) => setImmediate(() => resolve(this.#writeQueue(true))));
+    };
+    const fail = (error: unknown): void => {
+      void this.#working.shift();
+      this.#fail(error);
+    };
+    this.#working.push(writing.then(finish, fail));
   }
 
   async #writeQueue(mayBlock: boolean): Promise<readonly LogRecord[]> {
@@ -270,9 +277,18 @@ class FileLog implements WriteAheadLog {
     const ends = this.#listeners.map((listener) => listener.onWrite?.(this.#queuedBytes));
     this.#queue = [];
     this.#queuedBytes = 0;
-    const began = performance.now();
-    await this.#writer.append(batch, mayBlock && isSmall);
-    if (isSmall) this.#pace.note(performance.now() - began, mayBlock);
+    this.#isOpen = !mayBlock;
+    const began = this.#parts.now();
+    await this.#writer.append(batch, {
+      blocks: mayBlock && isSmall,
+      fillsPage: !mayBlock && this.#overlap.isWorthwhile,
+    });
+    const ended = this.#parts.now();
+    if (isSmall) {
+      this.#pace.note(ended - began, mayBlock);
+      this.#overlap.note({ began, ended }, this.#lastEnded);
+    }
+    this.#lastEnded = ended;
     for (const end of ends) end?.();
     return batch;
   }
@@ -327,7 +343,7 @@ class FileLog implements WriteAheadLog {
     this.#drain();
   }
 
-  /** Replaces the log with the second file. Runs between two batches, so nothing is acknowledged meanwhile. */
+  /** Replaces the log with the second file. No batch is in flight, so nothing is acknowledged meanwhile. */
   async #switchTo(writer: LogWriter, { missing }: Compaction): Promise<readonly LogRecord[]> {
     if (missing.length > 0) await writer.append(missing);
     await this.#writer.close();
@@ -358,7 +374,7 @@ class FileLog implements WriteAheadLog {
     await this.#idle();
     try {
       // Recovery never truncates a record that precedes this marker: see log-frames.ts.
-      if (this.#failure === undefined) await this.#writer.append([{ kind: 'closed' }]);
+      if (this.#failure === undefined) await this.#writer.append([endOfFile]);
       await this.#compaction?.writer?.close();
       await this.#writer.close();
     } catch (error) {
@@ -367,7 +383,7 @@ class FileLog implements WriteAheadLog {
   }
 
   async #idle(): Promise<void> {
-    while (this.#draining !== undefined) await this.#draining;
+    while (this.#starting !== undefined || this.#working.length > 0) await (this.#starting ?? this.#working[0]);
   }
 }
 
@@ -404,145 +420,4 @@ export function createMemoryLog(): WriteAheadLog {
       closed = true;
     },
   };
-}
-
-/** The size of the write buffer; larger records are written in pieces. A multiple of the granule. */
-const chunkBytes = 1 << 20;
-
-/** Writes one log file sequentially. Calls must not overlap. */
-export class LogWriter {
-  readonly #file: LogFile;
-  readonly #cipher: LogFiles['cipher'];
-  readonly #groupId: Uint8Array;
-  readonly #pad: Uint8Array = randomBytes(granuleBytes);
-  readonly #chunk: Uint8Array = Buffer.allocUnsafeSlow(chunkBytes);
-  #ordinal = 0;
-  #end = headerBytes;
-  #sealedAt = headerBytes;
-  #reservedEnd = 0;
-  #closed: Promise<void> | undefined;
-
-  private constructor(file: LogFile, groupId: Uint8Array, cipher: LogFiles['cipher']) {
-    this.#cipher = cipher;
-    this.#file = file;
-    this.#groupId = groupId;
-  }
-
-  /** Creates a file. It cannot be read as a log until `seal` is called. */
-  static async create(files: LogFiles, name: string, groupId: Uint8Array): Promise<LogWriter> {
-    return new LogWriter(await files.create(name), groupId, files.cipher);
-  }
-
-  /** The size of the file on disk. */
-  get bytes(): number {
-    return Math.max(this.#end, this.#reservedEnd);
-  }
-
-  /** The bytes written since `seal`. */
-  get grownBytes(): number {
-    return this.#end - this.#sealedAt;
-  }
-
-  get canBlock(): boolean {
-    return this.#file.writeNow !== undefined;
-  }
-
-  /** Appends the entries, and resolves when all are on disk. If `blocks`, this thread writes them. */
-  async append(entries: readonly Entry[], blocks = false): Promise<void> {
-    const settled = this.#ordinal;
-    let filled = 0;
-    let offset = this.#end;
-    for (const entry of entries) {
-      for (const part of frameParts(entry, { ordinal: this.#ordinal, settled }, this.#pad, this.#cipher)) {
-        for (let at = 0; at < part.length; ) {
-          const piece = part.subarray(at, at + chunkBytes - filled);
-          this.#chunk.set(piece, filled);
-          at += piece.length;
-          filled += piece.length;
-          if (filled < chunkBytes) continue;
-          await this.#flush(filled, offset, blocks);
-          offset += filled;
-          filled = 0;
-        }
-      }
-      this.#ordinal++;
-      this.#end = offset + filled;
-    }
-    if (filled > 0) await this.#flush(filled, offset, blocks);
-  }
-
-  #flush(length: number, offset: number, blocks: boolean): Promise<void> {
-    const bytes = this.#chunk.subarray(0, length);
-    whiten(bytes, this.#pad);
-    return this.#write(bytes, offset, blocks);
-  }
-
-  async #write(bytes: Uint8Array, offset: number, blocks = false): Promise<void> {
-    const writeNow = blocks ? this.#file.writeNow : undefined;
-    for (let at = 0; at < bytes.length; ) {
-      const rest = bytes.subarray(at);
-      const written = writeNow?.(rest, offset + at) ?? (await this.#file.write(rest, offset + at));
-      if (written <= 0) throw new Error('the system wrote nothing and gave no reason');
-      at += written;
-    }
-  }
-
-  /** Writes zeros after the end, so that syncing later frames need not change the file's length or blocks. */
-  async reserve(bytes: number): Promise<void> {
-    const zeros = new Uint8Array(Math.min(bytes, chunkBytes));
-    const end = this.#end + bytes;
-    for (let at = this.#end; at < end; at += zeros.length) {
-      await this.#write(zeros.subarray(0, Math.min(zeros.length, end - at)), at);
-    }
-    this.#reservedEnd = end;
-  }
-
-  /** Writes the header, which makes the file readable. Everything appended so far counts as acknowledged. */
-  async seal(): Promise<void> {
-    await this.#write(
-      encodeHeader({
-        groupId: this.#groupId,
-        pad: this.#pad,
-        carried: this.#ordinal,
-        length: this.bytes,
-        isEncrypted: !!this.#cipher,
-      }),
-      0,
-    );
-    this.#sealedAt = this.#end;
-  }
-
-  /** Idempotent. */
-  close(): Promise<void> {
-    this.#closed ??= this.#file.close();
-    return this.#closed;
-  }
-}
-
-const quickMs = 1;
-/** A slow disk is noticed after it has held the loop for this long, or after one write if that takes longer. */
-const maxCreditMs = 16;
-/** A larger batch is worth the trip, and the loop has other work meanwhile. */
-export const maxBlockingBytes = 16 << 10;
-
-/**
- * Decides whether a write of the log may block the event loop.
- *
- * On a quick disk, the trip to the thread pool and back costs more than the write. On a slow one, a blocking write
- * would hold up the application. So each write earns credit if it was quick, and spends it if it was slow, and writes
- * block only while there is credit. In the long run, they hold the loop for at most `quickMs` each.
- */
-export class DiskPace {
-  #creditMs = -maxCreditMs;
-
-  get mayBlock(): boolean {
-    return this.#creditMs > 0;
-  }
-
-  /** Records a write of at most `maxBlockingBytes`. */
-  note(tookMs: number, hasBlocked: boolean): void {
-    // The time of a write in the pool includes the wait for a busy loop, so it adds no debt beyond the initial one.
-    const least = hasBlocked ? Number.NEGATIVE_INFINITY : Math.min(this.#creditMs, -maxCreditMs);
-    this.#creditMs = Math.min(Math.max(this.#creditMs + quickMs - tookMs, least), maxCreditMs);
-  }
 }

@@ -36,6 +36,10 @@ export const systemError = (code: string): Error => Object.assign(new Error(`${c
 export class CrashingFiles implements LogFiles {
   /** Begun and not finished, in order. */
   pending: Operation[] = [];
+  /** How long a step takes. With more than 0, a log lets its writes overlap. */
+  stepMs = 0;
+  #nowMs = 0;
+  readonly clock = { now: () => this.#nowMs };
   /** The names after each change since the last sync of the directory, the synced ones first. */
   #names: Names[];
   readonly #open = new Set<Inode | undefined>();
@@ -61,6 +65,8 @@ export class CrashingFiles implements LogFiles {
   }
 
   take(index: number): Operation {
+    // Writes that are in flight together end at once, as on a disk that gains from that.
+    if (this.pending.length === 1) this.#nowMs += this.stepMs;
     return this.pending.splice(index % this.pending.length, 1)[0] as Operation;
   }
 
@@ -138,6 +144,7 @@ export class CrashingFiles implements LogFiles {
     inode.cache.push(write);
     return new Promise((resolve, reject) => {
       const succeed = (length: number): void => {
+        if (Buffer.compare(bytes, write.bytes) !== 0) throw new Error('A buffer was changed during its write.');
         inode.cache = inode.cache.filter((cached) => cached !== write);
         inode.disk = applied(inode.disk, { bytes: write.bytes.subarray(0, length), offset });
         resolve(length);

@@ -1,5 +1,6 @@
-import { afterEach, describe, expect, it, vi } from 'vitest';
-import { DiskPace, maxBlockingBytes, openLog } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
+import { describe, expect, it } from 'vitest';
+import { DiskPace, maxBlockingBytes } from '../../../../src/protocols/pbft/driver/disk-pace.ts';
+import { openLog } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
 import { MemoryFiles } from '../../../../src/testing/memory-files.ts';
 
 /** Returns for how long these writes block, each. */
@@ -35,12 +36,9 @@ describe('the pace of a disk', () => {
 });
 
 describe('a log on a quick disk', () => {
-  afterEach(() => vi.restoreAllMocks());
-
   async function quickLog() {
     const disk = { now: 0, tookMs: 0.1, isBroken: false, writes: [] as string[] };
-    vi.spyOn(performance, 'now').mockImplementation(() => disk.now);
-    const files = new MemoryFiles();
+    const files = new MemoryFiles(undefined, { now: () => disk.now });
     const create = files.create.bind(files);
     files.create = async (name) => {
       const file = await create(name);

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { recode } from '../../../../src/node/files/recode.ts';
-import { headerBytes, readLog } from '../../../../src/protocols/pbft/driver/log-frames.ts';
-import { LogWriter } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
+import { endOfFile, headerBytes, readLog } from '../../../../src/protocols/pbft/driver/log-frames.ts';
+import { LogWriter } from '../../../../src/protocols/pbft/driver/log-writer.ts';
 import type { LogRecord } from '../../../../src/protocols/pbft/effects.ts';
 import { Cipher } from '../../../../src/storage/encryption/cipher.ts';
 import { CrashingFiles } from './crashing-files.ts';
@@ -27,7 +27,7 @@ async function fileOf(
     await writer.reserve(reserve);
     await writer.seal();
     for (const batch of batches) await writer.append(batch);
-    if (closed) await writer.append([{ kind: 'closed' }]);
+    if (closed) await writer.append([endOfFile]);
   };
   const written = write();
   await files.settle();

@@ -5,16 +5,18 @@ import { seededRng } from '../../../../src/base/runtime/clock.ts';
 import { ClientDriver } from '../../../../src/protocols/pbft/driver/client-driver.ts';
 import { ReplicaDriver } from '../../../../src/protocols/pbft/driver/replica-driver.ts';
 import { SignatureVerifier } from '../../../../src/protocols/pbft/driver/verifier.ts';
+import { createMemoryLog, openLog } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
 import { isEncoded, type Packet } from '../../../../src/protocols/pbft/encoding.ts';
 import { foundingGroup } from '../../../../src/protocols/pbft/group.ts';
 import { createReplica } from '../../../../src/protocols/pbft/state.ts';
 import { ManualClock } from '../../../manual-clock.ts';
+import { CrashingFiles, idle } from './crashing-files.ts';
 
 const options = { timeoutMs: 10_000 };
 const nothing = () => undefined;
 
-/** Its log is durable at once, so only the driver lets the event loop run. */
-function oneNode(commandMs = 0) {
+/** By default its log is durable at once, so only the driver lets the event loop run. */
+function oneNode(commandMs = 0, log = createMemoryLog()) {
   const { id: self, sign } = createIdentity();
   const clock = new ManualClock();
   const apply = vi.fn((command: Uint8Array) => command);
@@ -40,16 +42,7 @@ function oneNode(commandMs = 0) {
   const replica: ReplicaDriver = new ReplicaDriver({
     ...towards(() => client),
     setup,
-    log: {
-      recovered: [],
-      durable: 0,
-      bytes: 0,
-      append: () => 0,
-      compact: () => false,
-      releaseRecovered: nothing,
-      listen: nothing,
-      close: async () => undefined,
-    },
+    log,
     onEvent: nothing,
     onFailed: ({ message }) => expect.unreachable(message),
   });
@@ -84,4 +77,25 @@ it('lets the event loop run between inputs that together take long', async () =>
   const inFirstTurn = new Promise((resolve) => setImmediate(() => resolve(apply.mock.calls.length)));
   for (let n = 0; n < 20; n++) await client.submit(Uint8Array.of(n), options);
   expect([await inFirstTurn, apply.mock.calls.length]).toEqual([3, 20]);
+});
+
+it('answers a command when its own record is on disk, and no sooner', async () => {
+  const files = new CrashingFiles();
+  const opening = openLog(files, 'log', new Uint8Array(32), { reserveBytes: 0 });
+  await files.settle();
+  const { client, apply } = oneNode(0, await opening);
+  const answered: number[] = [];
+  const submit = async (command: number) => {
+    void client.submit(Uint8Array.of(command), options).then(() => answered.push(command));
+    await idle();
+  };
+  await submit(1);
+  await files.settle();
+  await submit(2);
+  await submit(3);
+  expect([apply.mock.calls.length, answered]).toEqual([3, [1]]);
+  await files.step();
+  expect(answered).toEqual([1, 2]);
+  await files.step();
+  expect(answered).toEqual([1, 2, 3]);
 });

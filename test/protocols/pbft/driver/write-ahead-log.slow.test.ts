@@ -429,6 +429,11 @@ class Lives {
   #before = 0;
   #seq = 0;
   #view = 0;
+  readonly #stepMs: number;
+
+  constructor(stepMs: number) {
+    this.#stepMs = stepMs;
+  }
 
   get acknowledged(): number {
     return this.#before + (this.told.durable.at(-1) ?? 0);
@@ -469,6 +474,7 @@ class Lives {
   }
 
   async begin(): Promise<void> {
+    this.files.stepMs = this.#stepMs;
     const log = await opened(this.files);
     const length = prefixFound(this.appended, this.acknowledged, log.recovered);
     if (length === undefined) {
@@ -483,11 +489,14 @@ class Lives {
   }
 }
 
-describe('whatever crashes when', () => {
+describe.each([
+  { disk: 'quick', stepMs: 0 },
+  { disk: 'slow', stepMs: 5 },
+])('whatever crashes when, on a $disk disk', ({ stepMs }) => {
   it('everything acknowledged is recovered, in order, and nothing else', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(command, { minLength: 1, maxLength: 120, size: 'max' }), async (commands) => {
-        const lives = new Lives();
+        const lives = new Lives(stepMs);
         await lives.begin();
         for (const next of commands) {
           if (next.do === 'append') lives.append(next.kind, next.length, next.fill);
@@ -497,14 +506,14 @@ describe('whatever crashes when', () => {
         }
         await lives.end('close', 0, 0);
       }),
-      { numRuns: runs(300) },
+      { numRuns: runs(200) },
     );
   });
 
   it('no step of a compaction loses anything', async () => {
     // The same life, ended before each of its operations in turn.
     const endAfter = async (steps: number): Promise<boolean> => {
-      const lives = new Lives();
+      const lives = new Lives(stepMs);
       await lives.begin();
       for (let seq = 0; seq < 24; seq++) lives.append(seq % 8 === 7 ? 'checkpoint' : 'proposal', 700, 0);
       let finished = false;

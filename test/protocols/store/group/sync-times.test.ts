@@ -51,3 +51,12 @@ test('a write that does not end counts while it lasts', async () => {
   await clock.advance(6_000);
   expect(syncs.typicalMs).toBe(6_000);
 });
+
+test('writes that overlap each count with their own time', async () => {
+  const { clock, syncs, write } = measured();
+  syncs.onWrite(100);
+  await write([4, 4, 4]);
+  expect(syncs.typicalMs).toBe(4);
+  await clock.advance(6_000);
+  expect(syncs.typicalMs).toBe(6_012);
+});

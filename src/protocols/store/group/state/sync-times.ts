@@ -23,8 +23,8 @@ export class SyncTimes implements LogListener {
   readonly #clock: Clock;
   readonly #probe: Alarm;
   readonly #writes: { readonly at: number; readonly ms: number }[] = [];
-  /** Returns the time of the write in progress so far. */
-  #current: (() => number) | undefined;
+  /** For each write in progress, a function that returns its time so far. */
+  readonly #current = new Set<() => number>();
   #blockedMs = 0;
 
   constructor(clock: Clock) {
@@ -37,7 +37,7 @@ export class SyncTimes implements LogListener {
 
   /** The median of the recent writes in milliseconds, or undefined if there were too few. */
   get typicalMs(): number | undefined {
-    const soFar = this.#current?.() ?? 0;
+    const soFar = Math.max(...[...this.#current].map((timeOf) => timeOf()));
     if (soFar >= stalledMs) return soFar;
     const since = this.#clock.now() - keptMs;
     const times = this.#writes.flatMap(({ at, ms }) => (at > since ? [ms] : []));
@@ -45,24 +45,27 @@ export class SyncTimes implements LogListener {
   }
 
   onWrite(bytes: number): () => void {
-    const began = this.#clock.now();
-    this.#blockedMs = 0;
-    this.#probe.set(began + probeMs);
-    const soFar = (): number =>
-      (Math.min(this.#clock.now(), this.#probe.at) - began - this.#blockedMs) / Math.max(1, bytes / unitBytes);
-    this.#current = soFar;
+    if (this.#current.size === 0) this.#probe.set(this.#clock.now() + probeMs);
+    const began = this.#unblockedMs;
+    const soFar = (): number => (this.#unblockedMs - began) / Math.max(1, bytes / unitBytes);
+    this.#current.add(soFar);
     return () => {
       if (this.#writes.push({ at: this.#clock.now(), ms: soFar() }) > keptWrites) this.#writes.shift();
-      this.#current = undefined;
+      this.#current.delete(soFar);
       // Unlike `cancel`, this leaves the timer for the next write.
-      this.#probe.set(Number.POSITIVE_INFINITY);
+      if (this.#current.size === 0) this.#probe.set(Number.POSITIVE_INFINITY);
     };
+  }
+
+  /** A clock that stands still while the timer is overdue. */
+  get #unblockedMs(): number {
+    return Math.min(this.#clock.now(), this.#probe.at) - this.#blockedMs;
   }
 
   onDurable(): void {}
 
   onFailed(): void {
-    this.#current = undefined;
+    this.#current.clear();
     this.#probe.cancel();
   }
 }

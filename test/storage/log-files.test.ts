@@ -1,0 +1,26 @@
+import fs from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { syncBuiltinESMExports } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { openLogFiles } from '../../src/storage/log-files.ts';
+
+it('gives each write in flight a descriptor of its own, so that neither takes the error of the other', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'quorate-log-files-'));
+  onTestFinished(() => rm(directory, { recursive: true }));
+  const write = vi.spyOn(fs, 'write');
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    write.mockRestore();
+    syncBuiltinESMExports();
+  });
+  const files = await openLogFiles(directory);
+  const file = await files.create('log', { overlaps: true });
+  for (const at of [0, 2]) await Promise.all([at, at + 1].map((offset) => file.write(Uint8Array.of(offset), offset)));
+  await file.close();
+  const [first, second, ...later] = write.mock.calls.map(([fd]) => fd);
+  expect(second).not.toBe(first);
+  expect(later).toEqual([first, second]);
+  expect([...(await files.read('log'))!]).toEqual([0, 1, 2, 3]);
+});
