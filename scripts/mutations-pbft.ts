@@ -118,10 +118,10 @@ const mutations: readonly PbftMutation[] = [
     replace: '',
   },
   {
-    name: 'disk: the log is replaced while a write is in flight',
+    name: 'disk: overlapping writes keep a compaction from ending',
     file: 'driver/write-ahead-log.ts',
-    find: '    if (this.#working.length > 0) {',
-    replace: '    if (this.#working.length > 0 && !(this.#isOpen && compaction?.writer)) {',
+    find: ' && compaction?.writer === undefined',
+    replace: '',
   },
   {
     name: 'lowest view wins in a new view',

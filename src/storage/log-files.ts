@@ -15,6 +15,7 @@ import { promisify } from 'node:util';
 import type { Sealing } from '../base/encoding/sealing.ts';
 import type { Clock } from '../base/runtime/clock.ts';
 import { systemOf } from '../base/system.ts';
+import { pageBytes } from './disk-page.ts';
 import { openFile, syncDirectory } from './file-system.ts';
 import { type Fence, fenceOf, isAt } from './ownership.ts';
 import { ifThere, makeDirectory, renameOver, replacedFile } from './whole-file.ts';
@@ -27,6 +28,8 @@ export interface LogFile {
   write(bytes: Uint8Array, offset: number): Promise<number>;
   /** Like `write`, but blocks the thread. It is absent where a sync is a separate call, which takes milliseconds. */
   readonly writeNow?: ((bytes: Uint8Array, offset: number) => number) | undefined;
+  /** Writes zeros, which later writes replace, and resolves once they are on disk. Absent where `write` does as well. */
+  reserve?(offset: number, length: number): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -125,6 +128,8 @@ async function readWhole(file: string): Promise<Uint8Array | undefined> {
 }
 
 const sampleBytes = 32;
+const zeros = new Uint8Array(pageBytes);
+const pagesAtOnce = 32;
 
 /** Writes to a deleted or replaced file succeed, and are lost. So each write checks that the next start would find it. */
 class DiskFile implements LogFile {
@@ -161,6 +166,26 @@ class DiskFile implements LogFile {
   }
 
   readonly writeNow = writesAreSynced ? this.#writeNow.bind(this) : undefined;
+
+  /**
+   * Writes one page with each call. Linux caches a larger write as one folio, and syncs within a folio wait for each
+   * other, so that a second write in flight would gain nothing.
+   */
+  async reserve(offset: number, length: number): Promise<void> {
+    this.#fence();
+    await using unsynced = await openFile(this.path, 'r+');
+    const end = offset + length;
+    let next = offset;
+    const fill = async (): Promise<void> => {
+      while (next < end) {
+        const [from, to] = [next, Math.min(end, next - (next % pageBytes) + pageBytes)];
+        next = to;
+        for (let at = from; at < to; ) at += (await unsynced.write(zeros, 0, to - at, at)).bytesWritten;
+      }
+    };
+    await Promise.all(Array.from({ length: pagesAtOnce }, fill));
+    await unsynced.sync();
+  }
 
   async close(): Promise<void> {
     await Promise.all([closeFd(this.#fd), this.#spareFd === undefined ? undefined : closeFd(this.#spareFd)]);

@@ -32,12 +32,11 @@
  */
 import { crc32 } from 'node:zlib';
 import type { Sealing } from '../../../base/encoding/sealing.ts';
+import { pageBytes } from '../../../storage/disk-page.ts';
 import type { LogRecord } from '../effects.ts';
 
 export const headerBytes = 512;
 export const granuleBytes = 64;
-/** The unit in which file systems write. */
-export const pageBytes = 4_096;
 /** A checkpoint holds the whole state of the application. No valid record is larger. */
 export const maxRecordBytes = 1 << 30;
 

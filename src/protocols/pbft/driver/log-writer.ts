@@ -121,12 +121,8 @@ export class LogWriter {
 
   /** Writes zeros after the end, so that syncing later frames need not change the file's length or blocks. */
   async reserve(bytes: number): Promise<void> {
-    const zeros = new Uint8Array(Math.min(bytes, chunkBytes));
-    const end = this.#end + bytes;
-    for (let at = this.#end; at < end; at += zeros.length) {
-      await this.#write(zeros.subarray(0, Math.min(zeros.length, end - at)), at);
-    }
-    this.#reservedEnd = end;
+    await (this.#file.reserve?.(this.#end, bytes) ?? this.#write(new Uint8Array(bytes), this.#end));
+    this.#reservedEnd = this.#end + bytes;
   }
 
   /** Writes the header, which makes the file readable. Everything appended so far counts as acknowledged. */

@@ -36,8 +36,8 @@ export const systemError = (code: string): Error => Object.assign(new Error(`${c
 export class CrashingFiles implements LogFiles {
   /** Begun and not finished, in order. */
   pending: Operation[] = [];
-  /** How long a step takes. With more than 0, a log lets its writes overlap. */
-  stepMs = 0;
+  /** How long a write takes, also beside another. With more than 0, a log lets its writes overlap. */
+  writeMs = 0;
   #nowMs = 0;
   readonly clock = { now: () => this.#nowMs };
   /** The names after each change since the last sync of the directory, the synced ones first. */
@@ -65,8 +65,6 @@ export class CrashingFiles implements LogFiles {
   }
 
   take(index: number): Operation {
-    // Writes that are in flight together end at once, as on a disk that gains from that.
-    if (this.pending.length === 1) this.#nowMs += this.stepMs;
     return this.pending.splice(index % this.pending.length, 1)[0] as Operation;
   }
 
@@ -142,9 +140,11 @@ export class CrashingFiles implements LogFiles {
   #write(inode: Inode, bytes: Uint8Array, offset: number): Promise<number> {
     const write = { bytes: Uint8Array.from(bytes), offset };
     inode.cache.push(write);
+    const endsAt = this.#nowMs + this.writeMs;
     return new Promise((resolve, reject) => {
       const succeed = (length: number): void => {
         if (Buffer.compare(bytes, write.bytes) !== 0) throw new Error('A buffer was changed during its write.');
+        this.#nowMs = Math.max(this.#nowMs, endsAt);
         inode.cache = inode.cache.filter((cached) => cached !== write);
         inode.disk = applied(inode.disk, { bytes: write.bytes.subarray(0, length), offset });
         resolve(length);

@@ -2,8 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import { seededRng } from '../../../../src/base/runtime/clock.ts';
 import { Overlap } from '../../../../src/protocols/pbft/driver/disk-pace.ts';
-import { pageBytes, readLog } from '../../../../src/protocols/pbft/driver/log-frames.ts';
+import { readLog } from '../../../../src/protocols/pbft/driver/log-frames.ts';
 import { logName, openLog } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
+import { pageBytes } from '../../../../src/storage/disk-page.ts';
 import { CrashingFiles, idle, type Operation, sectorBytes, systemError } from './crashing-files.ts';
 
 const groupId = new Uint8Array(32).fill(7);
@@ -11,7 +12,7 @@ const groupId = new Uint8Array(32).fill(7);
 /** A log on a slow disk that has written records 1 to 3, and has 4 and 5 in flight. */
 async function busyLog(recordBytes = 1_200) {
   const files = new CrashingFiles();
-  files.stepMs = 5;
+  files.writeMs = 5;
   const opening = openLog(files, 'log', groupId, { reserveBytes: 16 * pageBytes });
   await files.settle();
   const log = await opening;
@@ -98,6 +99,17 @@ describe('two writes in flight', () => {
     expect(files.pending).toHaveLength(1);
     await files.settle();
     expect(sequencesIn(files.content(logName))).toEqual([1, 2, 3, 4, 5, 6, 7]);
+  });
+
+  it('pause for a compaction, although the load does not', async () => {
+    const { files, log, append } = await busyLog();
+    log.append({ kind: 'checkpoint', epoch: 0, seq: 5, view: 0, bytes: new Uint8Array(8) });
+    for (let round = 0; round < 40; round++) {
+      log.compact();
+      await append();
+      await files.step();
+    }
+    expect(sequencesIn(files.content(logName)).slice(0, 3)).toEqual([5, 6, 7]);
   });
 
   it('end with the load, and so does the filling of pages', async () => {

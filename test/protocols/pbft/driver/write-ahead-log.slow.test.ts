@@ -429,10 +429,10 @@ class Lives {
   #before = 0;
   #seq = 0;
   #view = 0;
-  readonly #stepMs: number;
+  readonly #writeMs: number;
 
-  constructor(stepMs: number) {
-    this.#stepMs = stepMs;
+  constructor(writeMs: number) {
+    this.#writeMs = writeMs;
   }
 
   get acknowledged(): number {
@@ -474,7 +474,7 @@ class Lives {
   }
 
   async begin(): Promise<void> {
-    this.files.stepMs = this.#stepMs;
+    this.files.writeMs = this.#writeMs;
     const log = await opened(this.files);
     const length = prefixFound(this.appended, this.acknowledged, log.recovered);
     if (length === undefined) {
@@ -490,13 +490,13 @@ class Lives {
 }
 
 describe.each([
-  { disk: 'quick', stepMs: 0 },
-  { disk: 'slow', stepMs: 5 },
-])('whatever crashes when, on a $disk disk', ({ stepMs }) => {
+  { disk: 'quick', writeMs: 0 },
+  { disk: 'slow', writeMs: 5 },
+])('whatever crashes when, on a $disk disk', ({ writeMs }) => {
   it('everything acknowledged is recovered, in order, and nothing else', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(command, { minLength: 1, maxLength: 120, size: 'max' }), async (commands) => {
-        const lives = new Lives(stepMs);
+        const lives = new Lives(writeMs);
         await lives.begin();
         for (const next of commands) {
           if (next.do === 'append') lives.append(next.kind, next.length, next.fill);
@@ -513,7 +513,7 @@ describe.each([
   it('no step of a compaction loses anything', async () => {
     // The same life, ended before each of its operations in turn.
     const endAfter = async (steps: number): Promise<boolean> => {
-      const lives = new Lives(stepMs);
+      const lives = new Lives(writeMs);
       await lives.begin();
       for (let seq = 0; seq < 24; seq++) lives.append(seq % 8 === 7 ? 'checkpoint' : 'proposal', 700, 0);
       let finished = false;
