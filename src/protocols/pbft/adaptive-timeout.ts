@@ -98,6 +98,23 @@ export function adaptiveTimeout({ rounds, roundMs, trips }: Pace, shortestMs: nu
   return Math.max(shortestMs + travelMs(trips), learntMs) + bytes / bytesPerMs;
 }
 
+/** A message may wait for a sync at each end, and each sync for the one before. */
+const roundsOfTransit = 4;
+
+interface Paced {
+  readonly pace: Pace;
+  readonly options: { readonly statusIntervalMs: number; readonly idleStatusMs: number };
+}
+
+/**
+ * Returns how long a peer may take to show that it has got a message. Until then, a resend would only add to the load
+ * of a slow group. It follows the quickest recent round, because the others may have waited for a resend themselves.
+ */
+export function transitTimeOf({ pace: { rounds }, options }: Paced): number {
+  const learntMs = rounds.length < enoughRounds ? 0 : roundsOfTransit * Math.min(...rounds);
+  return Math.max(options.statusIntervalMs / 2, Math.min(learntMs, options.idleStatusMs));
+}
+
 /**
  * Records that the primary proposed a batch of `bytes` bytes, `waitedMs` after this replica forwarded one of its
  * requests. `tolerance` is above 1 after view changes that did not help.

@@ -15,7 +15,7 @@ export const defaultClientOptions = {
   retryMs: 200,
   /** The longest delay before the first retry, whatever the usual latency is. */
   maxRetryMs: 2_000,
-  /** The interval at which a request is also sent to one backup. */
+  /** The shortest interval at which a request is also sent to one backup. */
   showMs: 100,
   /** A command that has no result after this time is abandoned, and its outcome is unknown. */
   deadlineMs: 5_000,

@@ -219,6 +219,9 @@ function issue(
 /** Requests of more bytes than this go only to the primary at first. */
 const maxShownBytes = 4 << 10;
 
+/** A shown request travels three times. So a slow group gets one only in the time of this many answers. */
+const answersPerShowing = 4;
+
 /** Returns how much later a large request is retried, because its copies would fill a slow link. */
 function sendingMs({ window, options }: ClientState, { bytes }: Request, inFlight: number): number {
   return bytes.length > maxShownBytes ? Math.min(window.msFor(inFlight), options.maxRetryMs) : 0;
@@ -237,7 +240,9 @@ function recipientsOf({ state, now }: ClientTurn, { number, bytes, operation }: 
   if (operation.kind === 'open' && f > 0) return validators;
   const others = validators.filter((id) => id !== primary);
   const backup = others[number % others.length];
-  if (backup === undefined || now - state.shownAt < state.options.showMs) return [primary];
+  // Where a primary may lie, its own slowness must not make it less watched.
+  const showMs = Math.max(state.options.showMs, f === 0 ? answersPerShowing * state.usualMs : 0);
+  if (backup === undefined || now - state.shownAt < showMs) return [primary];
   state.shownAt = now;
   return [primary, backup];
 }

@@ -294,14 +294,15 @@ const maxPassedOnNow = 4 << 10;
 
 /**
  * Returns the requests to forward: each client's first unproposed request, or with `all`, each client's first request.
- * Requests that were never forwarded come first, so that large ones get their turn.
+ * Requests that were never forwarded come first, so that large ones get their turn. Others wait until `afterMs` have
+ * passed since they were first forwarded.
  */
-export function passOn(pending: Pending, limit: number, now: number, all = false): Request[] {
+export function passOn(pending: Pending, limit: number, now: number, all = false, afterMs = 0): Request[] {
   const first: PendingRequest[] = [];
   for (const queue of pending.clients.values()) {
     for (const [key, entry] of queue.requests) {
       if (key === 'stray' || (entry.proposed && !all)) continue;
-      first.push(entry);
+      if (entry.passedOnAt === undefined || now - entry.passedOnAt >= afterMs) first.push(entry);
       break;
     }
   }

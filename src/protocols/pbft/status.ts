@@ -3,6 +3,7 @@
  * what is missing. Nothing else is sent twice. Any message may be lost, and the group still converges.
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { transitTimeOf } from './adaptive-timeout.ts';
 import { fetchMissing } from './execution.ts';
 import { isValidator, primaryOf } from './group.ts';
 import type { Slot } from './log.ts';
@@ -93,7 +94,8 @@ function passRequestsOn(turn: Turn): void {
   const { state, now } = turn;
   if (!state.active || (isPrimary(state) && !state.suspecting)) return;
   const primary = primaryOf(state.group, state.view);
-  for (const request of passOn(state.pending, maxRelayed, now.monotonicMs, state.suspecting)) {
+  const afterMs = state.suspecting ? 0 : transitTimeOf(state);
+  for (const request of passOn(state.pending, maxRelayed, now.monotonicMs, state.suspecting, afterMs)) {
     if (state.suspecting) broadcast(turn, request);
     else send(turn, primary, request);
   }
@@ -228,11 +230,12 @@ function* missingOfSlots(
   repeats: number,
 ): Generator<Retransmission> {
   const isTogether = status.view === state.view && status.active && state.active && isValidator(state.group, from);
+  const transitMs = transitTimeOf(state);
   for (let index = 0; index < maxClaims; index++) {
     const seq = status.executed + 1 + index;
     const slot = state.log.slots.get(seq);
     // A proposal accepted just now is still in flight. Resending it would double the traffic of a busy group.
-    if (slot === undefined || now.monotonicMs - slot.acceptedAt < state.options.statusIntervalMs / 2) continue;
+    if (slot === undefined || now.monotonicMs - slot.acceptedAt < transitMs) continue;
     const bits = status.slots[index] ?? 0;
     const { committed } = slot;
     if (isTogether && index < statusSlots && (committed === undefined || repeats > 0))
