@@ -15,6 +15,7 @@ import { admit, hasFilled, passOnNow, removeExecuted } from './pending.ts';
 import { needVotes, persist } from './persistence.ts';
 import { answerWaitingReads } from './reads.ts';
 import { executeBatch } from './replicated.ts';
+import { answersItself } from './replies.ts';
 import { requestStatus } from './sessions.ts';
 import {
   answer,
@@ -83,7 +84,9 @@ function run(turn: Turn, batch: Batch): void {
   removeExecuted(state.pending, batch.requests, state.replicated.sessions, parametersOf(state), now.monotonicMs);
   state.progressAt = now.monotonicMs;
   if (batch.requests.length > 0) decayBackoff(turn);
-  if (votes(state)) for (const { request, result } of results) reply(turn, request, result);
+  for (const { request, result } of votes(state) ? results : []) {
+    if (!answersItself(turn, request.client, seq)) reply(turn, request, result);
+  }
   report(turn, { kind: 'executed', seq, digest: batch.digest, batch, time: state.replicated.time, results });
   if (seq % parametersOf(state).checkpointInterval === 0) makeCheckpoint(turn);
   // A checkpoint writes all changed pages at once. Ending the input lets the driver write most of them in slices first.

@@ -1,6 +1,8 @@
 /** What is said to those who are behind, cut off, or back. */
 import { describe, expect, it, test } from 'vitest';
+import { noteRound } from '../../../src/protocols/pbft/adaptive-timeout.ts';
 import type { Status } from '../../../src/protocols/pbft/messages.ts';
+import type { ReplicaState } from '../../../src/protocols/pbft/state.ts';
 import { nodeNumber } from '../../simulation/pbft/keys.ts';
 import { clientNode, Table } from './table.ts';
 
@@ -78,6 +80,26 @@ describe('a validator that is behind', () => {
     expect(given()).toEqual(['1']);
     table.now += 1_000;
     expect(given()).toEqual(['1', '2']);
+  });
+});
+
+describe('a proposal that a peer lacks', () => {
+  const resentAfterMs = (roundsMs: readonly number[]): number => {
+    const table = new Table({ n: 3, f: 0, options: { statusIntervalMs: 100, requestTimeoutMs: 5_000 } }).open();
+    for (const ms of roundsMs) noteRound((table.states[0] as ReplicaState).pace, ms, table.now);
+    table.order(1, 'a', () => true);
+    const began = table.now;
+    while (!table.hand(0, 1, behind).includes('prePrepare 0/2 → r1')) table.now += 10;
+    return table.now - began;
+  };
+  const nine = (ms: number): number[] => Array(9).fill(ms);
+
+  it('is resent later in a slower group, and after a second at most', () => {
+    expect([1, 100, 5_000].map((ms) => resentAfterMs(nine(ms)))).toEqual([50, 400, 1_000]);
+  });
+
+  it('is resent as soon as ever if only losses have made the rounds long', () => {
+    expect(resentAfterMs([1, ...nine(200).slice(1)])).toBe(50);
   });
 });
 
