@@ -50,7 +50,7 @@ const firstShare = 2 ** 44;
 /** About what the rows of a share take. They are charged to it, because they can outweigh a small entry. */
 const overheadOf = (share: Share): number => 96 + 2 * Buffer.byteLength(share.join(''));
 
-/** When more shares and uses lag, all are written. That takes about a thousand rows. */
+/** When more shares and uses lag, they are written. That takes up to about a thousand rows. */
 const maxLagging = 256;
 
 const storedUseOf = (rows: RowReader, subject: string): Use => rows.get(uses, [subject]) ?? [0, 0, 0];
@@ -247,11 +247,14 @@ export class Shares {
     this.discard();
   }
 
-  /** Writes all that lags, if that is much. Call it only in a transaction that stays, or each refusal would repeat it. */
+  /** Writes what lags, if that is much. Call it only in a transaction that stays, or each refusal would repeat it. */
   catchUp(): void {
     const { recent } = this.#tables;
     if (recent.size <= maxLagging) return;
-    for (const counted of recent.shares) this.#write(counted);
+    const lagging = recent.shares;
+    // Most shares without rows belong to open work, and will close before they need any.
+    const stored = lagging.filter(({ isStored }) => isStored);
+    for (const counted of lagging.length - stored.length > maxLagging / 2 ? lagging : stored) this.#write(counted);
     for (const [subject, use] of recent.uses) this.#writeUse(subject, use);
   }
 

@@ -112,7 +112,7 @@ const verbs = {
   set: (shop, { key, subject, node }) => shop.say(node, { kind: 'map.set', name: 'm', key, value: input, subject }),
   unset: (shop, { key }) => shop.say(0, { kind: 'map.delete', name: 'm', key }),
   revoke: (shop, { subject = 'ada' }) => shop.say(0, { kind: 'endings.end', of: subject, scope: 'open' }),
-  /** So many users come that all which lags is written. */
+  /** So many users come that what lags is written. */
   crowd(shop, { id, key }) {
     const tasks = Array.from({ length: 90 }, (_, at) => ({ ...task, input: encodeValue(at), subject: `user ${at}` }));
     const keyed = tasks.map((one, at) => ({ ...one, key: `${id} ${at}` }));
@@ -145,7 +145,6 @@ it.each([undefined, true] as const)(
         if (at === movesAt) (moved.machine as Machine).upgrade();
         restarted.machine.restore(restarted.machine.snapshot());
         const step = { id: `${at}`, key: `${number}`, subject: users[user], node: number % 2, takesTurns };
-        const lagged = present.lagging;
         const [expected, ...others] = shops.map((shop) => {
           const answer = verbs[name](shop, step);
           shop.catchUp();
@@ -153,9 +152,9 @@ it.each([undefined, true] as const)(
         });
         for (const other of others) expect(other).toEqual(expected);
         seen.add((expected?.answer as [string, { limit?: string }?] | undefined)?.[1]?.limit);
-        if (lagged > 0 && present.lagging === 0 && name === 'crowd') seen.add('written');
         expect([former.lagging, present.lagging <= 256]).toEqual([0, true]);
       }
+      if (present.keys().some((key) => key.startsWith("subjects.use 'eve"))) seen.add('written');
       expect(restarted.machine.snapshot()).toEqual(present.machine.snapshot());
     });
     fc.assert(property, { numRuns: 12 });
