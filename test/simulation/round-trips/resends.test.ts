@@ -40,8 +40,8 @@ test('validators with slow disks send little more than quick ones', async () => 
 test('the callers beside a backup do not wait for its slow disk', async () => {
   await using mesh = await simulateMesh({ nodes: 3, validators: 3, latency: 0.5, seed: 1 });
   await mesh.advance(5_000);
-  const { primary } = await mesh.nodes[0].coordination.status();
-  const backup = mesh.nodes.find(({ id }) => id !== primary) as Mesh;
+  const validators = await mesh.nodes[0].coordination.validators.health();
+  const backup = mesh.nodes.find(({ id }) => validators.some((one) => one.id === id && !one.primary)) as Mesh;
   const total = backup.coordination.counter('total');
   await total.add(1);
   mesh.slowDisk(backup, 100);
