@@ -35,6 +35,7 @@ class Counting extends StatesReducer {
       return row;
     };
     return super.query(query, {
+      recent: rows.recent,
       get: (...given) => counted(rows.get(...given)),
       has: (...given) => counted(rows.has(...given)),
       first: (...given) => counted(rows.first(...given)),
