@@ -105,7 +105,7 @@ type Descriptors = readonly [number, number?];
 async function createDescriptors(path: string, overlaps = false): Promise<Descriptors> {
   const first = await openFd(path, writeFlags | constants.O_CREAT | constants.O_EXCL, 0o600);
   try {
-    return overlaps ? [first, await openFd(path, writeFlags)] : [first];
+    return overlaps ? [first, await openFd(path, writeFlags, 0o600)] : [first];
   } catch (error) {
     await closeFd(first);
     throw error;

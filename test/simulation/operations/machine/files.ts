@@ -78,7 +78,11 @@ function handleOf(entry: Entry, path: string) {
         return { buffer, bytesRead };
       }),
     readFile: (encoding: Encoding) => call(() => decoded(file(), encoding)),
-    write,
+    async write(content: string | Uint8Array, ...place: [position: number] | [number, number, position: number]) {
+      const bytes = place.length === 1 ? content : (content as Uint8Array).subarray(place[0], place[0] + place[1]);
+      await write(bytes, place.at(-1));
+      return { bytesWritten: Buffer.byteLength(bytes) };
+    },
     writeFile(content: string | Uint8Array) {
       const position = at;
       at += Buffer.byteLength(content);
