@@ -104,7 +104,7 @@ export class RowTree {
     return this.#root;
   }
 
-  /** Grows whenever a row may have changed. */
+  /** Grows whenever a row may have changed, and with each seal. So a cache of rows keeps none beyond a checkpoint. */
   get version(): number {
     return this.#changes;
   }
@@ -186,6 +186,7 @@ export class RowTree {
   seal(): Hash | undefined {
     const root = this.#root === undefined ? undefined : (this.#write(this.#root, Infinity, false) as Hash);
     this.#root = root;
+    this.#changes++;
     this.#changedBytes = 0;
     this.observer?.onSealed(root);
     return root;

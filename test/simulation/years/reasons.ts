@@ -64,6 +64,7 @@ export const mayLast: Reasons = {
   'The hashes of a fixed number of deleted names, for holders that return late': tables('documents.deletion'),
   'A node that knows only earlier validators needs the proof of each later change': tables('succession.proofs'),
   'Two counts of dropped messages for each channel, which are deleted with it': tables('channels.droppedTo'),
+  'One row of each table, until the next checkpoint': memory('Tables.#known'),
   'A filter of fixed size': tables('journal.used', 'states.filter'),
   'The home of a key stays the same, even if its agent is deleted': tables('homes.pin', 'homes.settled', 'homes.unit'),
   'Revocations are entries of a map, which nodes remove after a year': tables('map.entry'),
