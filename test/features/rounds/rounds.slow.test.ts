@@ -127,5 +127,7 @@ it('asks, cancels and deletes 1,000 participants with the longest ids in portion
     expect(journal.roundKeys()).toEqual([]);
     return put.mock.calls.length;
   };
-  expect(writesFor(1_000)).toBeLessThan(10.5 * writesFor(100));
+  // The first participants are cheaper, because their shares fit into the snapshot.
+  const [few, more, many] = [writesFor(100), writesFor(200), writesFor(1_000)];
+  expect((many - more) / 800).toBeLessThan((1.05 * (more - few)) / 100);
 });
