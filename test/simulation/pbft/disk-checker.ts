@@ -10,6 +10,7 @@ import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import type { LogRecord } from '../../../src/protocols/pbft/effects.ts';
 import { type Group, preparesNeededBy, quorumOf } from '../../../src/protocols/pbft/group.ts';
 import type { Message } from '../../../src/protocols/pbft/messages.ts';
+import { groupOfRecords } from '../../../src/protocols/pbft/recovery.ts';
 import { furthest, isBeyond, origin, type Position, positionOf } from '../../../src/protocols/pbft/vote-history.ts';
 import { Violation } from './checkers.ts';
 
@@ -20,16 +21,17 @@ export class DiskChecker {
   readonly #voters = new Map<string, Set<NodeId>>();
   readonly #final = new Set<number>();
 
-  constructor(liars: ReadonlySet<NodeId>) {
+  constructor(founders: Group, liars: ReadonlySet<NodeId>) {
+    this.#groups.set(founders.epoch, founders);
     this.#liars = liars;
   }
 
-  /** `current` is the replica's group now, which may be later than that of the record. */
-  stored(replica: NodeId, record: LogRecord, current: Group): void {
+  stored(replica: NodeId, record: LogRecord): void {
     const { kind, epoch, view, seq } = record;
     this.#reached.set(replica, furthest(this.#reached.get(replica) ?? origin, positionOf(record)));
-    const group = this.#groups.set(current.epoch, current).get(epoch);
-    if (group === undefined || kind !== (preparesNeededBy(group) > 0 ? 'prepared' : 'proposal')) return;
+    if (kind === 'checkpoint') this.#groups.set(epoch, groupOfRecords([record])!);
+    const group = this.#groups.get(epoch)!;
+    if (kind !== (preparesNeededBy(group) > 0 ? 'prepared' : 'proposal')) return;
     const voters = getOrInsert(this.#voters, `${epoch}/${view}/${seq}`, () => new Set()).add(replica);
     const possible = group.validators.filter((id) => voters.has(id) || this.#liars.has(id));
     if (possible.length >= quorumOf(group)) this.#final.add(seq);

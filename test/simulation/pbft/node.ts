@@ -55,7 +55,7 @@ export interface NodeOptions {
   readonly onSend: (message: Message) => void;
   readonly onVerdict: (verdict: string, from: NodeId) => void;
   /** Every record, once it and all before it are on disk. */
-  readonly onStored?: (record: LogRecord, state: ReplicaState) => void;
+  readonly onStored?: (record: LogRecord) => void;
 }
 
 /** What the wall clocks show when virtual time begins. */
@@ -176,7 +176,7 @@ export class SimulatedReplica {
 
   #store({ records }: Write): void {
     this.#disk.push(...records);
-    for (const record of records) this.#options.onStored?.(record, this.state!);
+    for (const record of records) this.#options.onStored?.(record);
     if (records.some(({ kind }) => kind === 'checkpoint')) this.#disk = recordsToKeep(this.#disk);
     this.#synced += records.length;
   }

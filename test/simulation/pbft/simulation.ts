@@ -57,7 +57,7 @@ export class Simulation {
   readonly replicas: SimulatedReplica[] = [];
   readonly clients: SimulatedClient[] = [];
   readonly liars = new Set<NodeId>();
-  readonly #disks = new DiskChecker(this.liars);
+  readonly #disks: DiskChecker;
   readonly #applied = new Map<NodeId, Applied[]>();
   readonly #founders: Group;
   readonly #groupId: Uint8Array;
@@ -79,6 +79,7 @@ export class Simulation {
       Array.from({ length: plan.n }, (_, index) => nodeNumber(index)),
       plan.f,
     );
+    this.#disks = new DiskChecker(this.#founders, this.liars);
     this.#groupId = createReplica(this.setupOf(0, false)).context.groupId;
     for (const fault of plan.faults) {
       if (fault.kind === 'skew') this.#skews.set(fault.replica, fault);
@@ -140,7 +141,7 @@ export class Simulation {
         if (isHonest && verdict === 'bad-signature')
           throw new Violation(`justice: r${index} blames ${this.#name(from)}`);
       },
-      onStored: (record, { group }) => this.#disks.stored(id, record, group),
+      onStored: (record) => this.#disks.stored(id, record),
       onSend: (message) => {
         if (!liars.has(id)) this.#disks.sent(id, message);
         if (!liars.has(id)) checkers.sent(id, message);
