@@ -8,10 +8,16 @@ import type { Program } from './program.ts';
 const smallBytes = 30_000;
 /** A node's own file also has a filter of ids, whose size is fixed. */
 const filterBytes = 64 << 10;
+/** The id of a deleted durable call is kept for an hour, so that no retry brings its agent back. */
+const deletedCallBytes = 200;
 const waitsMs = [7_000, 10_000, 70_000, 600_000, 70_000];
 
-function largeFiles({ hosts }: Deployment, reservedBytes: number): string[] {
-  const allowed: Record<string, number> = { 'values.db': reservedBytes, 'states.db': filterBytes };
+function largeFiles({ hosts, record }: Deployment, reservedBytes: number): string[] {
+  const allowed: Record<string, number> = {
+    'values.db': reservedBytes,
+    'states.db': filterBytes,
+    'rows.db': deletedCallBytes * (record.counts['durable calls accepted'] ?? 0),
+  };
   return hosts.flatMap(({ name, machine }) =>
     machine.disk
       .chunkFiles()
