@@ -38,22 +38,24 @@ export interface Span {
 const keptWrites = 5;
 /** The log counts as busy for this many writes after a record has had to meet one in flight. */
 const busyWrites = 16;
-/** Overlapping ends when it has fallen short by the time of this many writes, and is tried again after a rest. */
-const maxShortfall = 4;
+/** Overlapping ends when so many second writes in a row have gained nothing, and is tried again after a rest. */
+const maxMisses = 16;
+/** A write that ends within this share of the usual time after the previous one has not waited for it. */
+const gainedBelow = 0.6;
 const restWrites = 1_024;
 
 /**
  * Decides whether a second write may begin while one is in flight.
  *
  * That saves a record the wait for the earlier write, but only on a disk that works on both at once. On others it just
- * splits batches. So each second write is compared with one that had waited, and must save half of what it could.
+ * splits batches. A busy event loop makes writes seem late, so only the lack of any gain counts against the disk.
  */
 export class Overlap {
   readonly #loneMs: number[] = [];
   #usualMs = 0;
   #busyFor = 0;
   #restFor = 0;
-  #shortfall = 0;
+  #misses = 0;
 
   get isWorthwhile(): boolean {
     return this.#usualMs >= quickMs && this.#busyFor > 0 && this.#restFor === 0;
@@ -79,12 +81,11 @@ export class Overlap {
 
   /** It began `earlyMs` before the previous write ended, and ended `lateMs` after that. */
   #noteSecond(earlyMs: number, lateMs: number): void {
-    const possible = Math.min(1, earlyMs / this.#usualMs);
-    // One stall says little about the disk.
-    const saved = Math.max(-1, 1 - lateMs / this.#usualMs);
-    this.#shortfall = Math.max(0, this.#shortfall + possible / 2 - saved);
-    if (this.#shortfall < maxShortfall) return;
-    this.#shortfall = 0;
+    if (lateMs < gainedBelow * this.#usualMs) this.#misses = 0;
+    // One that began only just before the end of the previous had little to gain.
+    else if (earlyMs >= (1 - gainedBelow) * this.#usualMs) this.#misses++;
+    if (this.#misses < maxMisses) return;
+    this.#misses = 0;
     this.#restFor = restWrites;
   }
 }

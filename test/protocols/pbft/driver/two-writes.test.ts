@@ -144,6 +144,10 @@ describe('the share of writes that overlap, under constant load', () => {
     expect(shareOn((began) => began + jittered(4))).toBeGreaterThan(0.9);
   });
 
+  it('is large there also if a busy event loop notices many ends late', () => {
+    expect(shareOn((began) => began + jittered(4) + (rng.below(4) === 0 ? 12 * rng.float() : 0))).toBeGreaterThan(0.9);
+  });
+
   it('is small on one that makes one write at a time', () => {
     expect(shareOn((began, previousEnded) => Math.max(began, previousEnded) + jittered(4))).toBeLessThan(0.05);
   });
