@@ -33,11 +33,7 @@ export function agents(record: Record, payloads: Payloads): Workload {
       const starter = starters.get(kind);
       if (starter !== client && starter?.process.isAlive) return `leaves the start of ${kind} to ${starter.name}`;
       starters.set(kind, client);
-      await mesh.agents.start(kind, { id: kind, signal }).catch((error: Error) => {
-        // The operator follows the advice, if the disks with the last save may be gone.
-        if (since !== undefined && error.message.includes('agents.resume()')) mesh.agents.resume();
-        throw error;
-      });
+      await mesh.agents.start(kind, { id: kind, signal });
       startedAt.set(kind, record.now);
     }
     const note = ++notes;
