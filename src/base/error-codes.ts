@@ -197,6 +197,7 @@ export type ErrorCode =
    * - `deadline`: The call timed out first, after `afterMs`. Allow more time, or start more agents.
    * - `cancelled`: You cancelled the call, or its parent call.
    * - `stopped`: A node stopped while the message was waiting. Call another agent.
+   * - `out-of-turn`: A request names a call as `after` that this node has not taken. Send that one first.
    *
    * What to do: Send the message again. That is always safe.
    * Data: `agent`, `reason`, and `node` if it is known.

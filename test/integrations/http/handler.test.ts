@@ -189,6 +189,7 @@ describe('input', () => {
     ['tasks/add?queue=q', '{"input":1}', 400, 'no query'],
     ['tasks/delete', '{"queue":"q"}', 400, 'or `ended` or `state`'],
     ['tasks/result', '{"queue":"q","key":"k","timeoutMs":700000}', 400, 'at most 600000'],
+    ['agents/call', '{"agent":"echo","message":1,"key":"b","after":"edit a"}', 409, 'Send that one first'],
   ])('explains a mistake (%#)', async (path, body, status, detail) => {
     const api = await apiOf(mesh);
     expect(await json(api.send(path, post(body)))).toMatchObject({ status, detail: expect.stringContaining(detail) });
