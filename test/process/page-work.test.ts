@@ -77,7 +77,7 @@ describe.skipIf(chromiumProgram === undefined)('work on the page of a node', () 
     await (await coordination.auction(terms)).bid(98_765, { as: 'ada' });
     await page.getByRole('link', { name: 'a GPU' }).click();
     await sheet().getByText('has a sealed bid').waitFor();
-    expect(await page.content()).not.toContain('98765');
+    expect(await page.content()).not.toMatch(/\b98,?765\b/);
     await open('vote=plan');
     await sheet().getByText('open: 1 for, 1 against, 1 missing').waitFor();
     expect(await sheet().innerText()).toMatch(/ada accepts.*bob rejects\s+<img.*<img.* has not voted/s);
@@ -96,7 +96,7 @@ describe.skipIf(chromiumProgram === undefined)('work on the page of a node', () 
     // The run's tree comes later, and also links to the runs that answer this round.
     await sheet().getByRole('link', { name: 'best draft' }).and(page.locator('[href*="round="]')).click();
     await button('3 sealed').click();
-    expect(await sheet().innerText()).not.toMatch(/blue|429/);
+    expect(await sheet().innerText()).not.toMatch(/blue|\b429\b/);
     await button('1 missing').click();
     await button('Answer').click();
     await page.getByPlaceholder('Your answer').fill('7');

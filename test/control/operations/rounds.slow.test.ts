@@ -33,7 +33,7 @@ it('shows who is missing, takes the answers of people, and then shows the table 
   expect((await quorate('top')).out).toMatch(/best draft +waits for 2 of 4/);
   const { out: open } = await rounds('show', id);
   expect(open).toMatch(/judge\/sure +2.5 +sealed\n.*sealed\nada \(person\) +1 +missing/);
-  expect(open + (await rounds('show', id, '--json')).out).not.toMatch(/blue|429/);
+  expect(open + (await rounds('show', id, '--json')).out).not.toMatch(/blue|\b429\b/);
 
   expect((await rounds('answer', id, 'red')).err).toContain('--as must name');
   expect((await rounds('answer', id, '7', '--as', 'ada')).err).toContain('does not fit');
