@@ -72,8 +72,11 @@ describe.each(releases.toReversed())('%s', (release) => {
 
   test('the examples compile', async () => {
     expect(examples.length).toBeGreaterThan(10);
+    // A released program keeps its types of Node.js, and today's declarations must work with them.
+    mkdirSync(join(project, 'types'));
+    symlinkSync(join(root, 'node_modules/node-types-24'), join(project, 'types/node'), 'junction');
     // With a build, this checks the declarations that users get. The sources need a newer library.
-    const compilerOptions = isBuilt ? { customConditions: [] } : { lib: ['esnext'] };
+    const compilerOptions = { typeRoots: ['types'], ...(isBuilt ? { customConditions: [] } : { lib: ['esnext'] }) };
     const config = { extends: '../tsconfig.json', compilerOptions, files: examples, include: [] };
     writeFileSync(join(project, 'tsconfig.json'), JSON.stringify(config));
     const tsc = join(root, 'node_modules/typescript/bin/tsc');
