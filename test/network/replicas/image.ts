@@ -44,7 +44,8 @@ export async function buildImage(project: string, root: string, args: Record<str
   const filter = (path: string): boolean => !ignored.filter(Boolean).includes(relative(project, path));
   const values: Record<string, string> = {};
   const instructions: Record<string, (rest: string) => unknown> = {
-    FROM: () => mkdirSync(root, { recursive: true }),
+    // bubblewrap would make the folders above Python too, but closed to the image's user.
+    FROM: () => mkdirSync(join(root, python), { recursive: true }),
     WORKDIR(path) {
       image.workdir = path;
       mkdirSync(join(root, path), { recursive: true });
