@@ -34,6 +34,16 @@ export const differences: readonly Difference[] = [
     kind: 'corrected result',
     reason: 'A cycle through a sub-agent fails, as any other does. The chat hung until somebody stopped it.',
   },
+  {
+    file: 'test/network/replicas/replicas.release.test.ts',
+    tests: [
+      'three replicas > of the chat lose no turn in a deploy, and each documented alert fires on its fault',
+      'three replicas > of the Python chat finish their open answers in a deploy',
+    ],
+    kind: 'addition',
+    reason:
+      "The Dockerfiles of new projects have `ENTRYPOINT` and `COPY --from`, which that test's builder cannot read.",
+  },
 ];
 
 /** Returns what is wrong with these outcomes of tests, if exactly the `known` ones should fail. */
