@@ -86,6 +86,12 @@ export const withStart = ({ node, starts }: History, next: Start): History => ({
 
 export const lastIdOf = ({ starts }: History): number => starts.at(-1)?.id ?? 0;
 
+/** Returns true if the last start knew of no other validator, and has voted in the epoch in which it began. */
+export function hasDecidedAlone({ starts, reached }: History): boolean {
+  const last = starts.at(-1);
+  return last?.isAlone === true && reached.epoch === last.from.epoch && isBeyond(reached, last.from);
+}
+
 /** Returns true for a copy that the known history has replaced. Where two have parted, only their dates can tell. */
 export const isSuperseded = (copy: History, known: History): boolean =>
   lastIdOf(copy) < lastIdOf(known) && !copy.starts.some(({ id }) => id === lastIdOf(known));

@@ -138,6 +138,11 @@ export class GroupFinder {
     return answers.flatMap((said) => this.#proofs.get(said) ?? []);
   }
 
+  /** Returns true if a peer has named this group with proofs of later validators. They are not verified. */
+  hasHeardOfChanges(definition: GroupDefinition): boolean {
+    return this.answersAbout(definition).some(({ head }) => head !== undefined);
+  }
+
   /** Follows the group if it is known already, and asks the peers for theirs. */
   async start(): Promise<void> {
     const { founders, meshName, network } = this.#parts;

@@ -556,7 +556,7 @@ export class GroupOrdering implements Ordering {
   /** Starts the validator if this node is a founder, or has a log of the group. */
   async #resume(definition: GroupDefinition): Promise<void> {
     const lifecycle = this.#lifecycle;
-    const validates = this.#hasSeat(definition.founders) || (await this.#parts.validatedBefore(definition));
+    const validates = this.#isFounder(definition) || (await this.#parts.validatedBefore(definition));
     if (validates) await lifecycle.start(definition);
   }
 
@@ -580,7 +580,7 @@ export class GroupOrdering implements Ordering {
     for (const one of this.#subscriptions) one.remove = this.#client.events.subscribe(one.topic, one.subscriber);
     if (isSwitch) this.#client.events.useGroup(definition.founders); // Tells the subscribers to read again.
     onEvent({ kind: 'learned', definition });
-    if (this.#hasSeat(definition.founders)) void this.#lifecycle.start(definition);
+    if (this.#isFounder(definition)) void this.#lifecycle.start(definition);
     this.#opened.resolve();
     return this.#client;
   }
@@ -607,6 +607,12 @@ export class GroupOrdering implements Ordering {
       learner,
       rollCall: standing.rollCall,
     };
+  }
+
+  /** A sole founder needs no other vote. So on an empty disk it must not begin again, once peers know of successors. */
+  #isFounder(definition: GroupDefinition): boolean {
+    const { founders } = definition;
+    return this.#hasSeat(founders) && !(founders.validators.length === 1 && this.#finder.hasHeardOfChanges(definition));
   }
 
   /** An outsider may have belonged to the home before, and still be listed. */

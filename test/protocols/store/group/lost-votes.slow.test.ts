@@ -108,6 +108,56 @@ test('where validators may lie, one with an older disk takes a new seat', async 
   expect(eventsOf(forgetful)).toMatchObject([{ kind: 'forgotten' }]);
 });
 
+/** One validator founds the group, and then lets others join it in a second and a third epoch. */
+async function grow(others: number, f: number) {
+  const scene = await found(1, 0);
+  const { group, world, nodes, add } = scene;
+  const [founder] = nodes;
+  const peers: GroupNode[] = [];
+  while (peers.length < others) peers.push(await group.join(peers.length));
+  const all = [founder, ...peers].map(({ id }) => id);
+  await world.settled(founder.ordering.reconfigure(all, f));
+  await world.until(() => founder.ordering.present.length === all.length, 30_000);
+  await world.settled(Promise.all([founder, ...peers].map(({ ordering }) => ordering.reconfigure(all, f))));
+  await add(founder);
+  await world.run(2_000);
+  return { ...scene, founder, peers };
+}
+
+test.each([
+  { others: 2, f: 0 },
+  { others: 3, f: 1 },
+])('a founder that has only its key does not decide alone once it has heard of others: %o', async ({ others, f }) => {
+  const { group, world, founder, peers, add, read, kill } = await grow(others, f);
+  kill(founder, ...peers);
+  const returned: GroupNode[] = [];
+  for (const before of peers) returned.push(await group.start(before.identity, { before }));
+  const forgetful = await group.start(founder.identity);
+  // The peers have sent only their last proof, which the founder cannot check without the others.
+  await world.until(() => forgetful.ordering.group?.epoch === 0, 30_000);
+  for (const { network } of returned) world.pause(network);
+  expect(await add(forgetful)).toBe('NO_QUORUM');
+  for (const { network } of returned) world.resume(network);
+  await world.until(() => forgetful.ordering.present.length === others + 1, 90_000);
+  expect(await read(forgetful)).toEqual(counted(2));
+  expect(eventsOf(forgetful)).toMatchObject([{ kind: 'forgotten' }]);
+});
+
+test.each([
+  { others: 2, f: 0, isApart: true },
+  { others: 2, f: 0, isApart: false },
+  { others: 3, f: 1, isApart: true },
+  { others: 3, f: 1, isApart: false },
+])('a named founder that decides alone on an empty disk keeps its copy: %o', async ({ others, f, isApart }) => {
+  const { group, world, founder, peers, add, kill } = await grow(others, f);
+  kill(founder, ...(isApart ? peers : []));
+  const forgetful = await group.start(founder.identity, { founder: true });
+  expect(await add(forgetful)).toMatchObject({ ok: true });
+  if (isApart) for (const before of peers) await group.start(before.identity, { before });
+  await world.until(() => eventsOf(forgetful).length > 0, 30_000);
+  expect(eventsOf(forgetful)).toEqual([{ kind: 'forked', fork: { forgetful: founder.id, intact: founder.id } }]);
+});
+
 test('a liar can neither unseat a validator nor make one keep its copy', async () => {
   const { world, nodes, add } = await found(4, 1);
   const [victim, liar, third] = nodes;
@@ -133,7 +183,7 @@ test('a liar can neither unseat a validator nor make one keep its copy', async (
   expect(eventsOf(victim)).toEqual([]);
   // Two are more than the group tolerates.
   await send(third, { ...lie, histories: [] });
-  expect(eventsOf(victim)).toMatchObject([{ kind: 'forgotten' }]);
+  expect(eventsOf(victim)).toMatchObject([{ kind: 'forked' }]);
 });
 
 test('validators that meet again without a quorum still answer reads that may be stale', async () => {

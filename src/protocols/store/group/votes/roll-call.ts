@@ -19,7 +19,15 @@ import { encodeMessage, numberOf, openPacket, type Packet, sizeOf } from '../../
 import { type Group, isValidator, quorumOf, weakQuorumOf } from '../../../pbft/group.ts';
 import { emptyStatus, messageNumbers } from '../../../pbft/messages.ts';
 import type { ReplicaState } from '../../../pbft/state.ts';
-import { compare, type History, isBeyond, isSuperseded, lastIdOf, type Position } from '../../../pbft/vote-history.ts';
+import {
+  compare,
+  type History,
+  hasDecidedAlone,
+  isBeyond,
+  isSuperseded,
+  lastIdOf,
+  type Position,
+} from '../../../pbft/vote-history.ts';
 import type { GroupTools } from '../traffic.ts';
 import { decodeNote, encodeNote, isClock, type Note } from './notes.ts';
 import type { VoteMemory } from './vote-memory.ts';
@@ -70,7 +78,8 @@ interface Peer {
   isVouchedFor: boolean;
   /** What this validator objects to in its history. */
   objection: Pick<Note, 'objects' | 'wasAlone'> | undefined;
-  objects: boolean;
+  /** Its objection to this start. */
+  accusation: Pick<Note, 'wasAlone'> | undefined;
   /** The last message of each type that it did not get, because it did not know this start. */
   readonly withheld: Map<number, Packet>;
 }
@@ -197,9 +206,9 @@ export class RollCall {
       const known = memory.of(told.node);
       if (!isOwn && isSuperseded(told, known)) continue;
       const found = compare(known, told);
-      const fork = found.kind === 'forked' && trustsPeers ? found.start : undefined;
+      const fork = found.kind === 'forked' ? found.start : undefined;
       const hasMore = fork !== undefined && isBeyond(memory.own.reached, fork.from);
-      if (hasMore && !fork.isAlone && !this.#abstains) return told.node;
+      if (trustsPeers && hasMore && !fork.isAlone && !this.#abstains) return told.node;
       const agrees = found.kind === 'forked' ? found.abstained : found.kind !== 'behind';
       if (agrees && found.kind !== 'known') {
         memory.learn(told, (node) => this.#isPeer(node));
@@ -215,10 +224,12 @@ export class RollCall {
   #isConvicted(from: NodeId, { objects, wasAlone }: Note): boolean {
     const { memory, latest } = this.#parts;
     if (objects === 0 || objects !== lastIdOf(memory.own) || this.#abstains) return false;
-    this.#peer(from).objects = true;
+    this.#peer(from).accusation = { wasAlone };
     const group = latest();
-    if (group.validators.filter((id) => this.#peers.get(id)?.objects).length < weakQuorumOf(group)) return false;
-    const isForked = wasAlone && group.f === 0;
+    const accusations = group.validators.flatMap((id) => this.#peers.get(id)?.accusation ?? []);
+    if (accusations.length < weakQuorumOf(group)) return false;
+    // Peers know only of what it had decided when it last told them its history.
+    const isForked = hasDecidedAlone(memory.own) || accusations.every((one) => one.wasAlone);
     this.#end(isForked ? { kind: 'forked', forgetful: this.#self } : { kind: 'forgotten', witness: from });
     return true;
   }
@@ -343,7 +354,7 @@ export class RollCall {
     return getOrInsert(this.#peers, id, () => {
       for (const known of this.#peers.keys()) if (!this.#isPeer(known)) this.#peers.delete(known);
       const unheard = { heardAt: never, calledAt: never, answer: undefined, knowsStart: false };
-      return { ...unheard, isVouchedFor: false, objection: undefined, objects: false, withheld: new Map() };
+      return { ...unheard, isVouchedFor: false, objection: undefined, accusation: undefined, withheld: new Map() };
     });
   }
 }
