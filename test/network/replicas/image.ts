@@ -44,7 +44,7 @@ export async function buildImage(project: string, root: string, args: Record<str
   const filter = (path: string): boolean => !ignored.filter(Boolean).includes(relative(project, path));
   const values: Record<string, string> = {};
   const instructions: Record<string, (rest: string) => unknown> = {
-    // bubblewrap would make the folders above Python too, but closed to the image's user.
+    // bubblewrap would create the parent folders of Python so that only root can enter them.
     FROM: () => mkdirSync(join(root, python), { recursive: true }),
     WORKDIR(path) {
       image.workdir = path;

@@ -609,7 +609,7 @@ export class GroupOrdering implements Ordering {
     };
   }
 
-  /** A sole founder needs no other vote. So on an empty disk it must not begin again, once peers know of successors. */
+  /** A sole founder would decide alone on an empty disk, so it gives up its seat once peers report later validators. */
   #isFounder(definition: GroupDefinition): boolean {
     const { founders } = definition;
     return this.#hasSeat(founders) && !(founders.validators.length === 1 && this.#finder.hasHeardOfChanges(definition));

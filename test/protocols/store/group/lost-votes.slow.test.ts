@@ -108,7 +108,7 @@ test('where validators may lie, one with an older disk takes a new seat', async 
   expect(eventsOf(forgetful)).toMatchObject([{ kind: 'forgotten' }]);
 });
 
-/** One validator founds the group, and then lets others join it in a second and a third epoch. */
+/** One validator founds the group, and adds others. It then renews their seats, so that there are two proofs. */
 async function grow(others: number, f: number) {
   const scene = await found(1, 0);
   const { group, world, nodes, add } = scene;
