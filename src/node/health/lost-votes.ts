@@ -18,5 +18,6 @@ export function ofFork(fork: Fork, nameOf: NameOf): Finding {
   const intact = nameOf(fork.intact);
   const found = `confirmed writes may be lost: ${nameOf(fork.forgetful)} voted with older data than it once had, and only ${intact} has those writes`;
   const advice = `That node keeps its copy, and does not vote. Do not replace it yet. The two copies cannot be merged, so back up both, and choose one. To keep that of ${intact}, stop all nodes, run 'quorate recover --data-dir' on its directory, and start the others empty. To keep the others', stop ${intact}, move the folder 'validator' out of its data directory, and start it again.`;
-  return unready('votes', found, advice);
+  const warning = ` ${intact} decided alone, so its copy lacks what the group had before. You most likely want the others'.`;
+  return unready('votes', found, fork.forgetful === fork.intact ? advice + warning : advice);
 }
