@@ -1,7 +1,6 @@
 /** Errors as problem details (RFC 9457), with our codes. */
 
 import { redacted } from '../../base/access/redact.ts';
-import { outOfTurn } from '../../base/call-order.ts';
 import { type ErrorCode, type ErrorData, isQuorateError, type QuorateError } from '../../base/errors.ts';
 import { describeThrown, type Thrown } from '../../base/thrown.ts';
 import { writeValue } from '../../control/json-form.ts';
@@ -101,7 +100,7 @@ function statusOf({ code, data }: QuorateError): number {
   if (code === 'NOT_PERMITTED' && data['reason'] === 'not-granted') return 403;
   if (code === 'NOT_PERMITTED' && ['token', 'expired', 'revoked'].includes(`${data['reason']}`)) return 401;
   if (code === 'TIMED_OUT' && data['holder'] !== undefined) return 409;
-  if (code === 'NOT_DELIVERED' && data['reason'] === outOfTurn) return 409;
+  if (code === 'NOT_DELIVERED' && data['reason'] === 'out-of-turn') return 409;
   return (code === 'REJECTED' ? rejections.get(data['reason']) : undefined) ?? statuses[code] ?? 500;
 }
 
