@@ -197,7 +197,10 @@ export type ErrorCode =
    * - `deadline`: The call timed out first, after `afterMs`. Allow more time, or start more agents.
    * - `cancelled`: You cancelled the call, or its parent call.
    * - `stopped`: A node stopped while the message was waiting. Call another agent.
-   * - `out-of-turn`: A request names a call as `after` that this node has not taken. Send that one first.
+   *
+   * A request to a linked site or hub gets `link-down` while the link is down. A client gets `offline` without a
+   * connection, and `token` if its token function fails. `out-of-turn` means that a request names a call as `after`
+   * that this node has not taken, so send that one first.
    *
    * What to do: Send the message again. That is always safe.
    * Data: `agent`, `reason`, and `node` if it is known.
@@ -221,7 +224,9 @@ export type ErrorCode =
    * - `rate-limited`: A rate limit is used up. Wait for `retryAfterMs`.
    *
    * A `mesh.coordination` command is refused with `two-groups` if the mesh has two groups of validators, and yours has
-   * to give way. Choose one as described in docs/operations/validators.md.
+   * to give way. Choose one as described in docs/operations/validators.md. A change of validators is refused with
+   * `early` while they still record earlier changes. With `declined`, a healthy agent will not do what the message
+   * asks, or A2A cannot carry it. That agent's handler may have run.
    *
    * What to do: Follow the advice for the reason. It is safe to send the message again.
    * Data: `agent`, `reason`, and `node` if it is known.
@@ -241,8 +246,13 @@ export type ErrorCode =
    * - `stalled`: Nobody read the streamed reply for 120 s.
    * - `overloaded`: The unread items of streamed replies took more than 128 MiB.
    *
-   * A `mesh.coordination` command fails with this code if it was sent, but too few validators answered. It may have
-   * run, or may still run. If it acquired a lock or a name, that is released automatically.
+   * A `mesh.coordination` command that was sent may have run, or may still run. It gets `no-quorum` if too few
+   * validators answered, `session-forgotten` if they no longer have its reply, and `switched` if this node has changed
+   * to another group. A lock (`unconfirmed`) or a name (`unproved`) that was granted too late is released
+   * automatically.
+   *
+   * A request over a link gets `ended` if the link's grant changed meanwhile. A stored call or its result can be lost
+   * to an operator (`discarded`), a restore (`restored`) or a change of device (`replaced`).
    *
    * What to do: Find out whether it ran, by asking the agent or reading the state. Repeat a call only if it has an
    * `idempotencyKey`.
@@ -343,7 +353,8 @@ export type ErrorCode =
    * - `foreign-signature`: One of the signers is not a validator.
    * - `forged-signature`: A signature is false.
    *
-   * With `not-a-decision` or `not-an-auction`, the certificate is valid, but proves something else.
+   * With `not-a-decision` or `not-an-auction`, the certificate is valid, but proves something else. With `other-host`,
+   * a participant or its node is not among those that you expect.
    *
    * What to do: Do not act on it. Ask another node for the certificate.
    * Data: `reason`.
@@ -419,7 +430,8 @@ export type ErrorCode =
    * - `unknown`: The validators have no record of it.
    *
    * A client gets `node-lost` if the node that held its lease is gone. The writer of a durable stream gets `replaced`,
-   * `interrupted` or `deleted`.
+   * `interrupted` or `deleted`. An outbox entry gets `taken-over` if another node of the zone has sent it, and
+   * `cancelled` if it was either cancelled or sent that way.
    *
    * What to do: Stop the work that it protected, and acquire it again before you continue.
    * Data: `name`, `token` and `reason`.

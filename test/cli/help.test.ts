@@ -7,6 +7,7 @@ import { run } from './ran.ts';
 
 const root = join(import.meta.dirname, '../..');
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
+const sourceText = globSync('src/**/*.ts', { cwd: root }).map(read).join('\n');
 const helpOn = async (word: string): Promise<string> => (await run('help', word)).out;
 
 test.each(Object.keys(statuses))('explains %s, in plain text that fits a terminal', async (code) => {
@@ -33,7 +34,12 @@ test.each([
 ])('lists the reasons of %s', async (code, file, type) => {
   const [union = ''] = new RegExp(`export type ${type} =.*?';`, 's').exec(read(`src/protocols/${file}.ts`)) ?? [];
   const reasons = union.match(/(?<=[=|] ')[\w-]+/g) ?? [];
-  expect((await helpOn(code)).match(/(?<=^- `)[\w-]+/gm)?.sort()).toEqual(reasons.sort());
+  const help = await helpOn(code);
+  expect(help.match(/(?<=^- `)[\w-]+/gm)?.sort()).toEqual(reasons.sort());
+  // Other layers add reasons that the type lacks.
+  const thrown = new RegExp(`new QuorateError\\(\\s*'${code}',(?:(?!;\\n).)*?\\breason: '([\\w-]+)'`, 'gs');
+  const others = [...sourceText.matchAll(thrown)].map(([, reason]) => reason);
+  expect(others.filter((reason) => !help.includes(`\`${reason}\``))).toEqual([]);
 });
 
 test('lists the environment variables that the source uses', async () => {
