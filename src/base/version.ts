@@ -1,7 +1,7 @@
 /** What this release is. Some values are copies from package.json, which a bundle lacks or has from the application. */
 
 /** Version of this package. */
-export const version = '0.6.0';
+export const version = '0.7.0';
 
 /** The newest versions that a release knows of the wire protocol and of the agreed state. */
 export interface Formats {
@@ -9,14 +9,14 @@ export interface Formats {
   readonly state: number;
 }
 
-export const formats: Formats = { wire: 2, state: 11 };
+export const formats: Formats = { wire: 2, state: 12 };
 
 /** Returns whether a node with these formats knows the chains of runs. */
 export const knowsChains = (known: Formats | undefined): boolean => (known?.state ?? 0) >= 10;
 
 export const describeFormats = ({ wire, state }: Formats): string => `wire ${wire}, state ${state}`;
 
-/** Returns such as `0.6.0 (commit 1a2b3c4d, wire 2, state 11)`. Scripts read the first word. */
+/** Returns such as `0.7.0 (commit 1a2b3c4d, wire 2, state 12)`. Scripts read the first word. */
 export function describeVersion(release: {
   readonly version: string;
   readonly commit?: string | undefined;

@@ -26,7 +26,7 @@ const machineFor = (version: number, name = formatMachineName): AnyStateMachine 
 
 export const formatMachine: AnyStateMachine = machineFor(newestFormat);
 /** The formats that begin once they are declared, even if no slot is free for their machine. Newest first. */
-export const declaredFormats = [newestFormat, 10, 9, 8, 7];
+export const declaredFormats = [newestFormat, 11, 10, 9, 8, 7];
 /**
  * A validator declares these to let its group go on without those that are absent (`declaration.ts`). There is one for
  * each format that clients speak, so that a majority of two releases reaches the newest that both have.

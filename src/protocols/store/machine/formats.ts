@@ -6,7 +6,7 @@
  * A group moves to a newer one when its validators have declared it (`migrate/declaration.ts`).
  */
 
-export const newestFormat = 11;
+export const newestFormat = 12;
 /** The oldest format that clients speak: that of the last release. Validators only replay the ones before it. */
 export const clientFormat = 10;
 /** Up to this format, reducers forward commands with all of its fields, and stored logs must replay that way. */
