@@ -17,7 +17,7 @@
 import { isSameStored } from '../../../../base/encoding/same-value.ts';
 import { maxValueBytes } from '../../../../protocols/store/declare.ts';
 import { failureIn, type StuckReason } from '../../failures.ts';
-import { type Entry, isNote, isPatchNote, maxCalls, patchPrefix, type Written } from '../../journal/commands.ts';
+import { type Entry, isNote, isPatchNote, maxCalls, type Written } from '../../journal/commands.ts';
 import type { PatchConflict } from '../../patches.ts';
 import { beginningIn, inputStep } from './beginning.ts';
 import { type CallTerms, isOutcome } from './calls.ts';
@@ -42,7 +42,7 @@ import {
 const maxKeptBytes = 128;
 const maxThrownLength = 300;
 /** Steps and code may go on for a moment after the execution is over. Only these of their inputs still count. */
-const lateInputs: ReadonlySet<Input['type']> = new Set(['performed', 'patch', 'recall']);
+const lateInputs: ReadonlySet<Input['type']> = new Set(['performed', 'patch', 'ownPatch', 'recall']);
 
 /** Handles one input. The driver carries out the outputs in order, and then looks at the `gates` at which work waits. */
 export function step<Call extends CallTerms>(state: RunState<Call>, input: Input<Call>): Output<Call>[] {
@@ -55,6 +55,7 @@ export function step<Call extends CallTerms>(state: RunState<Call>, input: Input
   else if (input.type === 'poisoned') onPoisoned(state, out, input.value);
   else if (input.type === 'call') onCall(state, out, input);
   else if (input.type === 'patch') onPatch(state, out, input);
+  else if (input.type === 'ownPatch') patchesOf(state).answer(input.name, state.calls.ahead.size > 0);
   else if (input.type === 'premise') state.premise = input.note;
   else if (input.type === 'beginning') onBeginning(state);
   else if (input.type === 'recall') onRecall(state, out, input.call);
@@ -148,11 +149,11 @@ function onEntry(state: RunState, out: Output[], entry: Entry): void {
 
 /** Notes what the replay has to retrace. */
 function learnHistory(state: RunState, entry: Entry): void {
-  const { call, name = '' } = entry;
+  const { call } = entry;
   if (call !== undefined) {
     state.replayLength = state.entries.length;
     state.highestCall = Math.max(state.highestCall, call);
-  } else if (isPatchNote(entry)) patchesOf(state).recorded.set(name.slice(patchPrefix.length), state.highestCall);
+  } else if (isPatchNote(entry)) patchesOf(state).learn(entry, state.highestCall);
 }
 
 // Beginning
@@ -160,7 +161,7 @@ function learnHistory(state: RunState, entry: Entry): void {
 function onLoaded(state: RunState, out: Output[], isAssigned: boolean): void {
   const { terms, calls, patches, crashes } = state;
   const first = state.entries[0] as Entry;
-  if (!isHalted(state)) refuseOver(state, out, patches?.conflictBefore(Infinity));
+  if (!isHalted(state)) refuseOver(state, out, patches?.conflictWithList());
   if (!move(state, out, isAssigned ? 'begin' : 'try')) return;
   state.isAssigned = isAssigned;
   state.now = first.at;
@@ -209,7 +210,7 @@ function onCall(state: RunState, out: Output[], input: CallInput<CallTerms>): vo
   }
   const recorded = calls.ahead.get(number);
   const hasFailed = isHalted(state);
-  // Only a run that has failed comes here with an unknown patch. The code's undos could misread later results.
+  // Code that lacks a patch could repeat an effect, and its undos could misread later results.
   refuseOver(state, out, patches?.conflictBefore(number));
   // A step that had only begun has nothing to undo, so it does not keep the others from being undone.
   if (recorded !== undefined && recorded.name !== name && !(recorded.stage === 'begun' && hasFailed))
@@ -217,7 +218,8 @@ function onCall(state: RunState, out: Output[], input: CallInput<CallTerms>): vo
   if (isFrozen(state)) return;
   calls.open.set(vacant ?? calls.take(name), call);
   if (recorded !== undefined) out.push({ type: 'deliver' });
-  const isNoteDue = recorded === undefined && !hasFailed && (writeNotes(state, out) || input.isNoteDue === true);
+  const isNoteDue =
+    recorded === undefined && !hasFailed && (writeNotes(state, out, number) || input.isNoteDue === true);
   if (isNoteDue) state.dueNotes += 1;
   const begins = recorded?.stage !== 'settled' && (!hasFailed || call.isChild === true || input.hasBegun === true);
   out.push({ type: 'open', number, name, call, isNoteDue, begins });
@@ -227,8 +229,8 @@ function onCall(state: RunState, out: Output[], input: CallInput<CallTerms>): vo
  * Writes the premise, the beginning and the patches that wait for a call, and returns whether there were any. That call
  * is then noted too, so that no later execution takes another path to it.
  */
-function writeNotes(state: RunState, out: Output[]): boolean {
-  const notes = state.patches?.notes.splice(0) ?? [];
+function writeNotes(state: RunState, out: Output[], call: number): boolean {
+  const notes = state.patches?.takeNotes(call) ?? [];
   const beginning = takeBeginningNote(state);
   if (beginning !== undefined) notes.unshift(beginning);
   if (state.premise !== undefined) notes.unshift(state.premise());

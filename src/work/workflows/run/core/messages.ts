@@ -3,6 +3,7 @@
 import type { StuckReason } from '../../failures.ts';
 import type { Entry, Written } from '../../journal/commands.ts';
 import type { CallTerms } from './calls.ts';
+import type { OwnPatch } from './patches.ts';
 import type { Outcome } from './state.ts';
 
 export interface CallInput<Call> {
@@ -38,6 +39,8 @@ export type Input<Call = CallTerms> =
   | { readonly type: 'poisoned'; readonly value: Uint8Array | undefined }
   | CallInput<Call>
   | PatchInput
+  /** A verb asks for a patch of the library. Unlike a step, its next call is stored before it has an effect. */
+  | { readonly type: 'ownPatch'; readonly name: OwnPatch }
   /** The code depends on something besides its input. This makes the note of it, once a call needs that. */
   | { readonly type: 'premise'; readonly note: () => Written }
   /** The code reads the date at which it began. */

@@ -2,27 +2,56 @@
  * A *patch* lets changed code keep the old path for the runs that need it. It applies unless the journal has calls from
  * beyond the line that asks for it. A patch that applies is stored with the next call, before that call begins. It takes
  * no number, so the line can be deleted in the end. Only a list of patches then tells that code from code that is older
- * than the change.
+ * than the change. So code that neither lists a patch nor has asked for it by that call cannot go on.
+ *
+ * The library changes its own verbs with patches too (`FlowRun.follows`). No list names those.
  */
 
 import { encodeValue } from '../../../../base/encoding/codec.ts';
-import { patchPrefix, type Written } from '../../journal/commands.ts';
+import { decoded } from '../../failures.ts';
+import { type Entry, patchPrefix, type Written } from '../../journal/commands.ts';
 import type { PatchConflict, PatchList } from '../../patches.ts';
 
-/** A note with a value does not count as a sign of life of the code (`crashes.ts`). */
-const applies = encodeValue(true);
+/** The patches of the library, each with what it changes. A name is stored, and never changes. */
+const ownPatches = [
+  /** A vote needs a quorum, and a tie has no winner. */
+  '$quorum',
+] as const;
+export type OwnPatch = (typeof ownPatches)[number];
+
+export const isOwnPatch = (name: string): boolean => ownPatches.includes(name as OwnPatch);
+
+interface Recorded {
+  /** The highest call that was recorded before the patch. */
+  readonly after: number;
+  /** The call with which it was stored. A note that has none stops only code with a list. */
+  readonly call: number | undefined;
+}
 
 export class Patches {
-  /** The patches of earlier owners, each with the highest call that was recorded before it. */
-  readonly recorded = new Map<string, number>();
+  /** The patches of earlier owners. */
+  readonly recorded = new Map<string, Recorded>();
   /** Whether each patch applies that the code has asked for. The first answer holds for the whole run. */
   readonly answers = new Map<string, boolean>();
-  /** The notes of the patches that wait to be stored with the next call. */
-  readonly notes: Written[] = [];
+  /** The patches that wait to be stored with the next call. */
+  readonly unstored: string[] = [];
   readonly #listed: PatchList;
 
   constructor(listed: PatchList) {
     this.#listed = listed;
+  }
+
+  /** Takes the note of an earlier owner. */
+  learn({ name = '', value }: Entry, after: number): void {
+    const call = value instanceof Uint8Array ? decoded(value) : undefined;
+    this.recorded.set(name.slice(patchPrefix.length), { after, call: typeof call === 'number' ? call : undefined });
+  }
+
+  /** Returns the notes to store with this call. With their value, they are no sign of life of the code (`crashes.ts`). */
+  takeNotes(call: number): Written[] {
+    return this.unstored
+      .splice(0)
+      .map((name) => ({ kind: 'began', name: patchPrefix + name, value: encodeValue(call) }));
   }
 
   /** `wasPassed` says whether earlier code has gone past the line that asks for the patch. */
@@ -30,7 +59,7 @@ export class Patches {
     if (this.answers.has(name)) return;
     const isRecorded = this.recorded.has(name);
     this.answers.set(name, isRecorded || !wasPassed);
-    if (!isRecorded && !wasPassed) this.notes.push({ kind: 'began', name: patchPrefix + name, value: applies });
+    if (!isRecorded && !wasPassed) this.unstored.push(name);
   }
 
   /** Returns why the code may not take a patch. `wasPassed` says whether the journal has calls from beyond its line. */
@@ -40,15 +69,28 @@ export class Patches {
     return isRetired && !isTaken ? { name, is: 'retired' } : undefined;
   }
 
-  /** Returns the conflict if the run took a patch before this call that is not in the code's list. */
+  /** Returns the conflict if the run has taken a patch that is not in the code's list. */
+  conflictWithList(): PatchConflict | undefined {
+    return this.#listed && unknown(this.unknownBefore(Infinity));
+  }
+
+  /** Returns the conflict if the run took a patch before this call that the code does not know. */
   conflictBefore(call: number): PatchConflict | undefined {
-    const name = this.#listed && this.unknownBefore(call);
-    return name === undefined ? undefined : { name, is: 'unknown' };
+    if (this.#listed !== undefined) return unknown(this.unknownBefore(call));
+    return unknown(this.#lastUnknown((patch) => (patch.call ?? Infinity) <= call));
   }
 
   /** Returns the latest patch that the run took before this call, and that the code neither lists nor has asked for. */
   unknownBefore(call: number): string | undefined {
-    const isKnown = (name: string): boolean => this.answers.has(name) || this.#listed?.includes(name) === true;
-    return [...this.recorded].findLast(([name, before]) => before < call && !isKnown(name))?.[0];
+    return this.#lastUnknown(({ after }) => after < call);
+  }
+
+  #lastUnknown(isDue: (patch: Recorded) => boolean): string | undefined {
+    const isKnown = (name: string): boolean =>
+      this.answers.has(name) || isOwnPatch(name) || this.#listed?.includes(name) === true;
+    return [...this.recorded].findLast(([name, patch]) => isDue(patch) && !isKnown(name))?.[0];
   }
 }
+
+const unknown = (name: string | undefined): PatchConflict | undefined =>
+  name === undefined ? undefined : { name, is: 'unknown' };

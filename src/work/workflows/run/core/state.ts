@@ -214,6 +214,6 @@ export type Gate = keyof typeof gates;
 export function mayBeginUnasked(state: RunState): boolean {
   const { calls, patches, crashes } = state;
   if (isHalted(state) || state.stay !== 'staying' || state.isPaused || gates.step(state) !== 'go') return false;
-  const owesNotes = (state.premise ?? state.beginning?.note) !== undefined || Boolean(patches?.notes.length);
+  const owesNotes = (state.premise ?? state.beginning?.note) !== undefined || Boolean(patches?.unstored.length);
   return calls.open.size === 0 && calls.made < maxCalls && !owesNotes && !crashes?.count;
 }
