@@ -502,15 +502,15 @@ export interface CoordinationOptions {
    */
   readonly promoteUpTo?: number;
   /**
-   * The seats that a group keeps when its machines stop. Set it to 3 on every device of a site or home that must survive
-   * the loss of one. Two of the three must then run, for anything to be decided.
+   * The seats that a group keeps when its machines stop. With three, two machines must run for anything to be decided.
    *
-   * With 1, machines that stop in turn leave all to the last one, which goes on alone, and has the only copy. Servers
-   * whose `bootstrap` names several hosts keep three seats of the root in any case.
+   * With 1 on every node, machines that stop in turn leave all to the last one, which goes on alone, and has the only
+   * copy. Servers whose `bootstrap` names several hosts keep three seats of the root in any case. With 3 or more, machines
+   * get seats even if they come and go, and health warns while there are fewer.
    *
    * It applies to the node's home and to the root, as far as each may grow (`promoteUpTo`). Of validators that disagree,
    * the highest number holds while its node runs, and health warns. An operator can still remove a validator.
-   * @defaultValue `1`
+   * @defaultValue 3, once the group has had three seats
    */
   readonly keepAtLeast?: number;
   /**

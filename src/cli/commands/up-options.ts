@@ -129,7 +129,7 @@ export const input = {
   ),
   keepAtLeast: option(
     '--keep-at-least <n>',
-    'how many validators keep their seats when they stop (default: 1); 3 lets three devices survive the loss of one',
+    'how many validators keep their seats when they stop (default: 3, once there are three); with 1 the last machine goes on alone, with the only copy',
     wholeFrom(1),
   ),
   trustChanges: option(
