@@ -38,11 +38,11 @@ export interface RunContext<State = Value, Input = Value> {
    * `NOT_PERMITTED`.
    *
    * @remarks
-   * With `idleMs` or `consistency: 'strong'`, it takes one commit, and resolves when a quorum has the state on disk.
+   * It takes one commit, and resolves when a quorum has the state on disk.
    * Without a quorum, it rejects with `NOT_REGISTERED` within 9 s, and the agent ends until the quorum is back. That
    * state may or may not have been stored.
    *
-   * Otherwise it resolves when the state is on this node's disk, and:
+   * With `merge` or `consistency: 'eventual'`, it resolves when the state is on this node's disk, and:
    * - Up to 16 KiB, it has been sent to all nodes. The validators get it when the agent ends.
    * - Above that, it is on the disks of a quorum. Without a quorum, another reachable node keeps a copy until then.
    *

@@ -62,7 +62,7 @@ export class MergeableStore implements StateStore {
     const { specs, states } = this.#parts;
     if (specs.hasRoomFor(bytes.length)) return this.#writeInline(bytes);
     const run = this.#run;
-    const spec = this.#spec();
+    const spec = specToSave(specs, this.#run);
     const parent = run.saved ?? spec;
     const saved = specs.nextSave(run.id, spec, parent, undefined);
     const need = bytes.length > sizeOfSaved(parent) ? 'new' : 'open';
@@ -71,7 +71,7 @@ export class MergeableStore implements StateStore {
 
   #writeInline(bytes: Uint8Array): void {
     const { specs, replicator } = this.#parts;
-    const spec = this.#spec();
+    const spec = specToSave(specs, this.#run);
     const parent = this.#run.saved ?? spec;
     const { refusal } = replicator;
     if (refusal !== undefined && bytes.length > sizeOfSaved(parent)) throw refusal;
@@ -81,23 +81,21 @@ export class MergeableStore implements StateStore {
   #publish(saved: Saved): void {
     const { specs } = this.#parts;
     const run = this.#run;
-    specs.write(run.id, this.#spec(), saved);
+    specs.write(run.id, specToSave(specs, run), saved);
     // The entry has a copy, which the agent cannot modify.
     run.saved = savedOf(specs.own(run.id) ?? saved);
   }
+}
 
-  /** Returns the spec under which the run may save. Throws `NOT_REGISTERED`. */
-  #spec(): Spec {
-    const { specs } = this.#parts;
-    const { id, term, saved } = this.#run;
-    const spec = specs.newest(id)?.spec;
-    // The node that stopped the agent may have seen only an earlier term.
-    const isEnding = spec?.ending !== undefined && spec.term <= nextRun(term);
-    // A save without a state is a deletion. A handler that has outlasted its run must not undo that.
-    const isDeleted =
-      isEnding && spec.state === undefined && spec.stored === undefined && !includes(saved ?? spec, spec);
-    if (spec !== undefined && !isDeleted && (isEnding || (spec.term === term && spec.host === specs.self))) return spec;
-    const text = `The state of agent '${id}' was not saved: it runs elsewhere now, or has ended.`;
-    throw new QuorateError('NOT_REGISTERED', text, { agent: id });
-  }
+/** Returns the spec under which a run may save. Throws `NOT_REGISTERED`. */
+export function specToSave(specs: SpecStore, run: Run): Spec {
+  const { id, term, saved } = run;
+  const spec = specs.newest(id)?.spec;
+  // The node that stopped the agent may have seen only an earlier term.
+  const isEnding = spec?.ending !== undefined && spec.term <= nextRun(term);
+  // A save without a state is a deletion. A handler that has outlasted its run must not undo that.
+  const isDeleted = isEnding && spec.state === undefined && spec.stored === undefined && !includes(saved ?? spec, spec);
+  if (spec !== undefined && !isDeleted && (isEnding || (spec.term === term && spec.host === specs.self))) return spec;
+  const text = `The state of agent '${id}' was not saved: it runs elsewhere now, or has ended.`;
+  throw new QuorateError('NOT_REGISTERED', text, { agent: id });
 }

@@ -10,6 +10,7 @@ import type { AgentId, Value } from '../../../base/value.ts';
 import { decodeStored } from '../../../protocols/store/store.ts';
 import { recordLeaseMs } from '../../../work/holds.ts';
 import type { HostedKind } from '../../shared/kinds/kind-options.ts';
+import type { FencedStore } from '../../shared/states/fenced-store.ts';
 import type { HomeRecords } from '../../shared/states/home-records.ts';
 import { encodeState } from '../../shared/states/state-store.ts';
 import {
@@ -27,13 +28,16 @@ import type { AgentName } from '../saves/saved-states.ts';
 import type { Run } from '../specs/known-agents.ts';
 import { nextRun, originOf, type Spec, saveClaim } from '../specs/spec.ts';
 import type { SpecStore } from '../specs/spec-store.ts';
-import { MergeableStore, type MergeableStoreParts } from './mergeable-store.ts';
+import { FirstSaveStore } from './first-save-store.ts';
+import { MergeableStore, type MergeableStoreParts, specToSave } from './mergeable-store.ts';
 
 export interface RunStatesParts extends MergeableStoreParts {
   readonly records: HomeRecords;
   readonly clock: Clock;
   readonly kinds: ReadonlyMap<string, HostedKind>;
   readonly runOf: (id: AgentId) => Run | undefined;
+  /** Ends a run whose first save was refused, so that it starts again as a strong one. */
+  readonly onRefused: (run: Run) => void;
   readonly check: (id: AgentId) => void;
   readonly onError: (error: unknown, where: string) => void;
 }
@@ -73,7 +77,8 @@ export class RunStates {
     { token, signal }: { readonly token: number | undefined; readonly signal: AbortSignal },
     onWait: (why: string) => void,
   ): Promise<[Value, Value]> {
-    if (token === undefined) run.instance.attach(new MergeableStore(this.#parts, run));
+    if (run.instance.kind.config.consistency === 'eventual') run.instance.attach(new MergeableStore(this.#parts, run));
+    else if (token === undefined) run.instance.attach(new FirstSaveStore(run.id, () => this.#takeToSave(run)));
     this.#parts.states.orderedStates.forget(run.id);
     let recorded: readonly Saved[] | undefined;
     const search = async (isAgain: boolean) => {
@@ -111,6 +116,33 @@ export class RunStates {
     run.record = taken.record;
     run.instance.attach(taken.record);
     return taken.saves.map((save) => states.savedOf(save));
+  }
+
+  /** Takes the record for a run that began without a lease. Throws `NOT_REGISTERED`, and the run then ends. */
+  async #takeToSave(run: Run): Promise<FencedStore> {
+    const { records, specs, settled, onRefused } = this.#parts;
+    const { id, kind } = run;
+    let record: FencedStore | undefined;
+    try {
+      const taken = await records.hold({ id, of: kind, mode: 'supervised' }, { timeoutMs: recordLeaseMs });
+      record = taken.outcome === 'taken' ? taken.record : undefined;
+      const spec = specToSave(specs, run);
+      const saved = run.saved ?? spec;
+      if (taken.outcome !== 'taken' || taken.saves.some((other) => !includes(saved, other)))
+        throw new QuorateError('CONFLICT', 'Another run has saved first.', { id });
+      specs.write(id, spec, { isRecorded: true });
+      run.record = taken.record;
+      taken.record.replace([saved], sizeOfSaved(saved));
+      // A successor must hear of the record before any save is confirmed.
+      await settled();
+      run.instance.attach(taken.record);
+      return taken.record;
+    } catch (cause) {
+      void record?.release();
+      onRefused(run);
+      const text = `The state of agent '${id}' was not saved, and the agent starts again. ${messageOf(cause)} If it must save without a quorum of validators, give its kind consistency: 'eventual'.`;
+      throw new QuorateError('NOT_REGISTERED', text, { agent: id }, { cause });
+    }
   }
 
   /** Returns the input and the state, or why one is out of reach, or undefined if the state has changed meanwhile. */

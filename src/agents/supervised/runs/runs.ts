@@ -26,7 +26,7 @@ import { claimStamp, isFirstRunThere, nextRun, over, type Spec } from '../specs/
 import type { SpecStore } from '../specs/spec-store.ts';
 import { pauseAfter, RunStates, type RunStatesParts } from './run-states.ts';
 
-export interface RunsParts extends InstanceParts, Omit<RunStatesParts, 'runOf'> {
+export interface RunsParts extends InstanceParts, Omit<RunStatesParts, 'runOf' | 'onRefused'> {
   readonly registry: InstanceParts['registry'] & Pick<Registry, 'lookup'>;
   readonly placer: Placer;
   /** Whether at least half of the members are unreachable. */
@@ -63,7 +63,7 @@ export class Runs {
     this.#parts = parts;
     this.#specs = parts.specs;
     this.#agents = parts.specs.agents;
-    this.states = new RunStates({ ...parts, runOf: (id) => this.get(id) });
+    this.states = new RunStates({ ...parts, runOf: (id) => this.get(id), onRefused: (run) => this.#onRefused(run) });
   }
 
   get(id: AgentId): Run | undefined {
@@ -146,7 +146,7 @@ export class Runs {
       this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), host: undefined });
       return;
     }
-    const owner = this.#ownerOf(() => run, spec, kind.config.consistency === 'strong');
+    const owner = this.#ownerOf(() => run, spec, this.#isStrong(agent, spec));
     const run: Run = {
       id,
       kind: spec.kind,
@@ -155,6 +155,20 @@ export class Runs {
     };
     this.#agents.setRun(id, run);
     this.#parts.spawn(id, this.#context.run(this.#start, this, run));
+  }
+
+  /** Returns whether the run of this spec needs a lease. By default it does once the agent has saved, or has tried to. */
+  #isStrong({ strongTerm }: KnownAgent, { kind, term, state, stored, isRecorded }: Spec): boolean {
+    const consistency = this.#parts.kinds.get(kind)?.config.consistency;
+    if (consistency !== undefined) return consistency === 'strong';
+    return isRecorded || state !== undefined || stored !== undefined || strongTerm === term;
+  }
+
+  #onRefused(run: Run): void {
+    const agent = this.#agents.get(run.id);
+    if (agent?.run !== run || run.instance.isStopping) return;
+    agent.strongTerm = nextRun(run.term);
+    this.#parts.spawn(run.id, this.#ended(run, leaseEnded));
   }
 
   #ownerOf(run: () => Run, spec: Spec, needsLease: boolean): InstanceOwner {
@@ -311,7 +325,7 @@ export class Runs {
     await this.#noteEnd(id);
     // Normally the run stays registered, so that messages wait for the new run to take the id.
     // A substitute or a run that waits for a lease cannot take it.
-    const isInTheWay = spec.aside !== undefined || this.#parts.kinds.get(run.kind)?.config.consistency === 'strong';
+    const isInTheWay = spec.aside !== undefined || run.record !== undefined || this.#isStrong(agent, spec);
     // Nor can a run whose claim is already the lowest possible, as after a forged spec.
     if (spec.ending !== undefined || isInTheWay || claimStamp(spec) === 0) await run.instance.leave();
     this.#parts.check(id);

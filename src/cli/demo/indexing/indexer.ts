@@ -43,6 +43,8 @@ async function startIndexer({ state = [], save }: AgentContext<readonly number[]
 }
 
 mesh.agents.define(kind, startIndexer, {
+  // The demo has no validators.
+  consistency: 'eventual',
   capabilities: [capability],
   custom: { pid: process.pid },
   placement: { strategy: 'spread' },
