@@ -149,20 +149,22 @@ describe.each([
   });
 });
 
-test('a home that has shrunk to one validator says so', async () => {
+test('a home that an operator has scaled down goes on alone, and says so', async () => {
   await using sim = await simulateMesh({ nodes: [{}, { home: 'a' }, { home: 'a' }, { home: 'a' }], seed: 1 });
-  const [office, last, ...others] = sim.nodes;
+  const [office, last, second, third] = sim.nodes;
   await until(sim, () => statusOf(last).present.length === 3);
-  await Promise.all(others.map((node) => node.stop()));
+  await third.stop();
+  await last.homes.at('a').validators.remove(third.id);
+  await until(sim, () => statusOf(last).validators.length === 2);
+  await second.stop();
   await write(last);
   await sim.advance(6_000);
   for (const node of [office, last]) expect(node.health().findings[0]?.found).toContain('have shrunk to node-2');
 });
 
 test.each([{ home: 'a' }, { mode: 'hybrid', zone: 'a' }] as const)(
-  '%o keeps three seats if asked to',
-  async (place) => {
-    const member = { ...place, coordination: { keepAtLeast: 3 } };
+  '%o keeps three seats through stops',
+  async (member) => {
     await using sim = await simulateMesh({ nodes: [{}, member, member, member], validators: 'auto', seed: 1 });
     const [office, ...members] = sim.nodes;
     await until(sim, () => members.every((node) => statusOf(node).present.length === 3));
@@ -199,6 +201,16 @@ describe('machines that come and go', () => {
     expect(sim.nodes.flatMap(checksOf)).toEqual([]);
     await absence(sim, 630_000);
     for (const node of sim.nodes) expect(warningOf(node)).toMatch(/come and go hold the quorum.*: node-2, node-3$/);
+  });
+
+  test('get no seat, and health says that one disk holds everything', async () => {
+    await using sim = await simulateMesh({ nodes: [{}, { home: 'a' }], validators: 'auto', seed: 1 });
+    await sim.advance(15_000);
+    await absence(sim, 630_000);
+    await sim.add({ home: 'b' });
+    await sim.advance(30_000);
+    expect(statusOf(sim.nodes[0]).validators).toHaveLength(1);
+    expect(warningOf(sim.nodes[0])).toMatch(/one disk holds everything.*: node-2$/);
   });
 
   test('leave a server in peace that follows the advice', async () => {

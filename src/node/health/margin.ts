@@ -26,7 +26,7 @@ export function* ofMargin(seats: Seats, nameOf: (node: string) => string): Gener
   } else if (hasShrunk && !staysSmall) {
     const loss = validators.length === 1 ? ', so one disk holds everything' : '';
     const advice =
-      'Run three machines again, so that there can be three validators. To keep them through stops, set coordination.keepAtLeast: 3 on each. If one is enough, set coordination.promoteUpTo: 1.';
+      'Run three machines again, so that there can be three validators. If one is enough, set coordination.promoteUpTo: 1.';
     yield warn('margin', `${risk}: the validators have shrunk to ${names(validators)}${loss}`, advice);
   }
 }

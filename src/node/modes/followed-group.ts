@@ -237,9 +237,9 @@ export class FollowedGroup<Custom> {
     // The list names the hosts of the mesh, not those of a home.
     const listedHosts = home === undefined ? hostsInList(options) : 0;
     const isListed = listedHosts === undefined ? undefined : listedHosts > 1;
-    const { promoteUpTo: upTo = 0, keepAtLeast = 1 } = options.coordination;
+    const { promoteUpTo: upTo = 0, keepAtLeast } = options.coordination;
     // The option is for all groups of this node, and one of them may have room for fewer seats.
-    const kept = upTo < fewest ? 1 : Math.min(keepAtLeast, upTo);
+    const kept = upTo < fewest ? 1 : keepAtLeast && Math.min(keepAtLeast, upTo);
     return {
       ordering: this.ordering,
       membership,

@@ -27,9 +27,9 @@ export interface OrderingStatus {
   readonly staysSmall?: boolean | undefined;
   /** The highest `coordination.keepAtLeast` of the validators that run. Absent if none asks for more than one seat. */
   readonly keepAtLeast?: number | undefined;
-  /** The running validators whose own options would keep fewer seats than that. Absent if there are none. */
+  /** The running validators whose own options would keep fewer seats than those of another. Absent if there are none. */
   readonly keepingFewer?: readonly NodeId[] | undefined;
-  /** The validators that the founder has seen come and go in the last week. Absent if the others are a quorum. */
+  /** The machines that came and went in the last week, if they hold the quorum, or there are too few others for three seats. */
   readonly intermittent?: readonly NodeId[] | undefined;
   /** While there is no quorum: the running machines that have a copy of the state, with the latest copy first. */
   readonly copies?: readonly NodeId[] | undefined;

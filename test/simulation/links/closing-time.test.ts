@@ -6,6 +6,7 @@ import { half } from '../seeds.ts';
 import { agent, fleet, photoOf, shopNamed } from './mail.ts';
 
 const keeping = { coordination: { keepAtLeast: 3 } };
+const shrinking = { coordination: { keepAtLeast: 1 } };
 const cluster = { mode: 'cluster', home: 'shop' } as const;
 const orders = ['012', '021', '102', '120', '201', '210'];
 const seatsOf = (till: Mesh) => till.coordination.status().zone ?? till.coordination.status();
@@ -37,13 +38,13 @@ async function opened(order: string, options: (index: number) => SimulatedNodeOp
   };
 }
 
-describe('with keepAtLeast', () => {
+describe('by default', () => {
   const cases = orders.flatMap((order, at) =>
     ['stop', 'crash', 'both'].map((how, shift) => ({ order, how, dead: (at + shift) % 3 })),
   );
 
   test.each(half(cases))('two tills go on: order $order, $how, number $dead dies', async ({ order, how, dead }) => {
-    await using shop = await opened(order, () => keeping);
+    await using shop = await opened(order);
     const { sim, office, tills } = shop;
     sim.partition([office]);
     for (const [at, till] of tills.entries()) {
@@ -60,7 +61,7 @@ describe('with keepAtLeast', () => {
   });
 
   test('the only till that is left revives the site', async () => {
-    await using shop = await opened('012', () => keeping);
+    await using shop = await opened('012');
     const [first, second, last] = shop.tills;
     await sell(first, 'early');
     await first.stop();
@@ -73,7 +74,7 @@ describe('with keepAtLeast', () => {
   });
 
   test('a linked cluster keeps the seats of both its groups', async () => {
-    await using shop = await opened('012', () => ({ ...cluster, ...keeping }));
+    await using shop = await opened('012', () => cluster);
     const [first, second, last] = shop.tills;
     await first.stop();
     await second.stop();
@@ -81,7 +82,7 @@ describe('with keepAtLeast', () => {
   });
 
   test('a linked cluster is revived as a whole', async () => {
-    await using shop = await opened('012', () => ({ ...cluster, ...keeping }));
+    await using shop = await opened('012', () => cluster);
     const [first, ...others] = shop.tills;
     await sell(first, 'evening');
     for (const till of others) shop.sim.crash(till);
@@ -93,7 +94,7 @@ describe('with keepAtLeast', () => {
   });
 
   test('the hub finds nothing wrong with a shop that is closed', async () => {
-    await using shop = await opened('210', () => keeping);
+    await using shop = await opened('210');
     for (const till of shop.tills) {
       await till.stop();
       await shop.sim.advance(40_000);
@@ -104,26 +105,29 @@ describe('with keepAtLeast', () => {
     expect(shop.office.health().findings).toEqual([]);
   });
 
-  test.each([1, 2])('one till that sets it prevails, and health names the others (number %i)', async (which) => {
-    await using shop = await opened('012', (at) => (at === which ? keeping : {}));
-    const [first, second, last] = shop.tills;
-    await shop.until(() => findingOf(first, 'seats') !== undefined);
-    expect(findingOf(first, 'seats')?.found).toContain(`these do not: till-0, till-${3 - which}`);
-    await first.stop();
-    await second.stop();
-    expect(seatsOf(last).validators).toHaveLength(3);
-  });
+  test.each([1, 2])(
+    'one till that keeps three seats prevails, and health names the others (number %i)',
+    async (which) => {
+      await using shop = await opened('012', (at) => (at === which ? {} : shrinking));
+      const [first, second, last] = shop.tills;
+      await shop.until(() => findingOf(first, 'seats') !== undefined);
+      expect(findingOf(first, 'seats')?.found).toContain(`these do not: till-0, till-${3 - which}`);
+      await first.stop();
+      await second.stop();
+      expect(seatsOf(last).validators).toHaveLength(3);
+    },
+  );
 
-  test('a site with too few devices says that one disk holds everything', async () => {
+  test('a site with fewer devices than it asks for says that one disk holds everything', async () => {
     await using world = await fleet([{ ...shopNamed('shop'), ...keeping }]);
     expect(findingOf(world.shop, 'seats')?.found).toContain('asks for 3 validators, but one disk holds everything');
     expect(findingOf(world.office, 'site copies')?.found).toBe('one disk holds everything at 1 site: shop');
   });
 });
 
-describe('by default', () => {
+describe('with keepAtLeast: 1', () => {
   test.each(half(orders))('the hub hears of the only copy, however fast the tills stop: %s', async (order) => {
-    await using shop = await opened(order);
+    await using shop = await opened(order, () => shrinking);
     const { sim, office, tills } = shop;
     for (const till of tills) {
       await till.stop();
@@ -133,7 +137,7 @@ describe('by default', () => {
     expect(await shop.link()).toMatchObject({ state: 'offline', troubles: ['copies'] });
     expect(findingOf(office, 'site copies')).toMatchObject({
       found: 'one disk holds everything at 1 site: shop (offline)',
-      advice: expect.stringContaining('keepAtLeast: 3'),
+      advice: expect.stringContaining('keepAtLeast: 1'),
     });
 
     const last = await shop.start(tills[2]);
@@ -147,7 +151,7 @@ describe('by default', () => {
   const cases = orders.flatMap((order) => ['up', 'down'].map((line) => ({ order, line })));
 
   test.each(half(cases))('the till that health names revives the site: $order, line $line', async ({ order, line }) => {
-    await using shop = await opened(order);
+    await using shop = await opened(order, () => shrinking);
     const { sim, office, tills } = shop;
     if (line === 'down') sim.partition([office]);
     await sell(tills[0], 1);
@@ -173,7 +177,7 @@ describe('by default', () => {
 
   /** Resolves after the last till has sold alone, once while it had the link and once without. */
   async function afterLoneSales() {
-    const shop = await opened('012');
+    const shop = await opened('012', () => shrinking);
     const { sim, office, tills } = shop;
     await tills[0].stop();
     sim.partition([office]);

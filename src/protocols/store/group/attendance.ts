@@ -6,13 +6,13 @@
  */
 import { keepNewest } from '../../../base/collections/maps.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { quorum } from '../../pbft/group.ts';
+import { maxValidators } from '../../pbft/group.ts';
 import { isAbsent, type Seating } from './seats.ts';
 
 /** A look takes place each second. Both numbers are guesses: ten minutes, and a week. */
 const longAbsence = 600;
 const remembered = 7 * 86_400;
-const maxRemembered = 64;
+const maxRemembered = maxValidators;
 
 interface Visits {
   readonly seenAt: number;
@@ -24,21 +24,18 @@ export class Attendance {
   readonly #records = new Map<NodeId, Visits>();
   #now = 0;
 
-  /** Notes who is there. Returns the validators that come and go, if the others are no quorum without them. */
-  look({ seats, spares, f, keepAtLeast }: Seating): NodeId[] {
+  /** Notes who is there, and returns the validators and spares that come and go. */
+  look({ seats, spares }: Pick<Seating, 'seats' | 'spares'>): NodeId[] {
     const now = ++this.#now;
     for (const { id } of [...spares, ...seats.filter((seat) => !isAbsent(seat))]) {
       const { seenAt = now, returns = [] } = this.#records.get(id) ?? {};
       const latest = now - seenAt > longAbsence ? [now, ...returns.slice(0, 1)] : returns;
       keepNewest(this.#records, id, { seenAt: now, returns: latest }, maxRemembered);
     }
-    // With that option, the operator has chosen these machines, however often they are off.
-    if (keepAtLeast > 1) return [];
-    const intermittent = seats.filter(({ id, isListed, isNamed }) => {
+    return [...seats, ...spares].flatMap(({ id, isListed }) => {
       const recent = this.#records.get(id)?.returns.filter((at) => now - at < remembered) ?? [];
       // A machine that is meant to stay may have had an outage.
-      return !isNamed && recent.length >= (isListed ? 2 : 1);
+      return recent.length >= (isListed ? 2 : 1) ? [id] : [];
     });
-    return seats.length - intermittent.length < quorum(seats.length, f) ? intermittent.map(({ id }) => id) : [];
   }
 }

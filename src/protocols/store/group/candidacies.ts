@@ -22,12 +22,12 @@ const candidacySchema = v.object({
   l: v.boolean(),
   /** True if the member is meant to stay: its bootstrap list names several hosts, or it has `m`. */
   k: v.optional(v.boolean()),
-  /** The member's `coordination.keepAtLeast`. */
-  m: v.optional(whole(1, maxValidators), 1),
+  /** The member's `coordination.keepAtLeast`, if it sets that. */
+  m: v.optional(whole(1, maxValidators)),
   /** While the group has no quorum: the last sequence in the member's log, if it has one. */
   s: v.optional(whole()),
-  /** From the founder: the validators that come and go, if the others are no quorum. */
-  i: v.optional(v.pipe(v.array(v.custom<NodeId>(isNodeId)), v.maxLength(maxValidators)), []),
+  /** From the founder: the machines that come and go. */
+  c: v.optional(v.pipe(v.array(v.custom<NodeId>(isNodeId)), v.maxLength(maxValidators)), []),
   /** False unless the member was a validator of the group in an earlier process. */
   r: v.optional(v.boolean(), true),
   /** True while a new member waits for the seat of an absent validator. */
@@ -64,14 +64,14 @@ export interface Candidacy extends Terms {
   readonly isFounder: boolean;
   /** Undefined if the member does not say. */
   readonly isListed: boolean | undefined;
-  readonly keepAtLeast: number;
+  readonly keepAtLeast: number | undefined;
 }
 
 export class Candidacies {
   readonly #entries: Pick<SharedEntries, 'set' | 'delete' | 'of'>;
   readonly #self: NodeId;
   readonly #isListed: boolean | undefined;
-  readonly #keepAtLeast: number;
+  readonly #keepAtLeast: number | undefined;
   #terms: Terms = { leaves: false, hasReturned: true, isReplacement: false, isDraining: false, intermittent: [] };
   /** This node's candidacy, as text. */
   #written: string | undefined;
@@ -80,11 +80,11 @@ export class Candidacies {
     entries: Pick<SharedEntries, 'set' | 'delete' | 'of'>,
     self: NodeId,
     isListed?: boolean,
-    keepAtLeast = 1,
+    keepAtLeast?: number,
   ) {
     this.#entries = entries;
     this.#self = self;
-    this.#isListed = keepAtLeast > 1 || isListed;
+    this.#isListed = (keepAtLeast ?? 1) > 1 || isListed;
     this.#keepAtLeast = keepAtLeast;
   }
 
@@ -94,12 +94,12 @@ export class Candidacies {
     const text = JSON.stringify([idOf(group), this.#terms]);
     if (text === this.#written) return;
     this.#written = text;
-    const { leaves: l, hasReturned: r, isReplacement: a, isDraining: d, intermittent: i, holds: s } = this.#terms;
+    const { leaves: l, hasReturned: r, isReplacement: a, isDraining: d, intermittent: c, holds: s } = this.#terms;
     const optional = {
       ...(this.#isListed !== undefined && { k: this.#isListed }),
-      ...(this.#keepAtLeast > 1 && { m: this.#keepAtLeast }),
+      ...(this.#keepAtLeast !== undefined && { m: this.#keepAtLeast }),
       ...(s !== undefined && { s }),
-      ...(i.length > 0 && { i }),
+      ...(c.length > 0 && { c }),
     };
     this.#entries.set(entriesKey, { g: group.id, h: isValidator(group.founders, this.#self), l, r, a, d, ...optional });
   }
@@ -111,7 +111,7 @@ export class Candidacies {
       if (among?.includes(member) === false) continue;
       const parsed = v.safeParse(candidacySchema, entry);
       if (!parsed.success || Buffer.from(parsed.output.g).toString('hex') !== group) continue;
-      const { h, l, k, m, r, a, d, i, s } = parsed.output;
+      const { h, l, k, m, r, a, d, c, s } = parsed.output;
       candidacies.set(member, {
         isFounder: h,
         leaves: l,
@@ -120,7 +120,7 @@ export class Candidacies {
         hasReturned: r,
         isReplacement: a,
         isDraining: d,
-        intermittent: i,
+        intermittent: c,
         holds: s,
       });
     }

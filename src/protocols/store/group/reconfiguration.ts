@@ -27,6 +27,7 @@ import {
   type SeatChange,
   type Seating,
   type Spare,
+  unreliable,
 } from './seats.ts';
 
 /** The role by which a member volunteers to become a validator. */
@@ -133,11 +134,13 @@ export class Reconfiguration {
   #outlookOf(group: Group): Outlook {
     const seated = this.#candidates(group.validators);
     const keepAtLeast = mostKept(group.validators, seated);
-    const keepingFewer = [...seated].flatMap(([id, one]) =>
-      Math.max(one.keepAtLeast, one.isListed === true ? fewest : 1) < keepAtLeast ? [id] : [],
-    );
-    const founder = seated.values().find(({ isFounder }) => isFounder);
-    const { intermittent = [] } = founder ?? {};
+    const kept = [...seated].map(([id, one]) => ({
+      id,
+      seats: Math.max(one.keepAtLeast ?? fewest, one.isListed ? fewest : 1),
+    }));
+    const most = Math.max(...kept.map(({ seats }) => seats));
+    const keepingFewer = kept.flatMap(({ id, seats }) => (seats < most ? [id] : []));
+    const intermittent = intermittentIn(seated).length === 0 ? [] : unreliable(this.seating(group));
     const isForgone = group.validators.length === fewest && forgoesFourthSeat(this.seating(group));
     const copies = this.#lacksQuorumSince === undefined ? [] : latestFirst(this.#candidates());
     return {
@@ -154,9 +157,11 @@ export class Reconfiguration {
     const { ordering, membership, clock, upTo, asked } = this.#parts;
     const now = clock.now();
     const candidates = this.#candidates();
+    const intermittent = intermittentIn(candidates);
+    const machine = (id: NodeId): Machine => this.#machine(id, candidates.get(id), intermittent.includes(id));
     const seats = validators.map(
       (id): Seat => ({
-        ...this.#machine(id, candidates.get(id)),
+        ...machine(id),
         state: this.#stateOf(id, candidates.get(id)),
         absentMs: now - (this.#missedAt.get(id) ?? now),
         hasReturned: candidates.get(id)?.hasReturned ?? true,
@@ -170,10 +175,12 @@ export class Reconfiguration {
       const namesake = seats.find((seat) => isAbsent(seat) && membership.get(seat.id)?.name === member.name)?.id;
       const aliveMs = now - (this.#candidateSince.get(id) ?? now);
       const { isReplacement } = candidacy;
-      return [{ ...this.#machine(id, candidacy), startedAt: member.startedAt, aliveMs, isReplacement, namesake }];
+      return [{ ...machine(id), startedAt: member.startedAt, aliveMs, isReplacement, namesake }];
     });
     const wholeMs = this.#whole?.epoch === epoch ? now - this.#whole.since : 0;
-    return { f, seats, spares, upTo, keepAtLeast: mostKept(validators, candidates), askedF: asked.f, wholeMs };
+    const keepAtLeast = mostKept(validators, candidates);
+    const mayShrink = validators.every((id) => !candidates.has(id) || candidates.get(id)?.keepAtLeast === 1);
+    return { f, seats, spares, upTo, keepAtLeast, mayShrink, askedF: asked.f, wholeMs };
   }
 
   /** Votes for these validators if they have the state. If not, it returns false, and they go on copying it. */
@@ -243,7 +250,7 @@ export class Reconfiguration {
     return ordering.definition === undefined ? new Map() : candidacies.of(idOf(ordering.definition), among);
   }
 
-  #machine(id: NodeId, candidacy: Candidacy | undefined): Machine {
+  #machine(id: NodeId, candidacy: Candidacy | undefined, isIntermittent: boolean): Machine {
     const { membership, home, listedHosts } = this.#parts;
     const member = membership.get(id);
     return {
@@ -252,6 +259,7 @@ export class Reconfiguration {
       home: home === undefined ? member?.home : undefined,
       isFounder: candidacy?.isFounder === true,
       isListed: candidacy?.isListed ?? listedHosts > 1,
+      isIntermittent,
     };
   }
 
@@ -312,6 +320,9 @@ export class Reconfiguration {
 /** Validators that disagree follow the highest number, because that loses no copy. */
 const mostKept = (validators: readonly NodeId[], candidacies: ReadonlyMap<NodeId, Candidacy>): number =>
   Math.max(1, ...validators.map((id) => candidacies.get(id)?.keepAtLeast ?? 1));
+
+const intermittentIn = (candidacies: ReadonlyMap<NodeId, Candidacy>): readonly NodeId[] =>
+  candidacies.values().find(({ isFounder }) => isFounder)?.intermittent ?? [];
 
 /** Returns the members that say how much of the state they hold. All nodes agree on the order. */
 const latestFirst = (candidacies: ReadonlyMap<NodeId, Candidacy>): NodeId[] =>

@@ -8,7 +8,7 @@
  *
  * Invariants:
  * - The members that stay are a quorum of the next validators.
- * - No change goes below the f or the seats that the options ask for. Only a hand-over goes below three seats.
+ * - No change goes below the f or the seats that the options ask for, nor below three unless `mayShrink`.
  * - Each improvement raises `worth`, so changes end when the members stay as they are.
  *
  * A restart moves no seat, because a successor would have to copy the whole state.
@@ -26,6 +26,8 @@ export interface Machine {
   readonly isFounder: boolean;
   /** True if the member is meant to stay, unlike a laptop or a job: it lists several hosts, or has `keepAtLeast`. */
   readonly isListed: boolean;
+  /** True if it is known to come and go (`attendance.ts`). It gets a seat only where another would stay empty. */
+  readonly isIntermittent: boolean;
 }
 
 export interface Seat extends Machine {
@@ -55,8 +57,10 @@ export interface Seating extends Pick<Group, 'f'> {
   readonly spares: readonly Spare[];
   /** As `coordination.promoteUpTo`. */
   readonly upTo: number;
-  /** The highest `coordination.keepAtLeast` of the validators that run. */
+  /** The highest `coordination.keepAtLeast` that a running validator sets, or 1. */
   readonly keepAtLeast: number;
+  /** True if all running validators set that option to 1. */
+  readonly mayShrink: boolean;
   /** How many malicious validators the options ask to tolerate. */
   readonly askedF: number;
   /** For how long these validators have all been present. */
@@ -90,12 +94,25 @@ export function forgoesFourthSeat(seating: Seating): boolean {
   return growsWith(1) && !growsWith(seating.askedF);
 }
 
+/** Returns the machines that come and go, if they hold the quorum, or would if they were not denied seats. */
+export function unreliable(seating: Seating): NodeId[] {
+  const { seats, spares, upTo, keepAtLeast } = seating;
+  // With that option, the operator has chosen these machines, however often they are off.
+  if (keepAtLeast > 1) return [];
+  const denied = spares.filter((spare) => !isSteady(spare));
+  const machines = seats.length + spares.length;
+  if (seats.length < fewest && upTo >= fewest && machines >= fewest && machines - denied.length < fewest)
+    return denied.map(({ id }) => id);
+  const away = seats.filter(({ isIntermittent, isNamed }) => isIntermittent && !isNamed);
+  return seats.length - away.length < quorum(seats.length, seating.f) ? away.map(({ id }) => id) : [];
+}
+
 export const stays = ({ state }: Seat): boolean => state === 'present' || state === 'joining';
 export const isAbsent = ({ state }: Pick<Seat, 'state'>): boolean => state === 'left' || state === 'missing';
 
 /** No time enters a hand-over, so all validators that stop together vote for the same one. */
 function handOver(seating: Seating): readonly Machine[] | undefined {
-  const { seats, spares, f, keepAtLeast } = seating;
+  const { seats, spares, f, mayShrink } = seating;
   const staying = seats.filter(stays);
   const leaving = seats.filter(({ state }) => state === 'leaving');
   if (staying.length >= quorum(seats.length, f)) {
@@ -108,8 +125,8 @@ function handOver(seating: Seating): readonly Machine[] | undefined {
   if (first === undefined) return undefined;
   if (seats.length < fewest) return [first];
   if (heirs.length >= size) return heirs;
-  // A server must outlast the laptops that joined it. Listed hosts never acknowledge what only one disk holds.
-  if (!first.isListed && size === fewest && keepAtLeast < fewest) return [first];
+  // One validator acknowledges what only its own disk holds. Listed hosts never do that.
+  if (mayShrink && !first.isListed && size === fewest) return [first];
   const padded = [...heirs, ...leaving].slice(0, size);
   return padded.length === size && heirs.length >= quorumAt(seating, size) ? padded : undefined;
 }
@@ -172,7 +189,7 @@ function improve(seating: Seating): readonly Machine[] | undefined {
 function* firstChoices(seating: Seating): Generator<readonly Machine[]> {
   const { seats, upTo, wholeMs } = seating;
   const spares = inOrder(seating.spares);
-  const three = fill(seats, spares.filter(isAtHand), fewest);
+  const three = fill(seats, spares.filter(isAtHand).filter(isSteady), fewest);
   // A home that holds the seat for a restarting server must not take the quorum meanwhile.
   const awaitsFounder =
     !seats.some(({ isFounder }) => isFounder) && wholeMs < goneMs && fatal(seating, three, 'home') > 0;
@@ -185,10 +202,16 @@ function* firstChoices(seating: Seating): Generator<readonly Machine[]> {
 /** Of equal choices the first wins, so those that move no seat come first. */
 function* laterChoices(seating: Seating): Generator<readonly Machine[]> {
   const { seats, upTo } = seating;
-  const machines = [...seats, ...inOrder(seating.spares).filter(({ aliveMs }) => aliveMs >= restartMs)];
-  const most = Math.min(upTo, machines.length);
-  for (const kept of [seats, seats.filter(({ isNamed }) => isNamed)]) {
-    for (let size = fewestFor(seating); size <= most; size++) yield fill(kept, machines, size);
+  const spares = inOrder(seating.spares).filter(({ aliveMs }) => aliveMs >= restartMs);
+  const machines = [...seats, ...spares.filter(isSteady)];
+  const named = seats.filter(({ isNamed }) => isNamed);
+  const steady = machines.filter((one) => isSteady(one) || named.includes(one as Seat));
+  for (const [kept, pool] of [
+    [seats, machines],
+    [named, machines],
+    [named, steady],
+  ] as const) {
+    for (let size = fewestFor(seating); size <= Math.min(upTo, pool.length); size++) yield fill(kept, pool, size);
   }
 }
 
@@ -199,6 +222,7 @@ function worth(seating: Seating, machines: readonly Machine[]): readonly number[
     Math.min(seating.keepAtLeast, size),
     Math.min(seating.askedF, faultyOf(seating, size)),
     -fatal(seating, machines, 'home'),
+    machines.filter(isSteady).length - size,
     Math.min(seating.f, faultyOf(seating, size)),
     size - quorumAt(seating, size),
     -fatal(seating, machines, 'zone'),
@@ -238,15 +262,19 @@ function fill(kept: readonly Machine[], pool: readonly Machine[], size: number):
   return chosen;
 }
 
-/** Sorts spares: the founder's machine first, then those without a home, then by longest uptime. */
+/** Sorts spares: the founder's machine first, then those that stay, then those without a home, then by longest uptime. */
 const inOrder = (spares: readonly Spare[]): Spare[] =>
   spares.toSorted(
     (a, b) =>
       Number(b.isFounder) - Number(a.isFounder) ||
+      Number(a.isIntermittent) - Number(b.isIntermittent) ||
       Number(b.home === undefined) - Number(a.home === undefined) ||
       a.startedAt - b.startedAt ||
       (a.id < b.id ? -1 : 1),
   );
+
+/** A listed host was chosen by the operator, so its absences only make health warn. */
+const isSteady = ({ isIntermittent, isListed }: Machine): boolean => isListed || !isIntermittent;
 
 const isAtHand = ({ aliveMs, isListed }: Spare): boolean => aliveMs >= (isListed ? urgentMs : restartMs);
 

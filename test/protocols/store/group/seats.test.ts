@@ -10,6 +10,7 @@ import {
   type Seating,
   type Spare,
   stays,
+  unreliable,
 } from '../../../../src/protocols/store/group/seats.ts';
 
 const longMs = 600_000;
@@ -21,6 +22,7 @@ const machine = (id: string, traits?: Traits): Seat & Spare => ({
   home: undefined,
   isFounder: false,
   isListed: true,
+  isIntermittent: false,
   state: 'present',
   absentMs: 0,
   hasReturned: true,
@@ -35,13 +37,24 @@ const machine = (id: string, traits?: Traits): Seat & Spare => ({
 /** Each letter is a machine. Those after the `+` are spares. */
 function seatingOf(layout: string, traits: Record<string, Traits> = {}, rest: Partial<Seating> = {}): Seating {
   const [seats = [], spares = []] = layout.split('+').map((ids) => [...ids].map((id) => machine(id, traits[id])));
-  return { seats, spares, f: maxFaulty(seats.length), upTo: 4, keepAtLeast: 1, askedF: 0, wholeMs: longMs, ...rest };
+  return {
+    seats,
+    spares,
+    f: maxFaulty(seats.length),
+    upTo: 4,
+    keepAtLeast: 1,
+    mayShrink: false,
+    askedF: 0,
+    wholeMs: longMs,
+    ...rest,
+  };
 }
 
 const leaving: Traits = { state: 'leaving' };
 const retiring: Traits = { state: 'leaving', hasReturned: false };
 const left = (absentMs: number): Traits => ({ state: 'left', absentMs });
 const missing = (absentMs: number): Traits => ({ state: 'missing', absentMs });
+const laptop: Traits = { isListed: false, isIntermittent: true };
 const x: Traits = { zone: 'x' };
 const shard: Traits = { home: 's' };
 
@@ -67,9 +80,18 @@ test.each<[string, string, string | undefined, Record<string, Traits>?, Partial<
   ['a third is kept', 'abc', undefined, { a: left(longMs) }],
   ['a first stop gives the seat up', 'abcd', 'bcd', { a: retiring }],
   ['the only one hands over', 'a+bc', 'b', { a: leaving }],
-  ['listed hosts never shrink to one', 'abc', undefined, { a: leaving, c: leaving }],
-  ['laptops do', 'abc', 'b', { a: leaving, b: { isListed: false }, c: leaving }],
-  ['unless one keeps three', 'abc', undefined, { a: leaving, b: { isListed: false }, c: leaving }, { keepAtLeast: 3 }],
+  ['three do not shrink to one', 'abc', undefined, { a: leaving, b: { isListed: false }, c: leaving }],
+  ['unless all ask for that', 'abc', 'b', { a: leaving, b: { isListed: false }, c: leaving }, { mayShrink: true }],
+  ['and listed hosts never', 'abc', undefined, { a: leaving, c: leaving }, { mayShrink: true }],
+  ['two that an operator has left become one', 'ab', 'a', { b: leaving }],
+  ['one that comes and goes is no third', 'a+bc', undefined, { c: laptop }],
+  ['nor a fourth', 'abc+d', undefined, { d: laptop }],
+  ['unless it is listed', 'abc+d', 'abcd', { d: { isIntermittent: true } }],
+  ['it gives its seat to one that stays', 'abc+d', 'abd', { c: laptop }],
+  ['it gives a fourth seat up', 'abcd', 'abc', { d: laptop }],
+  ['but not a third', 'abc', undefined, { b: laptop, c: laptop }],
+  ['it is the last choice for a lost seat', 'abc+de', 'ace', { b: missing(longMs), d: laptop }],
+  ['but better than none', 'abc+d', 'acd', { b: missing(longMs), d: laptop }],
   ['four that keep four drop none', 'abcd', undefined, { a: left(longMs) }, { keepAtLeast: 4 }],
   ['a shard that asks for three gets them', 'a+bc', 'abc', { b: shard, c: shard }, { keepAtLeast: 3 }],
   ['two that stay keep a third disk', 'abcd', 'bca', { a: leaving, d: leaving }],
@@ -80,6 +102,19 @@ test.each<[string, string, string | undefined, Record<string, Traits>?, Partial<
   ['seats move to new zones', 'abc+de', 'ade', { a: x, b: x, c: x, d: { zone: 'y' }, e: { zone: 'z' } }],
 ])('%s', (_, layout, expected, traits, rest) => {
   expect(nextSeats(seatingOf(layout, traits, rest))?.validators.join('')).toBe(expected);
+});
+
+test.each<[string, string, string, string, Partial<Seating>?]>([
+  ['two that hold the quorum of three', 'abc', 'bc', 'bc'],
+  ['or that of four', 'abcd', 'bc', 'bc'],
+  ['not one of three', 'abc', 'b', ''],
+  ['not devices that were chosen', 'abc', 'bc', '', { keepAtLeast: 3 }],
+  ['one for lack of which there is one copy', 'a+bc', 'c', 'c'],
+  ['not where one copy was asked for', 'a+bc', 'c', '', { upTo: 1 }],
+  ['nor where there are only two machines', 'a+b', 'b', ''],
+])('of the machines that come and go, health names %s', (_, layout, laptops, expected, rest) => {
+  const traits = Object.fromEntries([...laptops].map((id) => [id, laptop]));
+  expect(unreliable(seatingOf(layout, traits, rest)).join('')).toBe(expected);
 });
 
 test('four tolerate a liar, unless the group chose to tolerate none', () => {
@@ -98,6 +133,7 @@ describe('for any machines', () => {
       home: place,
       isFounder: rarely,
       isListed: fc.boolean(),
+      isIntermittent: rarely,
       state: fc.constantFrom(...states),
       absentMs: time,
       aliveMs: time,
@@ -118,8 +154,9 @@ describe('for any machines', () => {
         upTo: fc.constantFrom(3, 4, 7),
         keepAtLeast: fc.constantFrom(1, 1, 3, 4),
       })
-      .map((one) => ({ ...one, f: Math.min(one.f, maxFaulty(one.seats.length)), wholeMs: longMs }));
+      .map((one) => ({ ...one, f: Math.min(one.f, maxFaulty(one.seats.length)), mayShrink: false, wholeMs: longMs }));
   }
+  const steady = { home: undefined, isIntermittent: false };
   const any = seatings(['present', 'present', 'present', 'present', 'joining', 'leaving', 'left', 'missing']);
   const holds = (from: fc.Arbitrary<Seating>, check: (seating: Seating) => void) =>
     fc.assert(fc.property(from, check), { numRuns: 500 });
@@ -155,6 +192,7 @@ describe('for any machines', () => {
       expect(after.f).toBeGreaterThanOrEqual(Math.min(before.f, before.askedF));
       if (before.seats.length >= 3)
         expect(ids.length).toBeGreaterThanOrEqual(Math.min(before.keepAtLeast, before.seats.length));
+      if (before.seats.length >= 3) expect(ids.length).toBeGreaterThanOrEqual(3);
       if (marginOf(before) < 0) return;
       expect(ids.length).toBeGreaterThanOrEqual(Math.min(3, before.seats.length));
       for (const seat of before.seats) if (seat.isNamed && stays(seat)) expect(ids).toContain(seat.id);
@@ -169,7 +207,7 @@ describe('for any machines', () => {
 
   test('three running machines come to survive a crash, whoever has left', () =>
     holds(
-      seatings(['present', 'present', 'left'], { absentMs: longMs, aliveMs: longMs, isNamed: false, home: undefined }),
+      seatings(['present', 'present', 'left'], { ...steady, absentMs: longMs, aliveMs: longMs, isNamed: false }),
       (seating) => {
         fc.pre(marginOf(seating) >= 0 && seating.seats.filter(stays).length + seating.spares.length >= 3);
         expect(marginOf(settled({ ...seating, askedF: 0, upTo: 7, keepAtLeast: 3 }))).toBeGreaterThan(0);
@@ -183,12 +221,12 @@ describe('for any machines', () => {
     }));
 
   test('no group lowers its f for the sake of zones', () =>
-    holds(seatings(['present'], { home: undefined }), (seating) => {
+    holds(seatings(['present'], steady), (seating) => {
       expect(settled(seating).f).toBeGreaterThanOrEqual(seating.f);
     }));
 
   test('machines in three zones come to survive the outage of any', () =>
-    holds(seatings(['present'], { aliveMs: longMs, isNamed: false, home: undefined }), (seating) => {
+    holds(seatings(['present'], { ...steady, aliveMs: longMs, isNamed: false }), (seating) => {
       const zones = new Set([...seating.seats, ...seating.spares].map(({ zone }) => zone));
       fc.pre(zones.size >= 3 && seating.seats.length <= 4 && seating.f === 0);
       expect(survives(settled({ ...seating, askedF: 0, upTo: 4, keepAtLeast: 1 }), 'zone')).toBe(true);

@@ -43,7 +43,7 @@ const wordings: Record<Exclude<SiteTrouble, 'unknown'>, Wording> = {
     check: 'site copies',
     what: 'one disk holds everything',
     remedy:
-      "Set coordination.keepAtLeast: 3 on every device there, and run three of them. If the last one is lost, use 'quorate recover' on another.",
+      "Run three devices there at the same time, without coordination.keepAtLeast: 1. If the last one is lost, use 'quorate recover' on another.",
   },
   other: { check: 'site health', what: 'health has other findings' },
 };
