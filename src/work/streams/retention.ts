@@ -38,6 +38,19 @@ function isOver(since: number, head: Head, time: number, isShort: boolean): bool
 const isAwaited = (rows: RowReader, name: string, head: Head, position: number): boolean =>
   head.keepMs === undefined && lacking(rows, name, [head.key, position]) !== undefined;
 
+type Holder = { readonly agent: string } | { readonly reader: string };
+
+/** Returns a subscriber or a named reader for which the default retention of a topic keeps its oldest batch. */
+export function awaitedBy(rows: RowReader, name: string, head: Head, withReaders = true): Holder | undefined {
+  const [, position] = (head.keepMs === undefined && rows.first(batches, [head.key])?.[0]) || [];
+  if (position === undefined) return undefined;
+  const subscriber = lacking(rows, name, [head.key, position]);
+  if (subscriber !== undefined) return { agent: subscriber.ask.agent };
+  if (!withReaders || head.readers === 0) return undefined;
+  const [key] = rows.range(positions, [head.key]).find(([, [read]]) => read < position) ?? [];
+  return key && { reader: key[1] };
+}
+
 const isTooLarge = ({ bytes, keepBytes = unlimited }: Head, oldestBytes: number): boolean =>
   bytes - oldestBytes >= keepBytes;
 
