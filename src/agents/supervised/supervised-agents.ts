@@ -346,6 +346,10 @@ export class SupervisedAgents implements Omit<AgentManager, 'limitsOf' | 'wakeab
     return this.#spec(id) !== undefined;
   }
 
+  kindOf(id: AgentId): string | undefined {
+    return this.#spec(id)?.kind;
+  }
+
   awaited(criteria: Criteria, exclude: readonly AgentId[]): AgentId | undefined {
     const tests = compileCriteria(criteria);
     const isAwaited = (id: AgentId): boolean => {

@@ -75,6 +75,9 @@ export const defaultLimits: ClientLimits = {
   maxBytes: 8 * 2 ** 20,
 };
 
+/** The limits of a link hold for all its users together. */
+export const defaultLinkLimits: ClientLimits = { ...defaultLimits };
+
 const name = text(1_024);
 const count = v.optional(wholeFrom(1, 1e9));
 

@@ -17,6 +17,8 @@ export interface AgentManager {
   replicasOf(kind: string): readonly AgentId[];
   /** Reports whether the mesh keeps the agent running. */
   keeps(agent: AgentId): boolean;
+  /** Returns the kind of such an agent, also while it is down. */
+  kindOf(agent: AgentId): string | undefined;
   /**
    * Returns a managed agent that is down but matches the criteria. Only its id, kind and capabilities can be matched.
    */
