@@ -36,4 +36,6 @@ export const workRules = defineRules({
   awaitedAgents: 11,
   /** A release can name the node that takes the record next. */
   nextHolders: 11,
+  /** The default retention of a topic waits for named readers too, and for all also when space is short. */
+  keptUnread: 12,
 });

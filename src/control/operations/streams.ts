@@ -130,17 +130,25 @@ export const streams: readonly Operation[] = [
     input: {
       name: argument('[name]', 'the name of the stream', text),
       prefix: option('--prefix <text>', 'all streams whose names start with this', text),
+      reader: option('--reader <name>', 'delete only the position of this named reader, and keep the stream', text),
       timeoutMs,
     },
-    check({ name, prefix }) {
-      if ((name === undefined) !== (prefix === undefined)) return;
-      throw new QuorateError('INVALID_ARGUMENT', 'Give either the name of a stream, or --prefix.');
+    check({ name, prefix, reader }) {
+      if ((name === undefined) === (prefix === undefined))
+        throw new QuorateError('INVALID_ARGUMENT', 'Give either the name of a stream, or --prefix.');
+      if (name === undefined && reader !== undefined)
+        throw new QuorateError('INVALID_ARGUMENT', 'With --reader, give the name of one stream.');
     },
-    async run({ streams: all }, { name, prefix = '', ...options }, { signal }) {
+    async run({ streams: all }, { name, prefix = '', reader, ...options }, { signal }) {
       if (name === undefined) return { deleted: await all.deleteAll(prefix, { ...options, signal }) };
+      if (reader !== undefined) {
+        if (await all.get(name).deleteReader(reader, { ...options, signal })) return { deleted: 1 };
+        const text = `The stream '${name}' has no reader '${reader}'. 'quorate streams info' lists them.`;
+        throw new QuorateError('NOT_FOUND', text, { name, reader });
+      }
       if (await all.get(name).delete({ ...options, signal })) return { deleted: 1 };
       throw missing(name);
     },
-    text: ({ deleted }) => `${plural(deleted, 'stream')} deleted\n`,
+    text: ({ deleted }, _, { reader }) => `${plural(deleted, reader === undefined ? 'stream' : 'reader')} deleted\n`,
   }),
 ];

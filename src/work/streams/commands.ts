@@ -210,8 +210,16 @@ export const streamsPage = v.object({ streams: v.array(shown), next: v.optional(
 const subscription = v.object({ topic: name, agent: v.string(), action: v.string(), lag: whole(), missed: whole() });
 export const subscriptionsPage = v.object({ subscriptions: v.array(subscription), next: v.optional(subscriberKey) });
 
-/** A topic has removed an item that this agent lacked. Health says so until that agreed time. */
-export const foundGap = v.optional(v.object({ topic: name, agent: v.string(), until: whole() }));
+/**
+ * With `until`, a topic has removed an item that this agent lacked, and health says so until that agreed time. Without,
+ * it keeps an overdue item for this agent or named reader.
+ */
+export const foundGap = v.optional(
+  v.union([
+    v.object({ topic: name, agent: v.string(), until: v.optional(whole()) }),
+    v.object({ topic: name, reader }),
+  ]),
+);
 export type Gap = NonNullable<v.InferOutput<typeof foundGap>>;
 
 /** The events of one stream. Each is a list of `Update`. */

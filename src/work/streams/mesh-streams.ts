@@ -119,7 +119,7 @@ export class MeshStreams {
   }
 }
 
-/** Reads from a validator's own copy whether a subscriber has recently missed items. */
+/** Reads from a validator's own copy whether a reader holds items back, or has recently missed some. */
 export async function firstGapIn({ client }: Pick<Store, 'client'>): Promise<Gap | undefined> {
   const options = { consistency: 'local' } as const;
   return parseReply(foundGap, accepted(await client.query({ kind: 'streams.gap' }, options)));

@@ -4,7 +4,8 @@ import { encodeValue } from '../../base/encoding/codec.ts';
 import type { Value } from '../../base/value.ts';
 import { dateAt, type RowReader } from '../../protocols/store/declare.ts';
 import type { Batch, Depth, Page, ReadRequest, Shown, StreamQuery } from './commands.ts';
-import { batches, errorOf, type Head, hasEnded, heads, headsIn, idOf, positions, stampAt } from './store.ts';
+import { awaitedBy } from './retention.ts';
+import { batches, errorOf, type Head, hasEnded, heads, headsIn, idOf, positions, stampAt, unread } from './store.ts';
 import { gaps, inStream, subscribers } from './subscribers.ts';
 
 /** An answer ends when it has this many bytes. Its last batch, which came in one command, may add 64 KiB. */
@@ -24,7 +25,7 @@ const stamped = (field: string, stamp: number | undefined): object | undefined =
 export function answerTo(query: StreamQuery, rows: RowReader): Value {
   if (query.kind === 'streams.read') return read(rows, query.wants);
   if (query.kind === 'streams.subscribers') return pageOfSubscriptions(rows, query);
-  if (query.kind === 'streams.gap') return rows.first(gaps, [])?.[1];
+  if (query.kind === 'streams.gap') return firstUnread(rows) ?? rows.first(gaps, [])?.[1];
   if (query.kind === 'streams.info') {
     const head = rows.get(heads, [query.name]);
     if (head === undefined) return undefined;
@@ -46,6 +47,15 @@ export function answerTo(query: StreamQuery, rows: RowReader): Value {
     if (++seen === maxListed || bytes >= maxPageBytes) return { streams, next: name };
   }
   return { streams };
+}
+
+/** A reader may have caught up since the retention looked. */
+function firstUnread(rows: RowReader): Value {
+  for (const [[topic]] of rows.range(unread, []).take(maxListed)) {
+    const holder = awaitedBy(rows, topic, rows.get(heads, [topic]) as Head);
+    if (holder !== undefined) return { topic, ...holder };
+  }
+  return undefined;
 }
 
 function pageOfSubscriptions(rows: RowReader, { prefix, after }: StreamQuery & { kind: 'streams.subscribers' }): Value {

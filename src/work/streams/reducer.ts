@@ -39,7 +39,7 @@ import {
 import { endLeases, once, onProducerDue } from './producers.ts';
 import { answerTo, isWithin } from './queries.ts';
 import { onDue, remove, save, streamPrefix, sweep } from './retention.ts';
-import { Changes, type Head, heads, headsIn, held, idOf, payerOf, positions, stampAt } from './store.ts';
+import { Changes, type Head, heads, headsIn, held, idOf, payerOf, positions, stampAt, unread } from './store.ts';
 import { answerPrefix, gapPrefix, gaps } from './subscribers.ts';
 import { isDurableCall, subjectOfWork } from './work-state.ts';
 
@@ -223,6 +223,8 @@ function advance({ changes, node }: Sender, part: Part<'advance'>): Outcome {
     save(changes.context, name, head);
   } else if (token < known[1]) return 'stale';
   rows.put(positions, [head.key, reader], [Math.min(position, head.last), token, time], payerOf(node, name));
+  // The retention may have waited for this reader.
+  if (changes.context.follows(workRules.keptUnread) && rows.has(unread, [name])) save(changes.context, name, head);
   return true;
 }
 

@@ -66,6 +66,8 @@ export const batches = table<[key: number, last: number], Batch>('streams.batch'
 export const positions = table<[key: number, reader: string], readonly [position: number, token: number, at: number]>(
   'streams.position',
 );
+/** The topics whose retention, when it last looked, had to wait for a reader. */
+export const unread = table<[name: string]>('streams.unread');
 /** The open streams of each process. */
 export const held = table<[node: NodeId, epoch: number, name: string]>('streams.held');
 

@@ -16,8 +16,8 @@ export interface StreamRetention {
    *
    * @remarks
    * The storage is short when it is three quarters full. Items always stay for the first minute. An empty topic and
-   * its readers' positions stay until you delete it. A topic's default waits for the agents that subscribe to it, unless
-   * the storage is short.
+   * its readers' positions stay until you delete it. A topic's default keeps what a named reader or a subscribed agent
+   * has not read, even then, and health names that reader.
    */
   readonly keepMs?: number | undefined;
   /** Removes the oldest items while the others have at least this many bytes. Default `Infinity`. */
