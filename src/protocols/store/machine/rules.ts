@@ -32,4 +32,8 @@ export const storeRules = defineRules({
   upgradeHooks: 10,
   /** The last changes of shares are in the snapshot, and reach their rows later. */
   recentShares: 11,
+  /** The default limits of a subject can be stated, and replace none that a grant has set. */
+  defaultLimits: 12,
+  /** No idempotency key is forgotten early. Its work stays, or leaves a digest of the key. */
+  keysStay: 12,
 });
