@@ -54,12 +54,19 @@ const always: Targets = {
 const ofPeople: Targets = {
   'access grant': ['subject'],
   'access revoke': ['subject'],
+  'agents start': ['kind', 'id'],
   'agents stop': ['id'],
   'agents move': ['id'],
   'breakers reset': ['id', 'agent'],
   'breakers trip': ['id', 'agent'],
   'limits resume': ['id'],
   'variables coordinate': ['name'],
+  'workflows approve': ['id'],
+  'workflows signal': ['id'],
+  'rounds answer': ['id', 'as'],
+  'rounds enter': ['id', 'as'],
+  'rounds abstain': ['id', 'as'],
+  'tasks answer': ['queue', 'key'],
   'tasks retry': ['queue', 'key'],
   'tasks cancel': ['queue', 'keys'],
   'tasks delete': ['queue', 'keys'],
@@ -70,7 +77,7 @@ const ofPeople: Targets = {
   'schedules set': ['name'],
   'schedules trigger': ['name'],
   'schedules delete': ['name', 'prefix'],
-  'streams delete': ['name', 'prefix'],
+  'streams delete': ['name', 'prefix', 'reader'],
 };
 
 export const loggedTargets: Targets = { ...always, ...ofPeople };

@@ -1,10 +1,11 @@
 /** Connects operations with the operations log. */
 
+import { loggedVerb } from '../base/access/attribution.ts';
 import { personPrefix } from '../base/access/owned-ids.ts';
 import { attributionText } from '../base/checks/attribution.ts';
 import { isQuorateError } from '../base/errors.ts';
 import { notGranted } from './access/guard.ts';
-import { option, text } from './field.ts';
+import { flag, option, text } from './field.ts';
 import type { Fields, Input, Operation, OperationContext } from './operation.ts';
 
 const shortText = { ...text, schema: attributionText };
@@ -13,10 +14,26 @@ const attribution = {
   operator: option('--operator <name>', 'who asks, for the operations log (default: the user or the token)', shortText),
 };
 
-function operatorOf(named: string | undefined, { client, operator }: OperationContext): string {
-  if (client === undefined) return named ?? operator ?? 'an HTTP client';
-  if (named !== undefined) throw notGranted('A client with a grant acts as its subject. Leave out operator.');
-  return personPrefix + client.subject;
+/** Returns the person whom a change is recorded for. `named` is the one that its request names. */
+function operatorOf(named: string | undefined, { client, operator, isSignedIn }: OperationContext): string {
+  if (client !== undefined) {
+    if (named !== undefined) throw notGranted('A client with a grant acts as its subject. Leave out operator.');
+    return personPrefix + client.subject;
+  }
+  if (isSignedIn && named !== undefined) throw notGranted(`This page acts as ${operator}. Leave out the other name.`);
+  return named ?? operator ?? 'an HTTP client';
+}
+
+/** The fields of an answer to an approval. */
+export const decisionFields = {
+  reject: option('--reject', 'reject instead of approving', flag),
+  by: option('--by <name>', 'who decides (default: the operator)', text),
+  note: option('--note <text>', 'the reason for the decision', text),
+};
+
+/** A client decides as its subject, whatever name it gives. */
+export function decisionOf({ reject, by, note }: Input<typeof decisionFields>, context: OperationContext) {
+  return { approved: !reject, by: context.client?.subject ?? operatorOf(by, context), ...(note && { note }) };
 }
 
 /** Adds `--reason` and `--operator`, which `run` gets in its context. It is for a change that records itself. */
@@ -54,11 +71,12 @@ export function logged<Of extends Fields, Answer>(
       const target = Reflect.get(input, 'dryRun') === true ? undefined : targetOf(input);
       if (target === undefined) return answers;
       const { operator: by, reason, signal } = context;
-      const record = (verb = declared.name): Promise<void> => mesh.operationsLog.record({ verb, target, by, reason });
+      const name = loggedVerb(declared.name, Reflect.get(input, 'reject') === true);
+      const record = (verb: string = name): Promise<void> => mesh.operationsLog.record({ verb, target, by, reason });
       const onError = async (error: unknown): Promise<never> => {
         const isUnknown = signal.aborted || isQuorateError(error, 'UNKNOWN_OUTCOME');
-        if (isUnknown) await record(`${declared.name} (outcome unknown)`);
-        else if (isQuorateError(error) && Number(error.data['changed']) > 0) await record(`${declared.name} (in part)`);
+        if (isUnknown) await record(`${name} (outcome unknown)`);
+        else if (isQuorateError(error) && Number(error.data['changed']) > 0) await record(`${name} (in part)`);
         throw error;
       };
       const recorded = <T>(first: Promise<T>): Promise<T> => first.then((one) => record().then(() => one), onError);

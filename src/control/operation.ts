@@ -35,6 +35,8 @@ export interface OperationContext {
   readonly dependent?: Dependent | undefined;
   /** Who asks. The control socket and the dashboard set it, and an operation that is `attributed` always gets it. */
   readonly operator?: string | undefined;
+  /** Whether `operator` has signed in under that name, and so cannot give another. */
+  readonly isSignedIn?: boolean | undefined;
   /** The value of `--reason`, for an operation that is `attributed`. */
   readonly reason?: string | undefined;
   /** The value of `--scope`, for an operation that has it. */
@@ -163,6 +165,8 @@ export interface AccessCheck<Input> {
   needsFor?(item: object): readonly Need[];
   /** These fields are removed from a reply, or from each of its items, because they may reveal other subjects. */
   readonly hidden?: readonly string[];
+  /** Returns a reply, or an item of a list, as this client may see it. */
+  shownTo?(client: Principal, answer: never): object;
 }
 
 /** A `Need` with this name is met only by a grant of the empty prefix. */

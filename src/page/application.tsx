@@ -10,12 +10,14 @@ import {
   absenceInWords,
   isPaused,
   kindInWords,
+  notRejected,
   pauseInWords,
-  sourceOfFailures,
   unrepaired,
 } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
+import { Errors } from './errors.tsx';
 import { trueId } from './link.ts';
+import { Concerns } from './now.tsx';
 import { Ago, count, Dot, Few, linkTo, NodeName, plural, SearchLink, Section, Title, useMesh } from './pieces.tsx';
 
 /** A kind of agents, or a workflow. */
@@ -65,7 +67,7 @@ export function Application() {
       {others > 0 && (
         <p class="soft">
           The counts lack {plural(others, 'run')} with rarer errors.{' '}
-          <SearchLink terms={unrepaired.join(' ')}>List all failed runs</SearchLink>
+          <SearchLink terms={[...unrepaired, notRejected].join(' ')}>List all failed runs</SearchLink>
         </p>
       )}
     </Section>
@@ -122,31 +124,6 @@ function Plot({ label, series, current, peak }: Measure) {
   );
 }
 
-export function Errors({ of }: { readonly of: readonly FailureGroup[] }) {
-  return (
-    <Few of={of} most={3}>
-      {(some) => (
-        <ul class="errors">
-          {some.map((group) => (
-            <li key={group.input.where}>
-              <b>{count(group.count)}×</b>
-              <div>
-                <SearchLink terms={group.input.where}>{group.error ?? 'An unknown error'}</SearchLink>
-                <p class="soft">
-                  {sourceOfFailures(group)}
-                  {group.owed > 0 && `, ${count(group.owed)} owed`} · <a href={linkTo('run', group.run)}>latest run</a>:{' '}
-                  <Ago at={group.latestAt} />
-                </p>
-              </div>
-              <Acts acts={group.acts} />
-            </li>
-          ))}
-        </ul>
-      )}
-    </Few>
-  );
-}
-
 export function Pauses({ of }: { readonly of: readonly (PauseRow | WorkPauseRow)[] }) {
   if (of.length === 0) return null;
   return (
@@ -174,6 +151,9 @@ export function Activity(owner: Owner) {
   const { mesh } = useMesh();
   const { sort, name } = owner;
   const errors = errorsOf(mesh, owner);
+  const questions = mesh.concerns.filter(
+    (one) => one.sort === 'decide' && one.about?.sort === sort && one.about.id === name,
+  );
   const pauses =
     sort === 'kind'
       ? mesh.pauses?.filter(({ kind }) => kind === name)
@@ -185,6 +165,7 @@ export function Activity(owner: Owner) {
       </p>
       {!isPaused(mesh, sort, name) && <Acts acts={[(sort === 'kind' ? pausingOf : pausingWorkflow)(trueId(name))]} />}
       <Pauses of={pauses ?? []} />
+      <Concerns of={questions.map(({ about: _, ...concern }) => concern)} />
       <h3>The last {plotted}</h3>
       <Measures {...owner} />
       {errors.length > 0 && <h3>Failed in the last day, and not run again</h3>}

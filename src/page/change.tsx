@@ -138,6 +138,8 @@ export function Progress({ id, plan, word }: ProgressProps) {
 const changedInWords: Partial<Record<BulkReport['verb'], string>> = {
   'workflows rerun': 'started again',
   'workflows cancel': 'cancelled',
+  'workflows approve': 'approved',
+  'workflows reject': 'rejected',
 };
 
 function Report(report: BulkReport & Pick<ProgressProps, 'word'>) {

@@ -53,11 +53,11 @@ function Crew({ name, summary, notes, members, isOnly }: CrewRow & { readonly is
                 <Dot tone={member.state === 'online' ? 'good' : 'quiet'} />
                 {member.name}
               </td>
-              <td>{member.way}</td>
-              <td>{member.reaches || '–'}</td>
-              <td>{member.waiting || '–'}</td>
-              <td>{member.carries || '–'}</td>
-              <td>
+              <td data-label="Hub">{member.way}</td>
+              <td data-label="Reaches">{member.reaches || '–'}</td>
+              <td data-label="Waiting">{member.waiting || '–'}</td>
+              <td data-label="Carries">{member.carries || '–'}</td>
+              <td data-label="Changed">
                 <Ago at={member.reportedAt} />
               </td>
             </>

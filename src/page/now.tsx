@@ -4,8 +4,8 @@ import { headlineOf, titleOf } from '../control/overview/headline.ts';
 import type { Concern } from '../control/overview/overview.ts';
 import { censusOf, type Tone } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
-import { Errors } from './application.tsx';
-import { Ago, count, Dot, Few, isThere, linkTo, plural, useMesh } from './pieces.tsx';
+import { Errors } from './errors.tsx';
+import { Ago, count, Dot, Few, isThere, linkTo, plural, SearchLink, useMesh } from './pieces.tsx';
 
 const toneOf: Readonly<Record<Concern['sort'], Tone>> = {
   decide: 'doubtful',
@@ -35,31 +35,36 @@ export function Now({ isLost }: { readonly isLost: boolean }) {
       <h1 aria-live="polite">{text}</h1>
       <p class="lead">{facts.join(', ')}.</p>
       <div aria-live="polite" aria-relevant="additions">
-        {concerns.length > 0 && (
-          <Few of={concerns} most={firstConcerns}>
-            {(some) => (
-              <ul class="concerns">
-                {some.map((concern) => (
-                  <Item key={keyOf(concern)} {...concern} isSaid={concern === said} />
-                ))}
-              </ul>
-            )}
-          </Few>
-        )}
+        <Concerns of={concerns} said={said} />
       </div>
     </section>
   );
 }
 
+export function Concerns({ of, said }: { readonly of: readonly Concern[]; readonly said?: Concern | undefined }) {
+  if (of.length === 0) return null;
+  return (
+    <Few of={of} most={firstConcerns}>
+      {(some) => (
+        <ul class="concerns">
+          {some.map((concern) => (
+            <Item key={keyOf(concern)} {...concern} isSaid={concern === said} />
+          ))}
+        </ul>
+      )}
+    </Few>
+  );
+}
+
 /** Two questions may have the same text, but their answers differ in their input. A group stays while its counts change. */
-function keyOf({ sort, what, about, acts, errors, items }: Concern): string {
-  if (errors !== undefined || items !== undefined) return JSON.stringify([sort, 'group', about]);
+function keyOf({ sort, what, about, acts, errors, items, input }: Concern): string {
+  if (errors !== undefined || items !== undefined) return JSON.stringify([sort, 'group', about, input]);
   return JSON.stringify([sort, sort === 'decide' ? acts?.[0]?.input : undefined, about, what]);
 }
 
 /** Shows a concern. `isSaid` omits its title, because the headline already shows it. */
 function Item(concern: Concern & { readonly isSaid: boolean }) {
-  const { sort, what, why, advice, since, acts, about, errors, items, isSaid } = concern;
+  const { sort, what, why, advice, since, acts, about, errors, items, input, isSaid } = concern;
   return (
     <li class={toneOf[sort]}>
       <Dot tone={toneOf[sort]} />
@@ -71,6 +76,11 @@ function Item(concern: Concern & { readonly isSaid: boolean }) {
         {items !== undefined && <Members of={items} />}
         <footer>
           {acts !== undefined && acts.length > 0 && <Acts acts={acts} isAnswer={sort === 'decide'} />}
+          {input !== undefined && (
+            <p class="soft">
+              <SearchLink terms={input.where}>List all</SearchLink>
+            </p>
+          )}
           {about !== undefined && (
             <p class="soft">
               <a href={linkTo(about.sort, about.id)}>Open the {about.sort}</a>

@@ -3,16 +3,18 @@
 import { useEffect, useState } from 'preact/hooks';
 import { printable } from '../base/reporting/printable.ts';
 import { nameOfWorkflow } from '../base/reporting/run-names.ts';
-import type { FoundPage, KeyedRow } from '../control/overview/details.ts';
+import { termFor } from '../base/terms.ts';
+import type { AgentPage, FoundPage, KeyedRow, SelectedRun } from '../control/overview/details.ts';
 import { toneOfLink, troubleInWords } from '../control/overview/fleet.ts';
 import { nameOfRun } from '../control/overview/names.ts';
 import type { Overview } from '../control/overview/overview.ts';
 import { absenceInWords, kindInWords, toneOf, toneOfRound, toneOfSchedule } from '../control/overview/words.ts';
 import { agentFound, type Found, FoundList } from './found.tsx';
 import { keysPerPage } from './keyed.tsx';
+import { trueId } from './link.ts';
 import { linkTo, Problem, useMesh } from './pieces.tsx';
 import { typingPauseMs, useAnswer } from './polling.ts';
-import { Selected } from './selected.tsx';
+import { runFound, Selected } from './selected.tsx';
 
 /** Text that has a field with an operator, or is JSON. The `~` of a run's id follows a slash or a colon. */
 const terms = /(^|\s)[\p{L}\w.$-]+\s*(!=|[=<>~])|^[[{]/u;
@@ -43,10 +45,57 @@ function ByTerms({ typed }: { readonly typed: string }) {
     return () => clearTimeout(timer);
   }, [typed]);
   if (where !== typed) return <p class="lead">Searching …</p>;
-  return <Selected where={where} preferred={preferred} onPrefer={prefer} />;
+  return <NamedOrSelected where={where} preferred={preferred} onPrefer={prefer} />;
+}
+
+/** A key or a name may look like a term. */
+function NamedOrSelected(props: Omit<Parameters<typeof Selected>[0], 'isName'>) {
+  const named = useNamed(props.where, 0).found.filter(({ name }) => name.includes(printable(props.where)));
+  return (
+    <>
+      <FoundList of={named} indexing={[]} />
+      <Selected {...props} isName={named.length > 0} />
+    </>
+  );
 }
 
 function ByName({ of }: { readonly of: string }) {
+  const { found, page, problems, hasMoreKeys } = useNamed(of, useMesh().mesh.links?.length ? typingPauseMs : 0);
+  return (
+    <>
+      <p class="lead" role="status">
+        {found.length === 0 ? `Nothing here is called “${of}”` : `${found.length} found`}
+        {page?.next !== undefined && `. More agents may match: search for capabilities=${of.trim()}`}
+        {hasMoreKeys && '. More keys may begin like this.'}
+      </p>
+      {problems.map((text) => (
+        <Problem key={text} text={text} />
+      ))}
+      <FoundList of={found} indexing={page?.indexing ?? []} />
+      <p class="soft">
+        To search all runs and agents, type terms such as <code>kind=payment state=failed since=1h</code> or{' '}
+        <code>id=…</code>
+      </p>
+    </>
+  );
+}
+
+/** Finds the run and the agent that have exactly this id, however old they are, and also at a linked site. */
+function useIdentified(id: string): { readonly found: Found[]; readonly problem: string | undefined } {
+  const { links = [] } = useMesh().mesh;
+  const input = { where: termFor('id', trueId(id)) };
+  const runs = useAnswer<{ readonly items: readonly SelectedRun[] }>('workflows select', input, id, typingPauseMs);
+  // The lists of keys have only the agents of this mesh.
+  const inspect = links.length > 0 && id.includes('/') ? 'inspect' : undefined;
+  const { answer, problem, code = '' } = useAnswer<AgentPage>(inspect, { id, state: false }, id, typingPauseMs);
+  const agents = answer?.id === printable(id) ? [agentFound({ ...answer, capabilities: [], custom: {} })] : [];
+  return {
+    found: [...agents, ...(runs.answer?.items ?? []).filter((run) => run.id === printable(id)).map(runFound)],
+    problem: inspect === undefined || ['NOT_FOUND', 'INVALID_ARGUMENT'].includes(code) ? undefined : problem,
+  };
+}
+
+function useNamed(of: string, delayMs: number) {
   const { mesh } = useMesh();
   const words = of.toLowerCase().split(/\s+/).filter(Boolean);
   const known = everything(mesh).filter(({ sort, name, about, id = '' }) => {
@@ -54,7 +103,6 @@ function ByName({ of }: { readonly of: string }) {
     return words.every((word) => text.includes(word));
   });
   const prefix = of.trim();
-  const delayMs = mesh.links?.length ? typingPauseMs : 0;
   const { answer = [], problem } = useAnswer<readonly KeyedRow[]>(
     'agents find',
     { prefix, limit: keysPerPage },
@@ -78,25 +126,19 @@ function ByName({ of }: { readonly of: string }) {
   const absence = absenceInWords(searched.answer?.absent);
   const page = searched.problem === undefined ? searched.answer : undefined;
   const matching = (page?.agents ?? []).filter(({ capabilities }) => capabilities.includes(printable(prefix)));
-  const agents = [...matching.map(agentFound), ...keyed.filter(({ name }) => !matching.some(({ id }) => id === name))];
-  const found = [...agents, ...known.filter(({ href }) => !agents.some((one) => one.href === href))];
-  return (
-    <>
-      <p class="lead" role="status">
-        {found.length === 0 ? `Nothing here is called “${of}”` : `${found.length} found`}
-        {page?.next !== undefined && `. More agents may match: search for capabilities=${prefix}`}
-        {keyed.length === keysPerPage && '. More keys may begin like this.'}
-      </p>
-      <Problem text={problem && `Agents that sleep were not searched. ${problem}`} />
-      <Problem text={problem === undefined ? searched.problem : undefined} />
-      <Problem text={absence && `Searched ${absence}.`} />
-      <FoundList of={found} indexing={page?.indexing ?? []} />
-      <p class="soft">
-        To search all runs and agents, type terms such as <code>kind=payment state=failed since=1h</code> or{' '}
-        <code>id=…</code>
-      </p>
-    </>
-  );
+  const identified = useIdentified(prefix);
+  const all = [...matching.map(agentFound), ...keyed, ...identified.found, ...known];
+  const problems = [
+    problem === undefined ? searched.problem : `Agents that sleep were not searched. ${problem}`,
+    identified.found.length === 0 ? identified.problem : undefined,
+    absence && `Searched ${absence}.`,
+  ];
+  return {
+    found: [...Map.groupBy(all, (one) => one.href ?? one).values()].map(([first]) => first as Found),
+    page,
+    problems: problems.filter((text) => text !== undefined),
+    hasMoreKeys: keyed.length === keysPerPage,
+  };
 }
 
 function everything(mesh: Overview): Found[] {

@@ -1,8 +1,8 @@
-/** The runs or agents that match the terms in the search field. Each page and each count is read only once. */
+/** The runs or agents that match the terms in the search field. They are read again only after an operator's change. */
 import { useLayoutEffect, useState } from 'preact/hooks';
 import type { FoundPage, SelectedRun } from '../control/overview/details.ts';
 import { nameOfRun } from '../control/overview/names.ts';
-import { absenceInWords, toneOf } from '../control/overview/words.ts';
+import { absenceInWords, isBulkChange, toneOf } from '../control/overview/words.ts';
 import { agentFound, type Found, FoundList } from './found.tsx';
 import { count, linkTo, Problem, useMesh } from './pieces.tsx';
 import { useAnswer } from './polling.ts';
@@ -26,16 +26,19 @@ interface Props {
   readonly where: string;
   readonly preferred: string | undefined;
   readonly onPrefer: (scope: string) => void;
+  /** Something has this text as its name, so it may not be meant as terms. */
+  readonly isName: boolean;
 }
 
 /** Shows the first scope that accepts the terms. If none does, it shows why each has refused them. */
-export function Selected({ where, preferred, onPrefer }: Props) {
+export function Selected({ where, preferred, onPrefer, isName }: Props) {
   const { links = [], failures } = useMesh().mesh;
   const [refusals, setRefusals] = useState<Partial<Record<Scope, string>>>({});
   const needsMetadata = links.length > 0 || failures === undefined;
   const offered: readonly Scope[] = needsMetadata ? [...usual, 'Agents by metadata'] : usual;
   const left = offered.filter((one) => refusals[one] === undefined);
   const scope = left.find((one) => one === preferred) ?? left[0];
+  if (scope === undefined && isName) return null;
   return (
     <div class="selected">
       <nav class="acts" aria-label="What to search">
@@ -70,6 +73,15 @@ export function Selected({ where, preferred, onPrefer }: Props) {
   );
 }
 
+/** Returns a text that changes with each entry of the operations log, and with the end of the work that it has begun. */
+function useRepairs(): string {
+  const { operations: [latest] = [], runs } = useMesh().mesh;
+  const begun = runs.filter(
+    (run) => isBulkChange(run) || [run.id, run.rerunOf ?? run.id].includes(`${latest?.target}`),
+  );
+  return JSON.stringify([latest?.at, begun.map(({ state }) => state)]);
+}
+
 interface MatchesProps {
   readonly scope: Scope;
   readonly where: string;
@@ -81,7 +93,7 @@ function Matches({ scope, where, onRefusal }: MatchesProps) {
   /** The `next` of each earlier page. */
   const [cursors, setCursors] = useState<readonly string[]>([]);
   const input = { where, after: cursors.at(-1), limit: itemsPerPage };
-  const { answer: page, problem, isRefused } = useAnswer<Page>(operations.list, input, 'once');
+  const { answer: page, problem, isRefused } = useAnswer<Page>(operations.list, input, useRepairs());
   useLayoutEffect(() => {
     if (isRefused) onRefusal(`${problem}`);
   }, [isRefused, problem, onRefusal]);
@@ -126,13 +138,13 @@ function Total({ operation, where }: { readonly operation: string; readonly wher
   const { answer, problem } = useAnswer<Pick<Page, 'absent'> & { readonly total: number }>(
     operation,
     { where },
-    'once',
+    useRepairs(),
   );
   const words = answer && [`${count(answer.total)} found`, absenceInWords(answer.absent)].filter(Boolean).join(', ');
   return <>{words ?? problem ?? 'Counting …'}</>;
 }
 
-function runFound(run: SelectedRun): Found {
+export function runFound(run: SelectedRun): Found {
   const { id, state, rerun, release, error, delay, changedAt: at } = run;
   const sort = rerun ? `${state} and run again` : state;
   const about = [error ?? delay?.message, release && `release ${release}`].filter(Boolean).join(' · ');

@@ -2,7 +2,14 @@
 
 import { useState } from 'preact/hooks';
 import type { Value } from '../base/value.ts';
-import { type Braking, type Learning, labelOf, standingHeadings, standingRows } from '../control/overview/standings.ts';
+import {
+  type Braking,
+  type Learning,
+  labelOf,
+  standingHeadings,
+  standingRows,
+  type Verdict,
+} from '../control/overview/standings.ts';
 import { type Measures, measureHeadings, measureRows } from '../control/overview/variable-measures.ts';
 import { Brakes, type Terms } from './brakes.tsx';
 import { Facts, NodeName, Problem, Table, Title, useMesh } from './pieces.tsx';
@@ -21,7 +28,7 @@ interface Explained {
     readonly ignored: readonly { readonly node: string; readonly reason: string }[];
     readonly learnt?: Learning;
     readonly measures?: Measures;
-    readonly verdict?: { readonly summary: string };
+    readonly verdict?: Verdict;
   };
 }
 
@@ -59,7 +66,7 @@ export function VariableSheet({ id }: { readonly id: string }) {
       )}
       <Problem text={problem} />
       <p>{answer?.explanation.summary}</p>
-      {learnt && <Trials learnt={learnt} unit={unit} now={answer.now} />}
+      {learnt && <Trials learnt={learnt} verdict={answer.explanation.verdict} unit={unit} now={answer.now} />}
       {answer?.explanation.measures && <MeasureTable measures={answer.explanation.measures} />}
       {answer && rule === 'learning' && <Brakes name={id} terms={answer.variable.terms} {...answer.explanation} />}
       {answer && context === undefined && (
@@ -76,19 +83,24 @@ export function VariableSheet({ id }: { readonly id: string }) {
 
 interface TrialsProps {
   readonly learnt: Learning;
+  readonly verdict: Verdict | undefined;
   readonly unit: string | undefined;
   readonly now: number;
 }
 
 /** The table is also the legend of the plot. */
-function Trials({ learnt, unit, now }: TrialsProps) {
+function Trials({ learnt, verdict, unit, now }: TrialsProps) {
   const series = seriesOf(learnt);
   return (
     <>
       <h3>Share of traffic</h3>
       <Traffic learnt={learnt} series={series} now={now} />
       <div class="standings">
-        <Table title="Trials" headings={standingHeadings} rows={[...standingRows(learnt, unit).entries()]}>
+        <Table
+          title="Trials"
+          headings={standingHeadings(verdict)}
+          rows={[...standingRows(learnt, unit, verdict).entries()]}
+        >
           {([index, cells]) =>
             cells.map((cell, column) => (
               <td key={column}>

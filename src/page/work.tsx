@@ -66,29 +66,44 @@ export function Runs({ of }: { readonly of: readonly RunRow[] }) {
     <Few of={notableFirst(of)} most={6}>
       {(some) => (
         <ul class="rows">
-          {some.map(({ id, workflow, state, node, steps, startedAt, waitsFor, reason, error, rerunOf, rerunAs }) => (
-            <li key={id}>
-              <Dot tone={rerunAs === undefined ? toneOf(state) : 'quiet'} />
-              <div>
-                <b>
-                  <RunLink id={id} workflow={workflow} rerunOf={rerunOf} />
-                </b>{' '}
-                {!agentOfRun(rerunOf ?? id) && <small>{nameOfWorkflow(workflow)}</small>}
-                <p>
-                  {state}
-                  {rerunAs !== undefined && ' and run again'}, {plural(steps, 'step')} done
-                  {waitsFor.length > 0 && `, waits for ${waitsFor.map(({ name }) => name).join(', ')}`}
-                  {node !== undefined && (
-                    <>
-                      , on <NodeName id={node} />
-                    </>
-                  )}
-                </p>
-                {(error ?? reason) !== undefined && <p>{error === undefined ? reason : withoutOwnId(error, id)}</p>}
-              </div>
-              <Ago at={startedAt} />
-            </li>
-          ))}
+          {some.map(
+            ({
+              id,
+              workflow,
+              state,
+              node,
+              steps,
+              startedAt,
+              waitsFor,
+              reason,
+              error,
+              rerunOf,
+              rerunAs,
+              isRejected,
+            }) => (
+              <li key={id}>
+                <Dot tone={rerunAs === undefined && !isRejected ? toneOf(state) : 'quiet'} />
+                <div>
+                  <b>
+                    <RunLink id={id} workflow={workflow} rerunOf={rerunOf} />
+                  </b>{' '}
+                  {!agentOfRun(rerunOf ?? id) && <small>{nameOfWorkflow(workflow)}</small>}
+                  <p>
+                    {isRejected ? 'rejected' : state}
+                    {rerunAs !== undefined && ' and run again'}, {plural(steps, 'step')} done
+                    {waitsFor.length > 0 && `, waits for ${waitsFor.map(({ name }) => name).join(', ')}`}
+                    {node !== undefined && (
+                      <>
+                        , on <NodeName id={node} />
+                      </>
+                    )}
+                  </p>
+                  {(error ?? reason) !== undefined && <p>{error === undefined ? reason : withoutOwnId(error, id)}</p>}
+                </div>
+                <Ago at={startedAt} />
+              </li>
+            ),
+          )}
         </ul>
       )}
     </Few>

@@ -131,6 +131,11 @@ describe.skipIf(chromiumProgram === undefined)('an outage on the page of a node'
     await expect.poll(() => page.locator('#results li').count()).toBe(2);
     await field.fill('kind=payment key=odd');
     await page.getByRole('link', { name: 'payment/odd', exact: true }).waitFor();
+    provider.errorFor = (key) => (key === 'YQ==' ? undefined : key === 'odd' ? message : 'timed out');
+    await pay(['YQ==']);
+    await field.fill('YQ==');
+    await page.getByRole('link', { name: 'payment/YQ==', exact: true }).waitFor();
+    await expect.poll(() => page.getByRole('alert').count()).toBe(0);
     await field.fill('relaese=v42');
     await page.getByRole('alert').getByText("Did you mean 'release'").waitFor();
     expect(await page.locator('#results li').count()).toBe(0);
@@ -146,6 +151,18 @@ describe.skipIf(chromiumProgram === undefined)('an outage on the page of a node'
     await confirm('Repeat 1 run', message, 'Done: 1 started again.');
     await expect.poll(() => provider.charged).toEqual(['odd']);
     expect(await page.locator('img').count()).toBe(0);
+  });
+
+  it('updates the results of a search after a run is run again', async () => {
+    shop.provider.errorFor = () => 'timed out';
+    await shop.bill(['order-1']);
+    await open(true);
+    await page.getByRole('searchbox').fill('kind=payment state=failed');
+    await page.locator('#results li a').click();
+    shop.provider.errorFor = () => undefined;
+    await button('Run again').click();
+    await button('Yes').click();
+    await page.locator('#results').getByText('failed and run again').waitFor();
   });
 
   it('shows the chain of a run with its failure, and stops it', async () => {

@@ -110,6 +110,7 @@ describe.skipIf(chromiumProgram === undefined)('the page of a node', () => {
     await crews.getByText('No site that is online reaches shop-200.9. The hub carries 12 for shop-200.9.').waitFor();
     const cells = await crews.getByRole('row').nth(2).getByRole('cell').allTextContents();
     expect(cells.slice(0, 5)).toEqual(['shop-200.1', 'through shop-200.0', 'all the rest', '12 for shop-200.9', '–']);
+    expect((await crews.getByRole('table').boundingBox())?.width).toBeLessThan(375);
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(375);
   });
 
@@ -152,7 +153,7 @@ describe.skipIf(chromiumProgram === undefined)('the page of a node', () => {
     await page.getByRole('link', { name: 'model' }).click();
     const row = page.getByRole('table', { name: 'Trials' }).getByRole('row').filter({ hasText: markup });
     await row.getByRole('cell', { name: '4', exact: true }).waitFor();
-    expect(await row.textContent()).toMatch(/<i>ms.+ to .+ <i>ms\d+ %$/);
+    expect(await row.textContent()).toMatch(/<i>ms.+ to .+ <i>ms$/);
     const measured = page.getByRole('table', { name: 'Measures' }).getByRole('row').filter({ hasText: markup });
     expect(await measured.textContent()).toMatch(/^cost.+31 cents.+ to .+ centsmax 2 cents$/);
     await page.getByText(/^It is not known yet whether .*<img src=x.* differ\.$/).waitFor();

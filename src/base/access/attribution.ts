@@ -28,3 +28,7 @@ export interface LoggedOperation extends OperatorChange {
 
 /** With this key in its options, a deletion gets no entry. An erasure must not write down what it erases. */
 export const unlogged: unique symbol = Symbol('unlogged');
+
+/** One command gives both answers to an approval, and its name is that of only one. */
+export const loggedVerb = <Verb extends string>(verb: Verb, isRejection: boolean): Verb | 'workflows reject' =>
+  isRejection ? 'workflows reject' : verb;

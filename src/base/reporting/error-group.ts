@@ -23,6 +23,16 @@ const word = /[\p{L}\d_](?:[\p{L}\d_@/:.,~+%?&=-]*[\p{L}\d_])?/gu;
 const variable = /[\d@/]|^[a-f]{8,}$|^[a-z]+_[a-z]*[A-Z]/;
 const hostOfUrl = /^https?:\/\/[a-z.-]+(?=$|[/?]|:\d+(?:$|\/))/;
 
+/** The body of a reply, as JSON or as a dictionary of Python, and the strings in it. A name has a colon behind it. */
+const bodyStart = /\{\s*(['"])[^'"]*\1\s*:/;
+const stringOfBody = /(?<![\p{L}\d])(['"])((?:\\.|(?!\1)[^\\])*)(?:\1(\s*:)?|\\?$)/gu;
+/** The fields of a body that say what is wrong. The others may have a user's data. */
+const tellingField = /err|code|type|message|msg|reason|detail|title|status|descr|problem|cause|param|field/i;
+
+/** The group of all runs that end because a person has rejected an approval, whoever that was and why. */
+export const notApprovedGroup = 'not approved';
+const declinedMark = '(declined)';
+
 /** The errors of JavaScript and Python that point to a mistake in the code. What they quote is a name in that code. */
 const mistakes: ReadonlySet<string> = new Set(['TypeError', 'ReferenceError', 'AttributeError', 'NameError']);
 
@@ -40,19 +50,46 @@ function codeOf({ message, code, fields = {}, cause }: Thrown): string | undefin
   return statusPattern.exec(message.slice(0, maxRead))?.[0] ?? (cause && codeOf(cause));
 }
 
+const hasReason = (thrown: Thrown, code: string, reason: string): boolean =>
+  originOf(thrown).code === code && originOf(thrown).data?.['reason'] === reason;
+
+export const isNotApproved = (thrown: Thrown): boolean => hasReason(thrown, 'NOT_PERMITTED', 'not-approved');
+
+/** Returns whether a group is that of a rejected approval or a declined request, which are never trouble. */
+export const isRefusal = (group: string): boolean => group === notApprovedGroup || group.endsWith(declinedMark);
+
+const withoutQuotes = (text: string): string => text.replace(quoted, '$1#$1');
+
+function withoutValues(line: string): string {
+  const start = line.search(bodyStart);
+  if (start < 0) return withoutQuotes(line);
+  let field = '';
+  const body = line.slice(start).replace(stringOfBody, (found, quote: string, text: string, colon?: string) => {
+    if (colon === undefined)
+      return quote + (tellingField.test(field) ? withoutQuotes(text.replaceAll('\\"', "'")) : '#') + quote;
+    field = text;
+    return found;
+  });
+  return withoutQuotes(line.slice(0, start)) + body;
+}
+
 /** Returns the name of an error's group: its message with `#` for ids and numbers, as in `503 for order #`. */
 export function errorGroupOf(thrown: Thrown): string {
+  if (isNotApproved(thrown)) return notApprovedGroup;
   const origin = originOf(thrown);
   const { name, message } = origin;
-  const line = message.slice(0, maxRead).trim().split('\n', 1)[0] as string;
+  const lines = message.slice(0, maxRead).trim().split('\n');
+  // An indented body has nothing but a bracket in its first line.
+  const line = /[[{]\s*$/.test(lines[0] as string) ? lines.join(' ') : (lines[0] as string);
   const head = name === 'Error' || name === 'QuorateError' ? '' : name;
-  const text = [head, mistakes.has(name) ? line : line.replace(quoted, '$1#$1')].filter(Boolean).join(': ') || name;
+  const text = [head, mistakes.has(name) ? line : withoutValues(line)].filter(Boolean).join(': ') || name;
   const status = statusPattern.exec(text);
   const masked = text.replace(word, (found, at: number) => {
     const isStatus = at === status?.index && found === status[0];
     return isStatus || !variable.test(found) ? found : (hostOfUrl.exec(found)?.[0] ?? '#');
   });
   const group = masked.replaceAll('-#', '#').replace(/\s+/g, ' ').slice(0, maxGroupLength).trim().toWellFormed();
+  if (hasReason(origin, 'REJECTED', 'declined')) return `${group} ${declinedMark}`;
   const code = codeOf(origin);
   return code === undefined || group.includes(code) ? group : `${group} (${code})`;
 }

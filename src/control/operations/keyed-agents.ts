@@ -7,6 +7,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { byteSize } from '../../base/reporting/figures.ts';
 import { maxAgentIdBytes } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
+import { siteWith } from '../at-sites.ts';
 import { argument, flag, option, text, timeout } from '../field.ts';
 import { toJson } from '../json.ts';
 import { given, type Operation, operation, type Reader } from '../operation.ts';
@@ -88,9 +89,15 @@ error. A state is cut off after 40,000 characters, except with --json.`,
     input: { id },
     async run(mesh, named, { signal }): Promise<Excerpt[]> {
       const { command } = act('Inspect', 'inspect', named, { flags: { json: true } });
-      const small = await detailsOf(mesh, named.id, false, { signal });
+      const waiting = { signal, timeoutMs: undefined };
+      const site = await siteWith(mesh, { sort: 'agent', names: [named.id] }, waiting);
+      const read = async (state: boolean): Promise<Pick<AgentPage, 'bytes' | 'state'>> =>
+        site === undefined
+          ? detailsOf(mesh, named.id, state, { signal })
+          : ((await site.run({ name: 'inspect', input: { ...named, state } }, waiting)) as AgentPage);
+      const small = await read(false);
       if (small.bytes > maxFetchedBytes) return [unread('State', small.bytes, command)];
-      const { state } = small.state === undefined ? await detailsOf(mesh, named.id, true, { signal }) : small;
+      const { state } = small.state === undefined ? await read(true) : small;
       return excerptOf('State', state, command);
     },
   }),

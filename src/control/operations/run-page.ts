@@ -2,27 +2,20 @@
 
 import { ignoring } from '../../base/catching.ts';
 import { isQuorateError } from '../../base/errors.ts';
+import { surveyOf } from '../../base/reporting/activity.ts';
 import { explainThrown } from '../../base/thrown.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { argument, option, text, wholeFrom } from '../field.ts';
 import { preview } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
-import { type Action, act, approvalsOf, cancellingOf, riskOfRepeating } from '../overview/actions.ts';
+import { type Action, act, approvalsOf, approvalsOfAll, cancellingOf, riskOfRepeating } from '../overview/actions.ts';
 import type { Excerpt, RunPage, RunWait, StepRow, Unfolded } from '../overview/details.ts';
 import { errorExcerptOf, errorLines, excerptOf, maxFetchedBytes, unread } from '../overview/excerpts.ts';
 import { readRounds } from '../overview/rounds.ts';
-import {
-  delayOf,
-  failureOf,
-  queuedBehind,
-  type Run,
-  type Status,
-  shownState,
-  type WaitOptions,
-} from '../overview/runs.ts';
-import { entriesFor } from './log.ts';
+import { delayOf, queuedBehind, type Status, shownState, type WaitOptions } from '../overview/runs.ts';
 import { queue } from './queues.ts';
-import { id, oneStep, type Step } from './runs.ts';
+import { type RunSource, sourceOf } from './run-source.ts';
+import { id, type Step } from './runs.ts';
 
 const maxSteps = 100;
 /** The number of open children whose state is read. */
@@ -37,7 +30,7 @@ export const runPage: readonly Operation[] = [
     isReading: true,
     summary: 'read the state of a run, and a page of its steps without their values',
     input: { id, before: option('--before <n>', 'only steps with a lower number', wholeFrom(1)) },
-    run: (mesh, { id: wanted, before }, { signal }) => readPage(mesh, wanted, before, { signal }),
+    run: (mesh, { id: wanted, before }, { signal }) => readPage(mesh, wanted, before, signal),
   }),
   operation({
     name: 'workflows unfold',
@@ -45,10 +38,10 @@ export const runPage: readonly Operation[] = [
     isReading: true,
     summary: 'read the beginning of the values of a run, or of one of its steps',
     input: { id, step: option('--step <n>', 'the number of the step', wholeFrom(1)) },
-    async run({ workflows }, { id: wanted, step }, { signal }): Promise<Unfolded> {
-      const run = workflows.get(wanted);
-      const status = await run.status({ largeValues: false, signal });
-      return step === undefined ? unfoldRun(run, status, { signal }) : unfoldStep(run, status, step, { signal });
+    async run(mesh, { id: wanted, step }, { signal }): Promise<Unfolded> {
+      const source = await sourceOf(mesh, wanted, signal);
+      const status = await source.show();
+      return step === undefined ? unfoldRun(source, status) : unfoldStep(source, status, step);
     },
   }),
   operation({
@@ -69,31 +62,29 @@ export const runPage: readonly Operation[] = [
   }),
 ];
 
-async function readPage(
-  mesh: Mesh,
-  of: string,
-  before: number | undefined,
-  waitOptions: WaitOptions,
-): Promise<RunPage> {
-  const run = mesh.workflows.get(of);
-  const status = await run.status({ largeValues: false, ...waitOptions });
-  const { waitsFor, steps: done, reason: _, delay, ...facts } = status;
-  const [steps, failure, rounds, operations] = await Promise.all([
-    run.steps({ last: maxSteps, before, largeValues: false, ...waitOptions }),
-    failureOf(run, status, waitOptions),
-    readRounds(mesh, { run: run.id, ...waitOptions }),
-    entriesFor(mesh, run.id, waitOptions),
+async function readPage(mesh: Mesh, of: string, before: number | undefined, signal: AbortSignal): Promise<RunPage> {
+  const source = await sourceOf(mesh, of, signal);
+  const status = await source.show();
+  const { id: run, waitsFor, steps: done, reason: _, delay, error: failure, operations = [], ...facts } = status;
+  const { isAtSite } = source;
+  const mayHang = !isAtSite && (status.state === 'running' || status.state === 'undoing');
+  const [steps, rounds, hanging] = await Promise.all([
+    source.steps(maxSteps, before),
+    isAtSite ? [] : readRounds(mesh, { run, signal }),
+    mayHang ? surveyOf(mesh).haltedRuns(signal) : undefined,
   ]);
-  const halted = await haltedChildren(mesh.workflows, steps, waitOptions);
+  const halted = await haltedChildren(mesh.workflows, isAtSite ? [] : steps, { signal });
   const reason = delayOf(status);
+  const isHalted = hanging?.includes(run) === true;
+  const problem = isHalted ? whyHalted(steps) : delay?.needsRepair && reason;
   return {
     ...facts,
-    state: shownState(status),
+    state: isHalted ? 'halted' : shownState(status),
     behind: queuedBehind(status),
     awaited: delay?.kind === 'queued' ? undefined : delay?.run,
-    trouble: failure === undefined ? (delay?.needsRepair && reason ? [reason] : []) : errorLines(failure),
+    trouble: failure === undefined ? (problem ? [problem] : []) : errorLines(failure),
     delay: delay?.needsRepair ? undefined : reason,
-    waits: waitsFor.map((wait) => waitOf(of, wait)),
+    waits: waitsFor.map((wait) => waitOf(status, wait, isAtSite)),
     rounds,
     operations,
     acts: actsOf(
@@ -104,6 +95,12 @@ async function readPage(
     lastStep: Math.max(done + waitsFor.length, steps.at(-1)?.number ?? 0),
     now: Date.now(),
   };
+}
+
+function whyHalted(steps: readonly Step[]): string {
+  const open = steps.find(({ kind, endedAt }) => kind === 'step' && endedAt === undefined);
+  const where = open === undefined ? 'Its code' : `Its step '${open.name}'`;
+  return `${where} takes far longer than is usual. See what it waits for. A restart of its process runs it again.`;
 }
 
 /** Returns the reasons of the children that cannot go on, by id. */
@@ -133,11 +130,16 @@ function stepRow(step: Step, halted: ReadonlyMap<string, string>): StepRow {
   return { number, kind, name, state, startedAt, endedAt, tries, error: said && preview(said, 200), child };
 }
 
-function waitOf(run: string, wait: Status['waitsFor'][number]): RunWait {
+function waitOf({ id: run, workflow }: Status, wait: Status['waitsFor'][number], isAtSite: boolean): RunWait {
   const { kind, name, since, question, omittedBytes } = wait;
   const { command } = act('Show', 'workflows show', { id: run }, { flags: { last: '1', json: true } });
   const [shown] = omittedBytes ? [unread('Question', omittedBytes, command)] : excerptOf('Question', question, command);
   if (kind !== 'approval') return { kind, name, since, question: shown, acts: [] };
+  if (isAtSite) {
+    // A site takes the answers of the hub's operators as bulk changes.
+    const acts = shown?.whole ? [] : approvalsOfAll(workflow, [{ run, name, since, words: `${run} asks: ${name}?` }]);
+    return { kind, name, since, question: shown, acts };
+  }
   const [approve, reject] = approvalsOf(run, wait);
   const warning = 'This page does not show the whole question. Have you read it?';
   return { kind, name, since, question: shown, acts: [shown?.whole ? { ...approve, warning } : approve, reject] };
@@ -186,29 +188,27 @@ async function withinReason<Item extends { readonly omittedBytes?: number } | un
   return small?.omittedBytes === undefined || small.omittedBytes > maxFetchedBytes ? small : read(true);
 }
 
-async function unfoldRun(run: Run, status: Status, waitOptions: WaitOptions): Promise<Unfolded> {
-  const eventOf = async (label: string, end: { first: 1 } | { last: 1 }, command: string): Promise<Excerpt[]> => {
-    const event = await withinReason(
-      async (largeValues) => (await run.history({ ...end, largeValues, ...waitOptions }))[0],
-    );
+async function unfoldRun(source: RunSource, { id: run, state }: Status): Promise<Unfolded> {
+  const eventOf = async (label: string, read: RunSource['input'], printing: string): Promise<Excerpt[]> => {
+    const { command } = act(label, printing, { id: run });
+    const event = await withinReason(read);
     return event?.omittedBytes ? [unread(label, event.omittedBytes, command)] : excerptOf(label, event?.value, command);
   };
-  const input = await eventOf('Input', { first: 1 }, act('Input', 'workflows input', { id: run.id }).command);
-  const { command } = act('Result', 'workflows result', { id: run.id });
-  const result = status.state === 'done' ? await eventOf('Result', { last: 1 }, command) : [];
+  const input = await eventOf('Input', source.input, 'workflows input');
+  const result = state === 'done' ? await eventOf('Result', source.lastEvent, 'workflows result') : [];
   return { excerpts: [...input, ...result], acts: [] };
 }
 
-async function unfoldStep(run: Run, status: Status, number: number, waitOptions: WaitOptions): Promise<Unfolded> {
-  const step = await withinReason((largeValues) => oneStep(run, number, { largeValues, ...waitOptions }));
-  const { command } = act('Show', 'workflows steps', { id: run.id }, { flags: { step: String(number) } });
+async function unfoldStep(source: RunSource, status: Status, number: number): Promise<Unfolded> {
+  const step = await withinReason((largeValues) => source.step(number, largeValues));
+  const { command } = act('Show', 'workflows steps', { id: status.id }, { flags: { step: String(number) } });
   const hasSucceeded = step.state === 'done' || step.state === 'undone';
   const question = `Start a new run that repeats this step and all later ones?${status.state === 'stuck' ? ' This run then ends.' : ''}`;
   const warning = withRisk(status, question);
   const rerun = act(
     'Run again from here',
     'workflows rerun',
-    { id: run.id },
+    { id: status.id },
     { flags: { from: String(number) }, warning },
   );
   return {

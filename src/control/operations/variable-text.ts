@@ -121,7 +121,7 @@ export function describeExplanation(
   const named = (node: string): string => (node === self ? `${nameOf(node)} (this node)` : nameOf(node));
   const lines = [head, `${paint.dim(explanation.summary)}\n`];
   if (explanation.verdict) lines.unshift(`${printable(explanation.verdict.summary)}\n`);
-  if (explanation.learnt) lines.push(describeLearning(explanation.learnt, variable, context));
+  if (explanation.learnt) lines.push(describeLearning(explanation.learnt, explanation.verdict, variable, context));
   if (explanation.retired?.length) {
     lines.push(`${paint.dim(`Retired: ${few(explanation.retired.toReversed().map(printable), maxContexts)}`)}\n`);
   }
@@ -146,13 +146,18 @@ export function describeExplanation(
   return `${lines.join('')}${remarks({ ...variable, brakes: undefined }, reader)}${describeWarnings(explanation.warnings)}`;
 }
 
-function describeLearning(learnt: Learning, { terms }: VariableRow, context: string | undefined): string {
-  const headings = standingHeadings.map((heading) => heading.toUpperCase());
+function describeLearning(
+  learnt: Learning,
+  verdict: Explanation['verdict'],
+  { terms }: VariableRow,
+  context: string | undefined,
+): string {
+  const headings = standingHeadings(verdict).map((heading) => heading.toUpperCase());
   const notes = [`The ${learnt.goal} mean is best.`];
   if (context !== undefined && !learnt.contexts.includes(context))
     notes.push('This context has no ratings of its own, so the table shows all contexts.');
   if (learnt.contexts.length > 0) notes.push(`See one context with --context: ${few(learnt.contexts, maxContexts)}`);
-  return `${table(headings, standingRows(learnt, terms['unit']))}${paint.dim(notes.join(' '))}\n`;
+  return `${table(headings, standingRows(learnt, terms['unit'], verdict))}${paint.dim(notes.join(' '))}\n`;
 }
 
 const describeWarnings = (warnings: readonly string[] = []): string =>

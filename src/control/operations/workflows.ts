@@ -7,13 +7,13 @@ import type { Mesh } from '../../node/mesh.ts';
 import { onRun, rerunning, startingRun } from '../access/owned-work.ts';
 import { argument, flag, json, option, overHttp, text, timeout, wholeFrom } from '../field.ts';
 import { plainValue } from '../json.ts';
+import { decisionFields, decisionOf } from '../logged.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
 import { failureOf, type Status, type WaitOptions } from '../overview/runs.ts';
 import * as replies from '../replies.ts';
 import { askedByRun, askerField } from '../serving/open-runs.ts';
 import { stepField, withinStep } from '../serving/open-steps.ts';
 import { paint } from '../text.ts';
-import { userName } from '../user-name.ts';
 import { deleteRuns } from './delete-runs.ts';
 import { omitted } from './listing.ts';
 import { describeEntries, entriesFor } from './log.ts';
@@ -222,7 +222,7 @@ A message takes effect once: repeating this command shows its first rerun.`,
 'quorate workflows show' prints this command for each open question. It
 includes the id, so a late answer never reaches the next question:
   quorate workflows approve release-2 q7-3fa9c1d2e4b0`,
-    access: { ...onRun('approve'), confine: (input, { subject }) => ({ ...input, by: subject }) },
+    access: onRun('approve'),
     acrossLinks: ['id', 'name', 'reject', 'note'],
     reply: replies.run,
     summary: "answer a run's request for approval",
@@ -233,21 +233,18 @@ includes the id, so a late answer never reaches the next question:
         "the id of the question, from 'workflows show'; its name works only the first time that it is asked",
         text,
       ),
-      reject: option('--reject', 'reject instead of approving', flag),
-      by: overHttp(option('--by <name>', 'who decides (default: your user name)', text, userName), {
-        help: 'who decides',
-        schema: v.optional(text.schema, 'an HTTP client'),
-      }),
-      note: option('--note <text>', 'the reason for the decision', text),
+      ...decisionFields,
       timeoutMs,
     },
-    async run({ workflows: all }, { id: wanted, name, reject = false, by, note, ...options }, { signal }) {
-      const run = all.get(wanted);
-      const waitOptions: WaitOptions = { ...options, signal };
+    async run({ workflows: all }, input, context) {
+      const run = all.get(input.id);
+      const decision = decisionOf(input, context);
+      const waitOptions: WaitOptions = { timeoutMs: input.timeoutMs, signal: context.signal };
       try {
-        await run.approve(name, { approved: !reject, by, ...(note && { note }) }, waitOptions);
+        await run.approve(input.name, decision, waitOptions);
       } catch (error) {
-        throw isQuorateError(error, 'NOT_FOUND') ? await withCommands(error, run, reject, waitOptions) : error;
+        if (!isQuorateError(error, 'NOT_FOUND')) throw error;
+        throw await withCommands(error, run, !decision.approved, waitOptions);
       }
       return run.status(waitOptions);
     },

@@ -168,7 +168,7 @@ export function approvalsOfAll(workflow: string, all: readonly Asked[]): Action[
   return (['Approve', 'Reject'] as const).map((verb) => {
     const reject = verb === 'Reject';
     const effect = 'Each of these questions gets that answer, and its run goes on. This cannot be undone.';
-    const words = { effect, verb, done: reject ? 'rejected' : 'approved', items };
+    const words = { effect, verb, items };
     const action = { label: `${verb} ${all.length}`, operation: 'workflows approve-each', change: words };
     const command = `workflows approve${reject ? ' --reject' : ''} --dry-run --where`;
     return change(action, command, terms, { where, ...(reject && { reject }) });

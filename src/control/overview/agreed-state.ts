@@ -8,6 +8,7 @@ import { lacksRoot } from '../default-home.ts';
 import { plainValue } from '../json.ts';
 import { Absence } from './absence.ts';
 import { act } from './actions.ts';
+import type { Repaired } from './concerns.ts';
 import { short } from './local-state.ts';
 import type { Agreement, Hold, Overview, QueueRow, TaskRow } from './overview.ts';
 import { readRounds } from './rounds.ts';
@@ -44,19 +45,26 @@ export async function readAgreement(mesh: Mesh, signal: AbortSignal): Promise<Ag
   }
 }
 
-type Held = Required<Pick<Overview, 'holds' | 'queues' | 'runs' | 'rounds' | 'schedules' | 'kinds'>>;
+type Held = Required<Pick<Overview, 'holds' | 'queues' | 'runs' | 'rounds' | 'schedules' | 'kinds'>> & Repaired;
 export const nothingHeld: Held = { holds: [], queues: [], runs: [], rounds: [], schedules: [], kinds: [] };
 
 /** Reads the locks, claims, queues, runs, rounds, schedules and kinds. Rejects if the validators do not answer. */
 export async function readHeld(mesh: Mesh, signal: AbortSignal, absence = new Absence(mesh)): Promise<Held> {
   const acrossHomes = { timeoutMs, signal, onAbsent: absence.onAbsent };
-  const [ofRoot, runs, rounds, kinds] = await Promise.all([
+  const [ofRoot, runs, rounds, kinds, repaired] = await Promise.all([
     lacksRoot(mesh.status()) ? nothingHeld : absence.or('', readRoot(mesh, signal), nothingHeld),
     absence.or('', readRuns(mesh, acrossHomes), []),
     absence.or('', readRounds(mesh, acrossHomes), []),
     absence.or('', mesh.agents.kinds(acrossHomes), []),
+    absence.or('', readRepaired(mesh, acrossHomes), []),
   ]);
-  return { ...ofRoot, runs, rounds, kinds };
+  return { ...ofRoot, runs, rounds, kinds, repaired: absence.names.length === 0 ? repaired : [] };
+}
+
+async function readRepaired({ workflows }: Mesh, options: Parameters<typeof readRuns>[1]): Promise<string[]> {
+  const unlessOwed = async (state: 'failed' | 'cancelled', check: string): Promise<string[]> =>
+    (await workflows.list({ ...options, owed: true, state, limit: 1 })).length === 0 ? [check] : [];
+  return (await Promise.all([unlessOwed('failed', 'messages'), unlessOwed('cancelled', 'bans')])).flat();
 }
 
 async function readRoot(mesh: Mesh, signal: AbortSignal): Promise<Omit<Held, 'runs' | 'rounds' | 'kinds'>> {
@@ -66,17 +74,17 @@ async function readRoot(mesh: Mesh, signal: AbortSignal): Promise<Omit<Held, 'ru
   const cheaply = { ...waitOptions, consistency: 'local' } as const;
   const [claims, locks, found, schedules] = await Promise.all([
     coordination.claims(cheaply),
-    coordination.held({ limit: maxHolds, ...cheaply }),
+    coordination.held({ limit: Number.MAX_SAFE_INTEGER, ...cheaply }),
     coordination.queues(cheaply),
     readSchedules(mesh, waitOptions),
   ]);
   const queues: QueueRow[] = [];
-  // Queues that are well must not hide one that needs a person.
-  const chosen = new Set(found.toSorted((a, b) => Number(isNotable(b)) - Number(isNotable(a))).slice(0, maxQueues));
-  for (const { queue, tasks, paused: isPaused = false, perGroup } of found.filter((one) => chosen.has(one))) {
+  const chosen = new Set(firstOf(found, maxQueues, isNotable));
+  for (const one of found.filter((each) => chosen.has(each) || isNotable(each))) {
+    const { queue, tasks, paused: isPaused = false, perGroup } = one;
     const shown: TaskRow[] = [];
     for (const state of shownStates) {
-      if (tasks[state] === 0) continue;
+      if (tasks[state] === 0 || !chosen.has(one)) continue;
       for await (const task of coordination.tasks(queue).list({ state, largeValues: false, ...cheaply })) {
         shown.push(taskRow(queue, task));
         if (shown.length >= maxTasks) break;
@@ -87,14 +95,18 @@ async function readRoot(mesh: Mesh, signal: AbortSignal): Promise<Omit<Held, 'ru
   }
   return {
     holds: [
-      ...locks.flatMap(holdsOfLock),
-      ...claims.slice(0, maxHolds).map(holdOfClaim),
+      ...firstOf(locks, maxHolds, ({ waiters }) => waiters.length > 0).flatMap(holdsOfLock),
+      ...firstOf(claims, maxHolds, ({ token }) => token === undefined).map(holdOfClaim),
       ...queues.flatMap(holdsOfTasks),
     ],
     queues,
     schedules,
   };
 }
+
+/** Cuts a list short. Items that are well must not hide one that may need a person. */
+const firstOf = <Item>(all: readonly Item[], most: number, mayNeed: (item: Item) => boolean): readonly Item[] =>
+  all.length <= most ? all : all.toSorted((a, b) => Number(mayNeed(b)) - Number(mayNeed(a))).slice(0, most);
 
 type Queue = Awaited<ReturnType<Coordination['queues']>>[number];
 const isNotable = ({ tasks, paused }: Queue): boolean =>

@@ -6,7 +6,7 @@ import type { FailureGroup, PauseRow } from './application-rows.ts';
 import { nameOfRun } from './names.ts';
 import type { Concern, Overview } from './overview.ts';
 import { isPaused, pauseInWords } from './words.ts';
-import { failedForMs, maxEach, maxNamed } from './work-concerns.ts';
+import { isConcerning, maxEach, maxNamed } from './work-concerns.ts';
 
 type Parts = Pick<Overview, 'failures' | 'pauses' | 'workPauses' | 'schedules'>;
 type About = NonNullable<Finding['about']>;
@@ -19,16 +19,16 @@ export function* ofFailures(parts: Parts, now: number): Generator<Concern> {
   // `ofSchedules` reports these.
   const ticks = new Set(parts.schedules.map(({ state, last }) => state === 'active' && last?.id));
   const shown = (parts.failures?.groups ?? [])
-    .filter(({ isTrouble, latestAt }) => isTrouble || now - latestAt < failedForMs)
+    .filter((group) => isConcerning(group, now))
     .filter(({ count, run }) => count > 1 || !ticks.has(run))
     .sort((a, b) => Number(b.isTrouble) - Number(a.isTrouble));
   const byOwner = Map.groupBy(shown, ({ sort, name }) => `${sort} ${name}`);
-  for (const errors of byOwner.values().take(maxEach)) {
+  for (const errors of byOwner.values()) {
     const { sort, name, isTrouble } = errors[0] as FailureGroup;
     const count = errors.reduce((sum, group) => sum + group.count, 0);
     yield {
       sort: isTrouble ? 'broken' : 'doubtful',
-      what: `${plural(count, sort === 'kind' ? 'call' : 'run')} of ${name} failed`,
+      what: `${parts.failures?.others ? 'At least ' : ''}${plural(count, sort === 'kind' ? 'call' : 'run')} of ${name} failed`,
       count,
       errors,
       acts: offerPause({ sort, name }, parts),

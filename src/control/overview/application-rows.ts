@@ -22,7 +22,7 @@ export interface Application {
 export interface Failures {
   /** The largest first. */
   readonly groups: readonly FailureGroup[];
-  /** How many failures are in smaller groups than these. */
+  /** How many failures are in other groups than these. */
   readonly others: number;
   /** The homes that did not answer. */
   readonly absent: readonly string[];

@@ -9,7 +9,7 @@ import { ofFailures, ofPauses, ofReported } from './application-concerns.ts';
 import { ofHaltedWork } from './halted-concerns.ts';
 import type { Concern, MemberRow, Overview } from './overview.ts';
 import { ofQuestions } from './question-concerns.ts';
-import { maxEach, maxNamed, ofFailedRuns, ofQueues, ofRuns, ofSchedules } from './work-concerns.ts';
+import { maxEach, maxNamed, type OpenRuns, ofFailedRuns, ofQueues, ofRuns, ofSchedules } from './work-concerns.ts';
 
 type Parts = Pick<
   Overview,
@@ -23,10 +23,17 @@ type Parts = Pick<
   | 'failedTasks'
   | 'pauses'
   | 'workPauses'
-> & {
-  readonly agreement: Pick<Overview['agreement'], 'validators' | 'quorum'>;
-};
-type Work = Pick<Parts, 'agents' | 'queues' | 'runs' | 'schedules'>;
+> &
+  OpenRuns &
+  Repaired & {
+    readonly agreement: Pick<Overview['agreement'], 'validators' | 'quorum'>;
+  };
+type Work = Pick<Parts, 'agents' | 'queues' | 'runs' | 'schedules' | 'repaired'>;
+/** The checks about owed messages that have nothing to find any more. A node looks only every ten seconds. */
+export type Repaired = { readonly repaired?: readonly string[] };
+
+export const isOutdated = ({ check }: Finding, { repaired = [] }: Repaired): boolean =>
+  repaired.includes(check.replace(/^(home|zone) /, ''));
 
 /** Checks that are not shown. Most have concerns of their own. Feeds repair themselves, and limits should reject. */
 const leftOut = ['members', 'runs', 'zone runs', 'home runs', 'pauses', 'home pauses', 'tasks', 'feeds', 'limits'];
@@ -36,7 +43,20 @@ const manyBatches = 64;
 const stuckAfterMs = 10_000;
 
 const order = ['broken', 'urgent', 'decide', 'doubtful', 'stuck'];
-const rankOf = ({ sort, isUrgent }: Concern): number => order.indexOf(isUrgent && sort !== 'broken' ? 'urgent' : sort);
+
+/** A fault of a node or of the quorum comes before all work, because it is the likely cause and prevents the repair. */
+function rankOf({ sort, isUrgent, isOfNodes }: Concern): number {
+  const rank = order.indexOf(isUrgent && sort !== 'broken' ? 'urgent' : sort);
+  return isOfNodes ? rank - order.length : rank;
+}
+
+/** Keeps the first concerns of each sort, and sums up the others in one. */
+function limited(concerns: Iterable<Concern>): Concern[] {
+  return [...Map.groupBy(concerns, ({ sort }) => sort)].flatMap(([sort, all]) => {
+    const things = all.splice(maxEach).length;
+    return things === 0 ? all : [...all, { sort, what: `${things} more like these are not shown`, things }];
+  });
+}
 
 export const worstFirst = (concerns: readonly Concern[]): Concern[] =>
   concerns.toSorted((a, b) => rankOf(a) - rankOf(b));
@@ -47,34 +67,35 @@ export function concernsOf(findings: readonly Finding[], parts: Parts, now: numb
   const isHalted = ({ about }: Concern): boolean =>
     halted.some((one) => one.about?.sort === about?.sort && one.about?.id === about?.id);
   const ofWork = [
-    ...(parts.failures === undefined ? ofFailedRuns(parts, now) : ofFailures(parts, now)),
+    ...limited(parts.failures === undefined ? ofFailedRuns(parts, now) : ofFailures(parts, now)),
     ...ofPauses(parts),
     ...ofReported(findings, parts),
     ...ofQuestions(parts),
-    ...ofRuns(parts),
+    ...limited(ofRuns(parts)),
     ...ofQueues(parts),
-    ...ofSchedules(parts).filter((concern) => !isHalted(concern)),
+    ...limited(ofSchedules(parts).filter((concern) => !isHalted(concern))),
   ];
   const showsMessages = ofWork.some(({ errors = [] }) => errors.some(({ run }) => isMessageId(run)));
   const isRepeat = ({ check }: Finding): boolean => showsMessages && check.endsWith('messages');
-  // A broken node or quorum comes before failed work, because it is the likely cause and prevents the repair.
-  // Halted work comes before it too, because nothing else tells of that.
+  // Halted work comes before failed work, because nothing else tells of that.
   const all = [
-    ...findings.filter((finding) => isConcern(finding) && !isRepeat(finding)).map(concernOf),
+    ...findings
+      .filter((finding) => isConcern(finding) && !isRepeat(finding) && !isOutdated(finding, parts))
+      .map(concernOf),
     ...ofValidators(parts, findings),
     ...halted,
     ...ofWork.sort((a, b) => (b.count ?? 0) - (a.count ?? 0)),
     ...ofUnready(parts),
     ...ofMembers(parts),
-    ...ofAgents(parts),
-    ...ofWaiting(parts, now),
+    ...limited(ofAgents(parts)),
+    ...limited(ofWaiting(parts, now)),
   ];
   return worstFirst(all);
 }
 
 /** Returns the concerns about runs, queues, schedules and agents that have failed or are stuck. */
 export function concernsOfWork(work: Work, now: number): Concern[] {
-  return [...ofRuns(work), ...ofFailedRuns(work, now), ...ofQueues(work), ...ofSchedules(work), ...ofAgents(work)];
+  return [ofRuns(work), ofFailedRuns(work, now), ofQueues(work), ofSchedules(work), ofAgents(work)].flatMap(limited);
 }
 
 /** Returns the finding that the work could not be read. */
@@ -100,7 +121,13 @@ function isConcern({ check, level, found, about, halted }: Finding): boolean {
 }
 
 export function concernOf({ level, found, advice, since }: Finding): Concern {
-  return { sort: level === 'fail' ? 'broken' : 'doubtful', what: capital(found), advice, since };
+  return {
+    sort: level === 'fail' ? 'broken' : 'doubtful',
+    isOfNodes: level === 'fail',
+    what: capital(found),
+    advice,
+    since,
+  };
 }
 
 const capital = (text: string): string => text.replace(/^[a-z]/, (letter) => letter.toUpperCase());
@@ -134,6 +161,7 @@ function* ofValidators({ agreement, members }: Parts, findings: readonly Finding
         : `${spare} more may fail before decisions stop.`;
   yield {
     sort: spare < 0 ? 'broken' : 'doubtful',
+    isOfNodes: true,
     isUrgent: true,
     what: `${names} ${areDown ? `${is} down` : `${does} not answer`}. ${meaning}`,
     why: `${validators.length - silent.length} of ${validators.length} validators answer, ${quorum} needed.`,
@@ -155,7 +183,7 @@ function* ofUnready({ members }: Parts): Generator<Concern> {
   for (const { name, unready: checks } of unready.slice(0, maxEach)) {
     const why = checks.map((check) => reasons.get(check) ?? check).join(', and ');
     const advice = `Run 'quorate doctor' on its machine for details and advice.`;
-    yield { sort: 'broken', what: `${name} is not ready: ${why}`, advice };
+    yield { sort: 'broken', isOfNodes: true, what: `${name} is not ready: ${why}`, advice };
   }
 }
 
@@ -186,6 +214,7 @@ function* ofMembers({ members, agreement }: Parts): Generator<Concern> {
   );
   yield {
     sort: 'doubtful',
+    isOfNodes: true,
     isUrgent: true,
     what: isWholeZone ? `Zone ${zone} cannot be reached` : `${names} cannot be reached`,
     why: isWholeZone ? `All ${gone.length} nodes: ${names}` : undefined,
@@ -195,7 +224,7 @@ function* ofMembers({ members, agreement }: Parts): Generator<Concern> {
 }
 
 function* ofAgents({ agents }: Work): Generator<Concern> {
-  for (const { id, kind, error } of agents.filter((agent) => agent.state === 'failed').slice(0, maxEach)) {
+  for (const { id, kind, error } of agents.filter((agent) => agent.state === 'failed')) {
     const acts = kind === undefined ? [] : [act('Start again', 'agents start', { kind }, { flags: { id } })];
     yield {
       sort: 'broken',
@@ -206,7 +235,7 @@ function* ofAgents({ agents }: Work): Generator<Concern> {
     };
   }
   const failing = agents.filter(({ state, error }) => state === 'starting' && error !== undefined);
-  for (const { id, error } of failing.slice(0, maxEach)) {
+  for (const { id, error } of failing) {
     const advice = `The mesh keeps trying. Fix the cause, or end the agent with 'quorate agents stop'.`;
     yield { sort: 'stuck', what: `Agent ${id} does not run`, why: error, advice };
   }
@@ -235,7 +264,7 @@ function* ofAgents({ agents }: Work): Generator<Concern> {
 function* ofWaiting({ holds, members }: Parts, now: number): Generator<Concern> {
   const nameOf = (node: string): string => members.find(({ id }) => id === node)?.name ?? node.slice(-8);
   const waiting = holds.filter(({ isHeld, since }) => !isHeld && (since === undefined || now - since > stuckAfterMs));
-  for (const { name, node, run, agent, purpose, since } of waiting.slice(0, maxEach)) {
+  for (const { name, node, run, agent, purpose, since } of waiting) {
     const holder = holds.find((other) => other.isHeld && other.name === name);
     const by =
       holder === undefined

@@ -84,7 +84,8 @@ export function membersInWords(members: readonly CrewLink[]): string {
 }
 
 function oddityOf({ state, way, reaches, waiting, carries }: CrewRow['members'][number]): number {
-  const isPlain = (way === 'direct' || way === state) && (reaches === everybody || reaches === theRest);
+  const isPlain =
+    (way === 'direct' || way === state) && (state !== 'online' || reaches === everybody || reaches === theRest);
   if (!isPlain || waiting + carries !== '') return 2;
   return state === 'online' ? 0 : 1;
 }
@@ -100,7 +101,8 @@ export function rowOfCrew(name: string, given: readonly CrewLink[]): CrewRow {
       name: site,
       state,
       way: state === 'online' ? wayOnline : state,
-      reaches: report === undefined ? '' : reachInWords(report.reaches, others, unreached),
+      // The last report of a site that is off says whom it reached then.
+      reaches: report === undefined || state !== 'online' ? '' : reachInWords(report.reaches, others, unreached),
       waiting: countsInWords([{ to: hubName, messages: backlog.incoming ?? 0 }, ...(report?.waiting ?? [])]),
       carries: countsInWords(report?.carried),
       reportedAt: report?.at,

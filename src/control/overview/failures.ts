@@ -5,24 +5,26 @@
 
 import type { LoggedOperation } from '../../base/access/attribution.ts';
 import type { ErrorGroup } from '../../base/reporting/activity.ts';
+import { isRefusal } from '../../base/reporting/error-group.ts';
 import { termFor } from '../../base/terms.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { repeatingOf, retryingOf } from './actions.ts';
 import type { FailedTasks, FailureGroup, Failures } from './application-rows.ts';
 import type { QueueRow, RunRow } from './overview.ts';
 import { isTakingPart } from './runs.ts';
-import { isBulkChange, unrepaired } from './words.ts';
-import { manyFailures } from './work-concerns.ts';
+import { isBulkChange, notRejected, unrepaired } from './words.ts';
+import { isConcerning, manyFailures } from './work-concerns.ts';
 
 type Count = ReturnType<Mesh['workflows']['select']>['count'];
 type SelectionCount = Awaited<ReturnType<Count>>;
 type Part = SelectionCount['groups'][number];
 
 const by = ['kind', 'workflow', 'error', 'release'];
+const [maxGroups, maxCounted] = [100, 1_000];
 /** Runs also expire, or are deleted by code, without any sign. So a count is trusted only for this long. */
 const trustedMs = 300_000;
 /** While failures keep coming, the pause after a count is this many times as long as the count took. */
-const restFactor = 20;
+export const restFactor = 20;
 
 /** What changes when runs fail or are repaired. */
 export interface Signs {
@@ -85,11 +87,18 @@ export class FailureCounter {
   }
 
   async read(signs: Signs, options: CountOptions): Promise<Failures> {
-    const count: Count = (given) => this.#mesh.workflows.select(unrepaired).count({ ...given, by: [...by, 'owed'] });
+    const count: Count = (given) =>
+      this.#mesh.workflows
+        .select([...unrepaired, notRejected])
+        .count({ ...given, by: [...by, 'owed'], limit: maxCounted });
     const { groups, others, absent } = await this.#runs.read(count, signsOfRuns(signs), signs.absent, options);
     const alike = Map.groupBy(groups, ({ values }) => JSON.stringify(by.map((field) => values[field])));
     const rows = Array.from(alike.values(), (parts) => rowOf(parts, signs.errors));
-    return { groups: rows.sort((a, b) => b.count - a.count), others, absent };
+    // Large groups of old routine failures must not hide a small one that is a concern.
+    const isNotable = (row: FailureGroup): number => Number(isConcerning(row, Date.now()));
+    const left = rows.sort((a, b) => isNotable(b) - isNotable(a) || b.count - a.count).splice(maxGroups);
+    const all = left.reduce((sum, row) => sum + row.count, others);
+    return { groups: rows.sort((a, b) => b.count - a.count), others: all, absent };
   }
 }
 
@@ -126,7 +135,7 @@ function rowOf(parts: readonly Part[], reported: readonly ErrorGroup[]): Failure
     owed,
     run,
     latestAt,
-    isTrouble: report?.isTrouble ?? count >= manyFailures,
+    isTrouble: report?.isTrouble ?? (count >= manyFailures && !isRefusal(error ?? '')),
     input: { where: terms.join(' ') },
     // A failed vote, bid or answer has been counted, so it cannot be repeated.
     acts: isTakingPart({ id: run, workflow }) ? [] : acts,

@@ -26,7 +26,7 @@ export function headlineOf({ concerns, isLooking }: Pick<Overview, 'concerns' | 
   if (worst === undefined) return { text: isLooking ? 'Checking …' : 'All is well.' };
   const alike = concerns.filter(({ sort }) => sort === worst.sort);
   // What is broken or urgent is named. Lesser concerns are only counted.
-  const number = alike.reduce((sum, { items }) => sum + (items?.length ?? 1), 0);
+  const number = alike.reduce((sum, { things = 1 }) => sum + things, 0);
   if (number > 1 && worst.sort !== 'broken' && !worst.isUrgent) return { text: `${counted[worst.sort](number)}.` };
   const title = titleOf(worst);
   // Drop the details of a failure, which are shown below the headline. A question needs its details.

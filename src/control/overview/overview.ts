@@ -78,6 +78,12 @@ export interface Concern {
   readonly acts?: readonly Action[];
   /** Nodes are gone or work stands still, so it comes before questions although nothing has failed. */
   readonly isUrgent?: boolean;
+  /** It is about nodes or validators, so it comes before all work. */
+  readonly isOfNodes?: boolean;
+  /** How many things the headline counts for it. Default 1. */
+  readonly things?: number;
+  /** The terms that select all runs of this concern. */
+  readonly input?: { readonly where: string };
   /** How many runs or tasks have failed. Within a sort, the largest number comes first. */
   readonly count?: number;
   readonly errors?: readonly FailureGroup[];
@@ -295,6 +301,8 @@ export interface RunRow {
   readonly rerunOf?: string | undefined;
   readonly rerunAs?: string | undefined;
   readonly isOwed?: true;
+  /** It has failed because a person has rejected an approval. */
+  readonly isRejected?: boolean;
   readonly waitsFor: readonly {
     readonly id: string;
     readonly kind: string;

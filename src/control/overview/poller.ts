@@ -19,6 +19,7 @@ import { nothingHeld, readAgreement, readHeld } from './agreed-state.ts';
 import { ApplicationReader } from './application.ts';
 import type { Application } from './application-rows.ts';
 import { CallLog } from './call-log.ts';
+import { type Census, CensusTaker } from './census.ts';
 import { concernOf, concernsOf, workAbsent, workUnread, worstFirst } from './concerns.ts';
 import { crewsIn } from './crews.ts';
 import { noDecisions, readDecisions } from './decisions.ts';
@@ -71,6 +72,8 @@ class OverviewPoller {
   #held = nothingHeld;
   /** Undefined until the first attempt to read it has ended. */
   #application: Partial<Application> | undefined;
+  /** Undefined until the first attempt to take it has ended. */
+  #counted: { readonly census?: Census | undefined } | undefined;
   /** Why the latest read of the work failed. */
   #unread: string | undefined;
   /** The polls that failed the last time, by what they read. */
@@ -145,9 +148,11 @@ class OverviewPoller {
     void repeat('the links', () => this.#readLinks(signal), linksPauseMs);
     void repeat('this node', look, () => lookMs);
     const application = new ApplicationReader(this.#mesh);
+    const taker = new CensusTaker(this.#mesh);
     void whenSettled(asking).then(() => {
       void repeat('the agreed state', () => this.#ask(signal), pauseMs);
       void repeat('the application', () => this.#readApplication(application, signal), pauseMs);
+      void repeat('the open runs', () => this.#takeCensus(taker, signal), pauseMs);
     });
     void repeat(
       'the diagnosis',
@@ -164,6 +169,7 @@ class OverviewPoller {
     this.#found = [];
     this.#foundElsewhere = [];
     this.#application = undefined;
+    this.#counted = undefined;
     this.#failures.clear();
   }
 
@@ -242,6 +248,18 @@ class OverviewPoller {
     }
   }
 
+  async #takeCensus(taker: CensusTaker, signal: AbortSignal): Promise<void> {
+    try {
+      if (this.#unread !== undefined) return;
+      const census = await taker.read(this.#held.runs, this.#application?.operations ?? [], signal);
+      if (signal.aborted) return;
+      this.#counted = { census };
+      this.#judge();
+    } finally {
+      if (!signal.aborted) this.#counted ??= {};
+    }
+  }
+
   async #readLinks(signal: AbortSignal): Promise<void> {
     const links = await this.#mesh.links.list({ signal });
     this.#set('links', notableLinksFirst(links.map(rowOfLink)));
@@ -289,13 +307,13 @@ class OverviewPoller {
     // The `agreement` part has newer information about the validators than the diagnosis.
     const known = [...findings.map(({ check }) => check), ...(agreement.validators.length > 0 ? ['agreement'] : [])];
     const others = seenTwice.filter(({ check }) => !known.includes(check));
-    const parts = { members, agents, agreement, ...this.#held, ...this.#application };
+    const parts = { members, agents, agreement, ...this.#held, ...this.#application, ...this.#counted };
     const concerns = concernsOf([...findings, ...others, ...this.#foundElsewhere], parts, now);
     // Other concerns usually say why the work cannot be read. Without any, it must not seem that all is well.
     const unread = this.#unread === undefined ? workAbsent(this.#value('absent') ?? []) : [workUnread(this.#unread)];
     this.#concerns = concerns.length > 0 ? concerns : concernsOf(unread, parts, now);
     this.#showConcerns();
-    this.#set('isLooking', this.#found.length === 0 || this.#application === undefined);
+    this.#set('isLooking', this.#found.length === 0 || this.#application === undefined || this.#counted === undefined);
   }
 
   #value<P extends Part>(part: P): Overview[P] | undefined {

@@ -1,11 +1,12 @@
 /** The concerns about approvals and the questions of tasks. Many of one workflow or queue are one concern. Pure. */
 import { agentOfRun } from '../../base/access/owned-ids.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
+import { termFor } from '../../base/terms.ts';
 import { few, plural } from '../text.ts';
 import { type Asked, act, answerTo, approvalsOf, approvalsOfAll } from './actions.ts';
 import { nameOfRun } from './names.ts';
 import type { Concern, Overview, QueueRow, RunRow } from './overview.ts';
-import { maxEach, maxNamed } from './work-concerns.ts';
+import { maxNamed, type OpenRuns } from './work-concerns.ts';
 
 /** From so many on, questions are grouped. Fewer fit the screen of a phone one by one. */
 const manyQuestions = 3;
@@ -15,14 +16,15 @@ const maxNamedLength = 10_000;
 type Wait = RunRow['waitsFor'][number];
 type Approval = readonly [run: RunRow, wait: Wait];
 
-export function* ofQuestions({ runs, queues }: Pick<Overview, 'runs' | 'queues'>): Generator<Concern> {
-  const all = runs.flatMap((run) =>
+export function* ofQuestions({ runs, census, queues }: OpenRuns & Pick<Overview, 'queues'>): Generator<Concern> {
+  const all = (census?.asking ?? runs).flatMap((run) =>
     run.waitsFor.flatMap((wait) => (wait.kind === 'approval' ? [[run, wait] as const] : [])),
   );
-  for (const [workflow, some] of Map.groupBy(all, ([run]) => nameOfWorkflow(run.workflow))
-    .entries()
-    .take(maxEach))
-    yield* some.length < manyQuestions ? some.map(ofApproval) : [ofApprovals(workflow, some)];
+  for (const [workflow, some] of Map.groupBy(all, ([run]) => run.workflow)) {
+    const total = some.length + (census?.unlisted.get(workflow) ?? 0);
+    const isFew = total === some.length && total < manyQuestions;
+    yield* isFew ? some.map(ofApproval) : [ofApprovals(nameOfWorkflow(workflow), some, total)];
+  }
   for (const row of queues) yield* ofAskingTasks(row);
 }
 
@@ -40,22 +42,28 @@ function ofApproval([{ id, workflow }, wait]: Approval): Concern {
   return { ...asked, why: question, advice: `The question is too long to show here. Read it first: ${command}` };
 }
 
-function ofApprovals(workflow: string, given: readonly Approval[]): Concern {
+function ofApprovals(workflow: string, given: readonly Approval[], total: number): Concern {
   const all = given.toSorted(([, a], [, b]) => a.since - b.since);
   const answered = answerable(all);
   const names = few([...new Set(all.map(([, { name }]) => name))], maxNamed);
   const left = all.length - answered.length;
+  const advice = [
+    total > all.length && `These are the oldest ${all.length}. Others follow as you answer them.`,
+    left > 0 && `Answer ${left} of them singly. The buttons for all leave out long questions, and very many.`,
+  ];
+  // An action is no workflow that can be opened or paused by itself.
+  const kinds = all.map(([{ id, rerunOf = id }]) => agentOfRun(rerunOf)?.split('/', 1)[0]);
+  const kind = kinds.find((one) => one !== undefined && workflow.startsWith(`${one}.`));
   return {
     sort: 'decide',
-    what: `${workflow} has ${plural(all.length, 'open approval')}: ${names}`,
-    advice:
-      left > 0
-        ? `Answer ${left} of them singly. The buttons for all leave out long questions, and very many.`
-        : undefined,
+    what: `${workflow} has ${plural(total, 'open approval')}: ${names}`,
+    advice: advice.filter(Boolean).join(' ') || undefined,
     since: all[0]?.[1].since,
     acts: answered.length > 0 ? approvalsOfAll(workflow, answered) : [],
     items: all.map(ofApproval),
-    about: { sort: 'workflow', id: workflow },
+    things: total,
+    input: { where: `${termFor('workflow', workflow)} approval!=null` },
+    about: kind === undefined ? { sort: 'workflow', id: workflow } : { sort: 'kind', id: kind },
   };
 }
 
@@ -83,7 +91,8 @@ function ofAskingTasks({ queue, tasks, shown }: QueueRow): Concern[] {
       const acts = [answerTo(queue, key, questionId)];
       return { sort: 'decide', what: said, why: `Task ${key} of ${queue}`, since, acts };
     });
-  if (items.length < manyQuestions) return items;
-  const what = `${plural(tasks['asking'] ?? items.length, 'task')} of ${queue} have a question`;
-  return [{ sort: 'decide', what, since: items[0]?.since, items, about: { sort: 'queue', id: queue } }];
+  const things = Math.max(items.length, tasks['asking'] ?? 0);
+  if (things === items.length && things < manyQuestions) return items;
+  const what = `${plural(things, 'task')} of ${queue} ${things === 1 ? 'has' : 'have'} a question`;
+  return [{ sort: 'decide', what, things, since: items[0]?.since, items, about: { sort: 'queue', id: queue } }];
 }

@@ -2,6 +2,7 @@
 import { isMessageId } from '../../base/access/owned-ids.ts';
 import { ignoring } from '../../base/catching.ts';
 import { isQuorateError } from '../../base/errors.ts';
+import { isNotApproved } from '../../base/reporting/error-group.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { describeThrown, explainThrown, type Thrown } from '../../base/thrown.ts';
 import type { Mesh } from '../../node/mesh.ts';
@@ -24,24 +25,17 @@ const maxQuestion = 1_000;
 /** Reads the newest runs. Those must not hide an older one that is open, nor open ones one that cannot go on. */
 export async function readRuns(mesh: Mesh, waitOptions: Options): Promise<RunRow[]> {
   const list = (options: Options): Promise<readonly Status[]> =>
-    mesh.workflows.list({ limit: maxRuns, ...waitOptions, ...options });
+    mesh.workflows.list({ limit: maxRuns, withFailures: true, ...waitOptions, ...options });
   const first = await list({});
   // One vote may start a run for each of a hundred agents, and one round for thousands.
   const isCrowded = first.length === maxRuns && !first.every(isShown);
   const more = isCrowded ? await list({ limit: maxRead, skipsAnswers: true }) : first;
   const newest = more.filter(isShown).slice(0, maxRuns);
   const open = first.length < maxRuns ? [] : await list({ open: true, skipsAnswers: true });
-  const oldest = open.length < maxRuns ? [] : await oldestOpen(mesh, waitOptions);
   const halted =
     first.length < maxRuns ? [] : await Promise.all([list({ state: 'stuck' }), list({ state: 'waiting' })]);
   const { onAbsent: _, ...ofOneRun } = waitOptions;
-  return rowsOf(mesh, [...newest, ...open, ...oldest, ...halted.flat()].filter(isShown), ofOneRun);
-}
-
-/** The backlog of a paused kind must not hide the questions that were open before it. */
-async function oldestOpen({ workflows }: Mesh, waitOptions: Options): Promise<readonly Status[]> {
-  const reading = workflows.select('open=true').page({ ...waitOptions, limit: maxRuns, oldestFirst: true });
-  return (await reading.catch(ignoring('WRONG_VERSION')))?.items.toReversed() ?? [];
+  return rowsOf(mesh, [...newest, ...open, ...halted.flat()].filter(isShown), ofOneRun);
 }
 
 /** Reports whether a run is an agent's vote, bid or answer. */
@@ -79,7 +73,7 @@ export async function rowsOf(
   });
   const failed = runs.filter(({ state }) => state === 'failed');
   const explaining = failed.slice(0, maxLookups).map(async (run) => {
-    const error = await failureOf(workflows.get(run.id), run, waitOptions);
+    const error = run.failure ?? (await failureOf(workflows.get(run.id), run, waitOptions));
     rows.set(run.id, { ...runRow(run), error: error && preview(explainThrown(error), 300) });
   });
   await Promise.all([...adding, ...explaining].map((reading) => reading.catch(ignoring('NOT_FOUND'))));
@@ -107,7 +101,7 @@ function inWords(value: unknown): string {
     .join(', ');
 }
 
-function runRow(run: Status): RunRow {
+export function runRow(run: Status): RunRow {
   const { id, workflow, node, steps, startedAt, endedAt, waitsFor, parent, rerunOf, rerunAs } = run;
   const reason = delayOf(run);
   // Without a reason, it was taken while the list was read.
@@ -118,5 +112,6 @@ function runRow(run: Status): RunRow {
     return { ...wait, question: words && preview(words, isCut ? 200 : maxQuestion), isCut };
   });
   const links = { parent, rerunOf, rerunAs, ...(run.isOwed && { isOwed: run.isOwed }) };
-  return { id, workflow, state, node, steps, startedAt, endedAt, reason, ...links, waitsFor: waits };
+  const rejection = run.failure !== undefined && isNotApproved(run.failure) && { isRejected: true };
+  return { id, workflow, state, node, steps, startedAt, endedAt, reason, ...links, ...rejection, waitsFor: waits };
 }

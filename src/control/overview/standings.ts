@@ -7,7 +7,15 @@ type Explanation = ReturnType<ReturnType<Mesh['variables']['observe']>['explain'
 export type Learning = NonNullable<Explanation['learnt']>;
 export type Braking = Pick<Explanation, 'brakes' | 'floors' | 'warnings'>;
 
-export const standingHeadings = ['Value', 'Trials', 'Pending', 'Failed', 'Mean', '95 % interval', 'Chance best'];
+export type Verdict = Pick<NonNullable<Explanation['verdict']>, 'is' | 'summary'>;
+
+/** The chance is no test, and reaches 100 % before the verdict comes. So it is left out where it could contradict one. */
+const showsChance = (verdict: Verdict | undefined): boolean => verdict === undefined || verdict.is === 'better';
+
+export const standingHeadings = (verdict: Verdict | undefined): string[] => [
+  ...['Value', 'Trials', 'Pending', 'Failed', 'Mean', '95 % interval'],
+  ...(showsChance(verdict) ? ['Chance best'] : []),
+];
 
 const whyAvoided = { overdue: 'avoided: ratings overdue', excluded: 'excluded' };
 
@@ -21,13 +29,13 @@ export function labelOf(value: Value): string {
 }
 
 /** Returns the cells of each choice. `valueUnit` is the unit of the values, which need not be that of the scores. */
-export function standingRows({ choices, unit }: Learning, valueUnit: Value): string[][] {
+export function standingRows({ choices, unit }: Learning, valueUnit: Value, verdict: Verdict | undefined): string[][] {
   return choices.map(({ value, trials, pending, failed, mean, interval, chance, avoided }) => [
     withUnit(labelOf(value), valueUnit) + (avoided ? ` (${whyAvoided[avoided]})` : ''),
     ...[trials, pending, failed].map((count) => Math.round(count).toLocaleString('en-US')),
     typeof mean === 'number' ? withUnit(figure(mean), unit) : '–',
     interval ? withUnit(interval.map(figure).join(' to '), unit) : '–',
-    percent(chance),
+    ...(showsChance(verdict) ? [percent(chance)] : []),
   ]);
 }
 

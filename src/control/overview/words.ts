@@ -2,7 +2,9 @@
 
 import { type ChannelStatus, isLate } from '../../base/reporting/channel-status.ts';
 import { duration } from '../../base/reporting/duration.ts';
+import { notApprovedGroup } from '../../base/reporting/error-group.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
+import { termFor } from '../../base/terms.ts';
 import type { FailureGroup, Pause, PauseRow } from './application-rows.ts';
 import type {
   AgentRow,
@@ -107,9 +109,9 @@ export function censusOf({ agents, kinds = [] }: Overview): { readonly total: nu
   return { total: kinds.reduce((sum, kind) => sum + kind.agents, others.length), others };
 }
 
-/** Whether a run has failed, and neither a parent nor a rerun has taken that up. */
-export const isLeftFailed = ({ state, parent, rerunAs }: RunRow): boolean =>
-  state === 'failed' && (parent ?? rerunAs) === undefined;
+/** Whether a run has failed against the will of people, and neither a parent nor a rerun has taken that up. */
+export const isLeftFailed = ({ state, isRejected, parent, rerunAs }: RunRow): boolean =>
+  state === 'failed' && !isRejected && (parent ?? rerunAs) === undefined;
 
 /** Orders runs for a list that shows only a few: the failed ones, those under way, and then the rest. */
 export function notableFirst(runs: readonly RunRow[]): RunRow[] {
@@ -126,7 +128,10 @@ const tones: Readonly<Record<string, Tone>> = {
     ['alive', 'healthy', 'closed', 'ok', 'running', 'done', 'good', 'held', 'awake'].map((word) => [word, 'good']),
   ),
   ...Object.fromEntries(
-    ['unreachable', 'unhealthy', 'open', 'critical', 'failed', 'stuck', 'bad', 'broken'].map((word) => [word, 'bad']),
+    ['unreachable', 'unhealthy', 'open', 'critical', 'failed', 'stuck', 'halted', 'bad', 'broken'].map((word) => [
+      word,
+      'bad',
+    ]),
   ),
   ...Object.fromEntries(
     ['left', 'removed', 'cancelled', 'ended', 'plain', 'ready', 'asleep', 'queued'].map((word) => [word, 'quiet']),
@@ -142,6 +147,9 @@ export function holderInWords({ node, run, agent }: Hold, nameOf: (node: string)
 
 /** The terms for the failed runs that the overview counts. */
 export const unrepaired: readonly string[] = ['state=failed', 'rerun=false', 'child=false', 'since=24h'];
+
+/** A rejected approval ends its run as the person has meant it to. */
+export const notRejected = termFor('error', notApprovedGroup).replace('=', '!=');
 
 export const isBulkChange = ({ workflow }: Pick<RunRow, 'workflow'>): boolean => workflow === 'quorate.bulk';
 

@@ -5,7 +5,8 @@ import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { shellTerm, termFor } from '../../base/terms.ts';
 import { few, plural } from '../text.ts';
 import { act, cancellingOf, changingTasks, retryingOf } from './actions.ts';
-import type { FailedTasks } from './application-rows.ts';
+import type { FailedTasks, FailureGroup } from './application-rows.ts';
+import type { Census } from './census.ts';
 import { nameOfRun } from './names.ts';
 import type { Concern, Overview, QueueRow, RunRow } from './overview.ts';
 import { isTakingPart, maxRuns } from './runs.ts';
@@ -21,14 +22,33 @@ export const manyFailures = 10;
 
 const aboutRun = (id: string): Concern['about'] => ({ sort: 'run', id });
 
-export function* ofRuns({ runs }: Pick<Overview, 'runs'>): Generator<Concern> {
-  const stuck = runs.filter(({ state }) => state === 'stuck');
-  for (const all of [...Map.groupBy(stuck, (run) => run.workflow).values()].slice(0, maxEach)) yield ofStuck(all);
-  const waiting = runs.filter(({ state }) => state === 'waiting');
-  for (const all of [...Map.groupBy(waiting, (run) => run.workflow).values()].slice(0, maxEach)) {
+/** Routine failures are a concern only while they are new. */
+export const isConcerning = ({ isTrouble, latestAt }: FailureGroup, now: number): boolean =>
+  isTrouble || now - latestAt < failedForMs;
+
+export type OpenRuns = Pick<Overview, 'runs'> & { readonly census?: Census | undefined };
+
+export function* ofRuns({ runs, census }: OpenRuns): Generator<Concern> {
+  const known = [...runs, ...(census?.examples ?? []).filter(({ id }) => !runs.some((run) => run.id === id))];
+  const inState = (wanted: string): [all: RunRow[], total: number | undefined][] => {
+    const found = known.filter(({ state }) => state === wanted);
+    // Without a count, a full page may lack some runs of each workflow.
+    const isCut = census === undefined && found.length >= maxRuns;
+    return Array.from(
+      Map.groupBy(found, (run) => run.workflow),
+      ([name, all]) => {
+        const counted = census?.counts.find(({ workflow, state }) => workflow === name && state === wanted);
+        return [all, isCut ? undefined : Math.max(all.length, counted?.count ?? 0)];
+      },
+    );
+  };
+  for (const [all, total] of inState('stuck')) yield ofStuck(all, total);
+  for (const [all, total] of inState('waiting')) {
     const { id, reason, startedAt } = all.at(-1) as RunRow;
-    const isOne = all.length === 1;
-    const ids = few(all.map(nameOfRun), maxNamed);
+    const isOne = total === 1;
+    const names = all.map(nameOfRun);
+    // The count also has the calls that only wait for their turn.
+    const ids = total === all.length ? few(names, maxNamed) : `${names.slice(0, maxNamed).join(', ')} and others`;
     yield {
       sort: 'stuck',
       isUrgent: true,
@@ -43,16 +63,16 @@ export function* ofRuns({ runs }: Pick<Overview, 'runs'>): Generator<Concern> {
 }
 
 /** `all` are runs of one workflow, the newest first. A deploy that breaks one mostly breaks them all. */
-function ofStuck(all: readonly RunRow[]): Concern {
+function ofStuck(all: readonly RunRow[], total: number | undefined): Concern {
   const { id, workflow, reason: why, startedAt: since } = all.at(-1) as RunRow;
   const stuck = { sort: 'stuck', isUrgent: true, why, since, about: aboutRun(id) } as const;
   // A message goes on by itself when code that fits arrives.
   const acts = [isMessageId(id) ? cancellingOf(id) : act('Resume', 'workflows resume', { id })];
-  if (all.length === 1) return { ...stuck, what: `${id} is stuck`, acts };
+  if (total === 1) return { ...stuck, what: `${id} is stuck`, acts };
   const name = nameOfWorkflow(workflow);
   return {
     ...stuck,
-    what: `${all.length < maxRuns ? all.length : 'Many'} runs of ${name} are stuck, such as ${id}`,
+    what: `${total ?? 'Many'} runs of ${name} are stuck, such as ${id}`,
     advice: `Once the cause is mended, resume those that do not go on by themselves: quorate workflows resume --where ${shellTerm('workflow', name)} state=stuck`,
   };
 }
@@ -67,7 +87,7 @@ export function* ofFailedRuns(
   const failed = runs.filter(
     (run) => isLeftFailed(run) && now - (run.endedAt ?? now) < failedForMs && !ticks.has(run.id),
   );
-  for (const [workflow, all] of [...Map.groupBy(failed, (run) => nameOfWorkflow(run.workflow))].slice(0, maxEach)) {
+  for (const [workflow, all] of Map.groupBy(failed, (run) => nameOfWorkflow(run.workflow))) {
     const latest = all[0] as RunRow;
     const { id, error, endedAt } = latest;
     const who = isTakingPart(latest) ? agentOfRun(id) : id;
@@ -171,7 +191,7 @@ export function* ofSchedules({ schedules }: Pick<Overview, 'schedules'>): Genera
   const failing = schedules.filter(
     ({ state, target, last }) => state === 'active' && target.sort === 'workflow' && last?.state === 'failed',
   );
-  for (const { name, last } of failing.slice(0, maxEach)) {
+  for (const { name, last } of failing) {
     const id = last?.id ?? '';
     yield {
       sort: 'doubtful',

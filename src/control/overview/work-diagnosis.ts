@@ -8,7 +8,7 @@ import { type Finding, warn } from '../../base/reporting/finding.ts';
 import { byCause, ofHalted } from '../../base/reporting/halted.ts';
 import { ofErrors } from '../../base/reporting/outage.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
-import { concernsOfWork } from './concerns.ts';
+import { concernsOfWork, isOutdated } from './concerns.ts';
 import type { Concern, RunRow } from './overview.ts';
 
 export interface WorkFacts {
@@ -56,7 +56,9 @@ export function diagnoseWork({ work, findings, errors, now }: WorkFacts): WorkDi
   const others = concerns.filter((concern) => !isIn(troubles, runOf(concern)) && !isHaltedSchedule(concern));
   const inNeed = others.flatMap((concern) => runOf(concern) ?? []).filter(({ endedAt }) => endedAt === undefined);
 
-  function covers({ check, about, halted: causes }: Finding): boolean {
+  function covers(finding: Finding): boolean {
+    const { check, about, halted: causes } = finding;
+    if (isOutdated(finding, work)) return true;
     switch (check.replace(/^(zone|home) /, '')) {
       case 'halted':
         return causes !== undefined;

@@ -6,7 +6,6 @@
 import * as v from 'valibot';
 import { attempt } from '../../base/catching.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
-import { fieldOf } from '../../base/thrown-fields.ts';
 import { type Facts, gatherFacts } from '../../control/facts.ts';
 import { readValue, writeValue } from '../../control/json-form.ts';
 import { ask, isReading } from '../../control/operations.ts';
@@ -123,8 +122,6 @@ export class DashboardHandler {
       const how = "Allow changes with --dashboard-changes or the option 'changes'";
       return refused(403, `This page is read-only. ${how}, or type 'quorate ${asked.operation}'.`);
     }
-    if (fieldOf(asked.input, 'operator') !== undefined)
-      return refused(403, 'A page cannot act in the name of another operator.');
     const operator = (await this.#settings.operator?.(request)) ?? 'the dashboard';
     if (this.#streams >= maxStreams) return refused(503, 'This page is open in too many windows. Close some of them.');
     const signal = AbortSignal.any([request.signal, this.#closing.signal]);
@@ -145,7 +142,8 @@ export class DashboardHandler {
     const event = (data: unknown): Uint8Array => encoder.encode(`data: ${writeValue(data)}\n\n`);
     try {
       let isFirst = true;
-      for await (const answer of ask(this.#mesh, operation, input, { facts: this.#facts, signal, operator })) {
+      const context = { facts: this.#facts, signal, operator, isSignedIn: true };
+      for await (const answer of ask(this.#mesh, operation, input, context)) {
         if (!isFirst && performance.now() > until) break;
         isFirst = false;
         yield event({ answer });

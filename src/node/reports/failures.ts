@@ -4,9 +4,9 @@
  */
 
 import { getOrInsert, keepNewest } from '../../base/collections/maps.ts';
-import { isDeclined, isQuorateError, limitedForMs, rootCause } from '../../base/errors.ts';
+import { isDeclined, limitedForMs, rootCause } from '../../base/errors.ts';
 import { type ErrorGroup, seriesLength, stepMs } from '../../base/reporting/activity.ts';
-import { errorGroupOf, errorTypeOf, isFault } from '../../base/reporting/error-group.ts';
+import { errorGroupOf, errorTypeOf, isFault, isRefusal } from '../../base/reporting/error-group.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
 import { isMistake, type Logger, loggedStack } from '../../base/reporting/log.ts';
 import { ofErrors } from '../../base/reporting/outage.ts';
@@ -81,12 +81,11 @@ export class Failures {
   add({ id, source, release, heardBy }: RunReport, thrown: Thrown): void {
     const now = this.#parts.clock.now();
     const group = this.#groupOf(source, thrown, release);
-    const error = reviveThrown(thrown);
-    const isRefusal = isDeclined(error) || (isQuorateError(error) && error.data['reason'] === 'not-approved');
-    const isExpected = heardBy === 'caller' || isRefusal || isNonRetryable(error);
+    const isRefused = isRefusal(group.error);
+    const isExpected = heardBy === 'caller' || isRefused || isNonRetryable(reviveThrown(thrown));
     const failed = bucketIn(group.failed, Math.floor(now / stepMs));
     failed.all += 1;
-    if (!isRefusal) failed.errors += 1;
+    if (!isRefused) failed.errors += 1;
     // Alarms and one-way messages have findings of their own, which end with the repair.
     if (!isExpected && heardBy === undefined) failed.unheard += 1;
     group.latest = { run: id, at: now };
@@ -134,7 +133,7 @@ export class Failures {
     const isSibling = (other: Group): boolean => other.source.workflow === source.workflow && other.release === release;
     const own = errorGroupOf(thrown);
     const fits = this.#groups.has(keyFor(own)) || this.#current().filter(isSibling).length < maxGroupsEach;
-    const error = fits ? own : `other errors (${type})`;
+    const error = fits ? own : `other errors (${isRefusal(own) ? 'declined' : type})`;
     const example = { since: now, attempts: 0 };
     const fresh = (): Group => ({ source, error, release, isFault: isFault(type), failed: [], example });
     const group = getOrInsert(this.#groups, keyFor(error), fresh);

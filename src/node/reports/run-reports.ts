@@ -1,6 +1,7 @@
 /** Makes one report of each run that ends on this node. Metrics, health, the log and the dashboard all come from it. */
 import { getOrInsert, keepNewest } from '../../base/collections/maps.ts';
 import { seriesLength, stepMs } from '../../base/reporting/activity.ts';
+import { isNotApproved } from '../../base/reporting/error-group.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { Entry } from '../../work/workflows/journal/commands.ts';
@@ -102,6 +103,6 @@ export class RunReports implements RunReporter {
     }
     bucket.calls += 1;
     bucket.waitMs += waitMs;
-    if (error !== undefined) bucket.failures += 1;
+    if (error !== undefined && !isNotApproved(error)) bucket.failures += 1;
   }
 }

@@ -35,6 +35,6 @@ export interface VariableVerdict<T> {
   /** Set if some choices break a limit on a measure. They are not compared, and a choice without rivals is `unknown`. */
   readonly excluded?: readonly T[] | undefined;
   readonly margin: number;
-  /** The verdict in one sentence. */
+  /** The verdict in words, with advice if a choice gets too few trials. */
   readonly summary: string;
 }

@@ -1,8 +1,9 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { QuorateError } from '../../../src/base/errors.ts';
 import { errorGroupOf, errorTypeOf } from '../../../src/base/reporting/error-group.ts';
 import { describeThrown } from '../../../src/base/thrown.ts';
-import { stepFailed } from '../../../src/work/workflows/failures.ts';
+import { notApproved, stepFailed } from '../../../src/work/workflows/failures.ts';
 
 const groupOf = (error: unknown) => errorGroupOf(describeThrown(error));
 const withFields = (fields: object) => Object.assign(new Error('no'), fields);
@@ -16,6 +17,12 @@ it.each([
   ["can't bill 'Ada L' at ada@example.com for cus_NffrFe", "can't bill '#' at # for #", 'Error'],
   ['GET https://api.example.com/users/ada?key=x failed', 'GET https://api.example.com failed', 'Error'],
   ['GET https://ada:secret@example.com failed', 'GET # failed', 'Error'],
+  ['400 {"error":"no_funds","to":"Ada","order":7}', '400 {"error":"no_funds","to":"#","order":#}', '400'],
+  ['400 {"errors":["\\"Ada\\" is taken"]}', `400 {"errors":["'#' is taken"]}`, '400'],
+  ['400 {\n  "type": "too long",\n  "text": "Dear', '400 { "type": "too long", "text": "#"', '400'],
+  [`code: 400 - {'message': "can't", 'user': 'ada'}`, `code: 400 - {'message': "can't", 'user': '#'}`, '400'],
+  [notApproved('run-1', 'pay', { approved: false, by: 'bo', note: 'late' }), 'not approved', 'NOT_PERMITTED'],
+  [new QuorateError('REJECTED', 'sold out', { reason: 'declined' }), 'sold out (declined)', 'REJECTED'],
   [new TypeError("no property 'cents'"), "TypeError: no property 'cents'", 'TypeError'],
   [withFields({ status: 429 }), 'no (429)', '429'],
   [withFields({ cause: withFields({ code: 'ECONNRESET' }) }), 'no (ECONNRESET)', 'ECONNRESET'],

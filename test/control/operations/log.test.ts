@@ -7,7 +7,7 @@ import { loggedTargets } from '../../../src/control/logged-operations.ts';
 import type { Fields, Input, OperationContext } from '../../../src/control/operation.ts';
 import { operationsByHeading } from '../../../src/control/operations.ts';
 import { dashboardHandler } from '../../../src/http.ts';
-import { createMesh, defineAgent } from '../../../src/index.ts';
+import { createMesh, defineAgent, type Mesh } from '../../../src/index.ts';
 import { run } from '../../cli/ran.ts';
 import { runtimeFolder } from '../../cli/runtime-folder.ts';
 import { quiet } from '../../mesh/mesh-nodes.ts';
@@ -19,6 +19,17 @@ const operations = new Map(
     .map((one) => [one.name, one]),
 );
 const order = defineAgent({ name: 'order', state: { cents: 0 }, actions: { place: ({ state }) => ++state.cents } });
+
+/** Returns a function that asks as the dashboard of this operator does. */
+function pageOf(mesh: Mesh, operator: string) {
+  const token = 'a-token-of-the-dashboard-that-is-long';
+  const answer = dashboardHandler(mesh, { token, path: '/page', changes: true, operator: () => operator });
+  return async (operation: string, input: object): Promise<string> => {
+    const body = JSON.stringify({ operation, input });
+    const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
+    return (await answer(new Request('http://localhost/page/ask', { method: 'POST', headers, body }))).text();
+  };
+}
 
 async function scene() {
   const runtime = runtimeFolder('quorate-log-');
@@ -97,16 +108,40 @@ it('lets neither a client nor a page act in the name of another, and shows a cli
   expect(await ask('workflows show', { id: 'refund-1' }, client)).not.toHaveProperty('operations');
   await expect(async () => ask('log', {}, client)).rejects.toThrow('administration');
 
-  const token = 'a-token-of-the-dashboard-that-is-long';
-  const answer = dashboardHandler(mesh, { token, path: '/page', changes: true, operator: () => 'cy' });
-  const click = (input: object) => {
-    const body = JSON.stringify({ operation: 'workflows cancel', input });
-    const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
-    return answer(new Request('http://localhost/page/ask', { method: 'POST', headers, body }));
-  };
-  expect((await click({ id: 'refund-1', operator: 'bo' })).status).toBe(403);
-  await (await click({ id: 'refund-1' })).text();
+  const click = pageOf(mesh, 'cy');
+  const where = 'workflow=refund';
+  for (const [operation, input] of [
+    ['workflows cancel', { id: 'refund-1', operator: 'bo' }],
+    ['workflows approve', { id: 'refund-1', name: 'manager', by: 'bo' }],
+    ['workflows approve-each', { where, by: 'bo' }],
+    ['with-progress', { name: 'workflows cancel-each', input: { where, operator: 'bo' } }],
+  ] as const)
+    expect(await click(operation, input), operation).toContain('This page acts as cy');
+  await click('workflows cancel', { id: 'refund-1' });
   expect((await entries()).map(([by]) => by)).toEqual(['cy', 'subject:ada']);
+});
+
+it('names one person in an approval and in its entry, and calls a rejection a rejection', async () => {
+  const { mesh, entries, ask } = await scene();
+  const click = pageOf(mesh, 'oncall');
+  const name = 'manager';
+  const ways: Record<string, (id: string) => unknown> = {
+    'oncall approve': (id) => click('workflows approve', { id, name }),
+    'oncall reject': (id) => click('workflows approve', { id, name, reject: true }),
+    'oncall approve all': (id) => click('workflows approve-each', { where: `id=${id}` }),
+    'oncall reject all': (id) => click('workflows approve-each', { where: `id=${id}`, reject: true }),
+    'bo approve': (id) => quorate(`workflows approve ${id} ${name} --operator bo`),
+    'cy reject': (id) => ask('workflows approve', { id, name, reject: true, operator: 'cy' }),
+  };
+  for (const [way, answer] of Object.entries(ways)) {
+    const [by, verb] = way.split(' ');
+    const run = await mesh.workflows.start('refund', undefined, { id: way.replaceAll(' ', '-') });
+    for await (const { waitsFor } of run.watch()) if (waitsFor.length > 0) break;
+    await answer(run.id);
+    if (verb === 'approve') expect(await run.result(), way).toMatchObject({ by });
+    else await expect(run.result(), way).rejects.toThrow(`was not approved by ${by}`);
+    expect((await entries())[0]?.slice(0, 2), way).toEqual([by, `workflows ${verb}`]);
+  }
 });
 
 it('keeps the entries of an erased user, without her name and their reasons', async () => {
@@ -127,7 +162,7 @@ it('covers each command that ends or holds up something, by fields that it has',
     expect(Object.keys(operations.get(name)!.input), name).toEqual(expect.arrayContaining(fields as string[]));
   const lacking = [...operations.values()].filter(
     ({ name, isReading, input }) =>
-      !isReading && /cancel|delete|pause|import|ban|erase/.test(name) && !('operator' in input),
+      !isReading && /cancel|delete|pause|import|ban|erase|approve|answer|abstain/.test(name) && !('operator' in input),
   );
   // Only programs send that one, for a provider's Retry-After.
   expect(lacking.map(({ name }) => name)).toEqual(['limits pause']);

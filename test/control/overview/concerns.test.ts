@@ -133,6 +133,42 @@ it('says what the silence of a validator means for the others, and tells of it o
   expect(concernsOf([lost], parts, now).map(({ what }) => what)).toEqual(['Nothing can be decided: 1 of 3']);
 });
 
+it('leads with a node that is gone, also if work has failed', () => {
+  const failedTasks = [{ queue: 'sms', error: 'refused', count: 1, latestAt: now }];
+  const parts = { ...nothing, failedTasks, members: [member('a', 'unreachable'), member('b', 'alive')] };
+  expect(headline(concernsOf([], parts, now)).text).toBe('a cannot be reached.');
+  const agreement = { validators: [{ id: 'id of a', isPrimary: false }], quorum: 0 };
+  expect(headline(concernsOf([], { ...parts, agreement }, now)).text).toMatch(/^a is down/);
+});
+
+it('counts the concerns that it does not list', () => {
+  const holds = Array.from(
+    { length: 50 },
+    (_, at): Hold => ({ sort: 'lock', name: `${at}`, node: 'a', isHeld: false }),
+  );
+  const found = concernsOf([], { ...nothing, holds }, now);
+  expect([found.length, headline(found).text]).toEqual([21, '50 things are stuck.']);
+});
+
+it('counts stuck runs beyond a page, and names a workflow that the page lacks', () => {
+  const run = { state: 'stuck', node: undefined, steps: 1, startedAt: 1, endedAt: undefined, waitsFor: [] };
+  const runs = Array.from({ length: 100 }, (_, at) => ({ ...run, id: `${at}`, workflow: at < 60 ? 'pay' : 'ship' }));
+  const counts = Object.entries({ pay: 700, ship: 40, old: 3 }).map(([workflow, count]) => ({
+    workflow,
+    state: 'stuck',
+    count,
+  }));
+  const examples = [{ ...run, id: 'x', workflow: 'old' }];
+  const said = (parts: object) =>
+    concernsOf([], { ...nothing, runs, ...parts }, now).map(({ what }) => what.split(' are')[0]);
+  expect(said({ census: { asking: [], unlisted: new Map(), counts, examples } })).toEqual([
+    '700 runs of pay',
+    '40 runs of ship',
+    '3 runs of old',
+  ]);
+  expect(said({})).toEqual(['Many runs of pay', 'Many runs of ship']);
+});
+
 it('tells of other nodes that say they are not ready', () => {
   const members = [member('a', 'alive'), { ...member('b', 'alive'), unready: ['disk'] }];
   expect(concernsOf([], { ...nothing, members }, now)).toMatchObject([

@@ -36,6 +36,11 @@ it('names the shorter side of a split', () => {
   expect(rowOfCrew('shop', crew).summary).toBe('10 online; 2 apart from most others');
 });
 
+it('does not say whom a site reaches that is offline', () => {
+  const [first, ...others] = crewOf(2, () => true) as [CrewLink, CrewLink];
+  expect(firstRows([{ ...first, state: 'offline' }, ...others])[0]).toBe('s0: ');
+});
+
 it('does not take a site without a report for one that reaches nobody', () => {
   const crew = crewOf(2, () => true).map((site) => ({ ...site, crewReport: undefined }));
   expect(rowOfCrew('shop', crew)).toMatchObject({ summary: '2 online; 2 not reporting', notes: [] });

@@ -65,10 +65,41 @@ test.each([1, 2])('each agent is called once through the end of a script and of 
   const [back] = (await Promise.all(validators.map((node) => sim.restart(node)))) as [Mesh];
   await sim.advance(15_000); // The change goes on before the kind has a host again.
   back.agents.host(payment);
-  const { done, skipped, state } = await until(id, back);
-  expect([state, done + skipped]).toEqual(['done', 16]);
-  expect(skipped, 'calls of a repeated step').toBeGreaterThan(0);
+  const report = await until(id, back);
+  expect(report).toMatchObject({ state: 'done', done: 16, skipped: 0 });
+  expect(reasons(report), 'calls of a repeated step').toContain('before an interruption');
   expect(await chargesOf(keys(16), back)).toEqual(keys(16).map(() => 2));
+});
+
+test('counts the items that no longer match because a killed node has changed them', async () => {
+  const { sim, mesh, payment, provider, charge, chargesOf, until } = await openScene({
+    nodes: nodes(2),
+    validators: 1,
+  });
+  const script = sim.nodes[1] as Mesh;
+  mesh.agents.host(payment);
+  provider.isDown = true;
+  await charge(keys(12));
+  provider.isDown = false;
+  const { id = '' } = await script.workflows.select('state=failed rerun=false').rerun({ perSecond: 8, wait: false });
+  await sim.advance(600);
+  sim.crash(script);
+  const report = await until(id);
+  expect(report).toMatchObject({ state: 'done', done: 12, skipped: 0 });
+  expect(reasons(report)).toContain('before an interruption');
+  expect(await chargesOf(keys(12))).toEqual(keys(12).map(() => 1));
+});
+
+test('does not count what others have changed during its pause', async () => {
+  const { sim, mesh, startRuns, until } = await openScene();
+  await startRuns(4);
+  const { id = '' } = await mesh.workflows.select('workflow=idle open=true').cancel({ perSecond: 2, wait: false });
+  await sim.advance(500);
+  await mesh.workflows.get(id).pause();
+  await sim.advance(120_000);
+  await mesh.workflows.get(keys(4)[3] as string).cancel();
+  await mesh.workflows.get(id).resume();
+  expect(await until(id)).toMatchObject({ state: 'done', done: 3 });
 });
 
 test('a change reaches all homes, and names an absent one', async () => {

@@ -37,6 +37,8 @@ export interface BulkRerunOptions extends BulkOptions {
   readonly from?: string | undefined;
   /** As for one run. Runs that have nothing to ask again are skipped, which a dry run does not foresee. */
   readonly askAgain?: boolean | undefined;
+  /** As for one run. */
+  readonly newKeys?: boolean | undefined;
 }
 
 export interface BulkDeleteRunsOptions extends BulkOptions {
@@ -116,7 +118,7 @@ export type BulkVerb =
 export interface BulkReport {
   /** The id of the change's run. A dry run has none, nor has a pause that names only kinds or ids. */
   readonly id?: string | undefined;
-  readonly verb: BulkVerb;
+  readonly verb: BulkVerb | 'workflows reject';
   readonly terms: string;
   /** `planned` for a dry run, and otherwise as for any run. */
   readonly state: 'planned' | 'waiting' | 'running' | 'paused' | 'stuck' | 'undoing' | 'done' | 'failed' | 'cancelled';

@@ -3,7 +3,6 @@
  * terms could match. `cli/commands/bulk.ts` has their commands.
  */
 
-import * as v from 'valibot';
 import type { Need, Principal } from '../../../base/access/access.ts';
 import type { Where } from '../../../base/selection/conditions.ts';
 import { notGranted } from '../../../control/access/guard.ts';
@@ -19,9 +18,16 @@ import {
   text,
   timeout,
 } from '../../../control/field.ts';
-import { attributed } from '../../../control/logged.ts';
-import { allNames, type Fields, type Input, needs, type Operation, operation } from '../../../control/operation.ts';
-import { userName } from '../../../control/user-name.ts';
+import { attributed, decisionFields, decisionOf } from '../../../control/logged.ts';
+import {
+  allNames,
+  type Fields,
+  type Input,
+  needs,
+  type Operation,
+  type OperationContext,
+  operation,
+} from '../../../control/operation.ts';
 import type { Mesh } from '../../../node/mesh.ts';
 import { managingAllRuns, managingQueues, needsOfAgents } from '../../selections/control/needs.ts';
 import type { WatchedContext } from '../../selections/control/operations.ts';
@@ -68,6 +74,14 @@ function optionsFor(
   return { signal, by: operator, reason, subject: client.subject, perSecond: perSecond ?? Math.min(most, 100) };
 }
 
+/** The reasons of failures quote what the application has thrown. Only a client that manages the change gets them. */
+function withoutErrors(client: Principal, report: BulkReport): BulkReport {
+  if (client.may({ verb: 'manage', resource: 'runs', name: report.id ?? allNames })) return report;
+  const reason = 'it has failed on the server';
+  const groups = report.groups.map((group) => (group.outcome === 'failed' ? { ...group, reason } : group));
+  return { ...report, groups, problem: report.problem && reason };
+}
+
 function bulkOperation<Own extends Fields>(
   { input, ...declared }: Pick<Operation<Own>, 'name' | 'summary' | 'access' | 'input' | 'largeField'>,
   change: (
@@ -75,6 +89,7 @@ function bulkOperation<Own extends Fields>(
     where: Where,
     options: BulkOptions & Omit<Input<Own>, 'where' | 'by'>,
     given: Input<Own>,
+    context: OperationContext,
   ) => Promise<BulkReport>,
 ): Operation {
   return attributed(
@@ -85,7 +100,7 @@ function bulkOperation<Own extends Fields>(
       run(mesh, given, context) {
         const { where, since, until, ...rest } = given as unknown as Common;
         const options = { ...rest, ...optionsFor(context, rest.perSecond) } as BulkOptions & Input<Own>;
-        return change(mesh, withFields(where, { since, until }), options, given);
+        return change(mesh, withFields(where, { since, until }), options, given, context);
       },
     }),
   );
@@ -109,6 +124,7 @@ const onAgents = (verb: 'pause' | 'unpause' | 'delete', name: string, summary: s
   );
 
 const calling = {
+  shownTo: withoutErrors,
   help: '`read` and `call` on all `agents` that begin with the term `prefix`, and `serve` on them for `state`',
   confine<Asked extends { readonly where: Where }>(asked: Asked): Asked {
     if (needsOfAgents('call', asked.where)[0].name?.includes('/')) return asked;
@@ -152,24 +168,13 @@ const approving = bulkOperation(
     summary: 'answer all open approvals that match',
     access: {
       help: '`manage` and `approve` on all `runs`',
-      confine: <Asked extends { readonly where: Where }>(asked: Asked, { subject }: Principal): Asked => ({
-        ...managingAllRuns.confine(asked),
-        by: subject,
-      }),
+      confine: managingAllRuns.confine,
       needs: (): [Need, Need] => [...managingAllRuns.needs(), { verb: 'approve', resource: 'runs', name: allNames }],
     },
-    input: {
-      where: ofRuns,
-      reject: option('--reject', 'reject instead of approving', flag),
-      by: overHttp(option('--by <name>', 'who decides (default: your user name)', text, userName), {
-        help: 'who decides',
-        schema: v.optional(text.schema, 'an HTTP client'),
-      }),
-      note: option('--note <text>', 'the reason for the decision', text),
-    },
+    input: { where: ofRuns, ...decisionFields },
   },
-  ({ workflows }, where, { reject, note, ...options }, { by }) =>
-    workflows.select(where).approve({ approved: !reject, by, ...(note && { note }) }, options),
+  ({ workflows }, where, { reject: _, note: __, ...options }, given, context) =>
+    workflows.select(where).approve(decisionOf(given, context), options),
 );
 
 const onTasks = (verb: 'retry' | 'cancel' | 'delete', summary: string): Operation =>
@@ -224,7 +229,7 @@ const bulkOnRuns: readonly Operation[] = [
   }),
   operation({
     name: 'workflows progress',
-    access: needs('read', 'runs', 'id'),
+    access: { ...needs('read', 'runs', 'id'), shownTo: withoutErrors },
     reply: reportSchema,
     isReading: true,
     summary: 'show what a bulk change has done, skipped and failed to do',

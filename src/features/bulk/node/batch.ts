@@ -7,7 +7,7 @@ import { backoffDelay } from '../../../base/runtime/backoff.ts';
 import { type Clock, delay } from '../../../base/runtime/clock.ts';
 import { widestOf } from '../../../work/homes/homes.ts';
 import { noOperator } from '../../selections/node/changes.ts';
-import type { Progress } from './order.ts';
+import { nameOf, type Progress } from './order.ts';
 import { failed, type Outcome, withItem } from './outcomes.ts';
 import { skipFor } from './verbs/runs.ts';
 import { type Context, type Item, reasonOf } from './verbs/verb.ts';
@@ -64,6 +64,12 @@ export class Batch {
     return { groups, perSecond: nextPace(this.#before.perSecond, order.perSecond, this.#hasRetried) };
   }
 
+  /** Resolves with the items that `change` would not skip now. */
+  async due(items: readonly Item[]): Promise<Item[]> {
+    const plans = await Promise.all(items.map((item) => this.#plan(item).catch(outcomeOfError)));
+    return items.filter((_, index) => plans[index]?.outcome !== 'skipped');
+  }
+
   async #plan(item: Item): Promise<Outcome> {
     const { source, plan } = verbs[this.#parts.order.verb];
     await source.permit?.(this.#parts, item, this.#parts.starter);
@@ -76,7 +82,7 @@ export class Batch {
     const outcome = (await verbs[verb].apply(item, this.#parts)) ?? plan;
     // The term `change` finds the items by these entries.
     if (!verbs[verb].skipsItemLog && outcome.outcome !== 'skipped')
-      await operationsLog.record({ verb, target: item.id, by, reason, partOf: id });
+      await operationsLog.record({ verb: nameOf(order), target: item.id, by, reason, partOf: id });
     return outcome;
   }
 

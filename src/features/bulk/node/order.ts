@@ -1,4 +1,5 @@
 /** What a bulk change stores: its order, which never changes, and its progress. */
+import { loggedVerb } from '../../../base/access/attribution.ts';
 import type { SiteLeftOut } from '../../../base/links/left-out.ts';
 import type { Condition, Sort, Vocabulary } from '../../../base/selection/conditions.ts';
 import { vocabularies } from '../../../base/selection/vocabularies.ts';
@@ -9,6 +10,7 @@ import type {
   BulkDeleteRunsOptions,
   BulkGroup,
   BulkPauseOptions,
+  BulkReport,
   BulkRerunOptions,
   BulkVerb,
 } from '../api/changes.ts';
@@ -35,6 +37,10 @@ export interface Order extends Omit<AllOptions, 'dryRun' | 'wait' | 'onProgress'
   readonly nonce: string;
 }
 
+/** Returns what the operations log and the report call a change. */
+export const nameOf = ({ verb, decision }: Order): BulkReport['verb'] =>
+  loggedVerb(verb, (typeof decision === 'object' ? decision.approved : decision) === false);
+
 export const vocabularyOf = ({ verb }: Pick<Order, 'verb'>): Vocabulary => vocabularies[verb.split(' ')[0] as Sort];
 
 /** The result of each step. */
@@ -50,6 +56,8 @@ export interface Progress {
   /** How many of the order's sites have been asked, and those of them that have more. It is undefined at the end. */
   readonly sites?: { readonly begun: number; readonly open: readonly OpenSite[] } | undefined;
   readonly sitesLeftOut?: readonly SiteLeftOut[];
+  /** The digests of the items that the page at a cursor is to change. */
+  readonly due?: { readonly after: string; readonly items: readonly string[] } | undefined;
 }
 
 export interface OpenSite {

@@ -9,7 +9,7 @@ import { silentMs } from '../../../work/workflows/journal/commands.ts';
 import type { WorkflowEvent, WorkflowRun } from '../../../work/workflows/workflows.ts';
 import type { BulkReport, BulkVerb } from '../api/changes.ts';
 import { bulkWorkflow } from '../validator/part.ts';
-import type { Order, Progress } from './order.ts';
+import { nameOf, type Order, type Progress } from './order.ts';
 import { stillUndoing, totalsOf } from './outcomes.ts';
 import type { BulkInput } from './run-id.ts';
 
@@ -53,15 +53,14 @@ const howToEnd = (id: string): string =>
   `If their steps hang, wait ${silentMs / 1_000} s, and end them with: quorate workflows cancel --where ${termFor('change', id)} open=true`;
 
 export function reportOf(order: Order, state: BulkReport['state'], progress: Progress, id?: string): BulkReport {
-  const { verb, terms } = order;
   const { groups, total, sites, sitesLeftOut } = progress;
   const absent = [...progress.absent, ...(sitesLeftOut ?? []).map(({ site }) => site)];
   const open = sites?.open.map(({ site }) => site).join(', ');
   const notes = open ? [...progress.notes, `Begun and not finished at: ${open}.`] : progress.notes;
   const isUndoing = id !== undefined && groups.some(({ reason }) => reason === stillUndoing);
   const counted = {
-    verb,
-    terms,
+    verb: nameOf(order),
+    terms: order.terms,
     state,
     total,
     ...totalsOf(groups),

@@ -2,6 +2,9 @@
  * The code of the workflow `quorate.bulk`. One step reads a page of the selection and changes it, so no item is changed
  * on the strength of an old reading, however long the run was paused. Its result is the whole progress so far.
  *
+ * A step that is interrupted loses its counts, and its repeat no longer finds the items that it has changed. So each
+ * result also names the items that the next step is to change.
+ *
  * Open runs replay this code after an upgrade, so its steps keep their names and their order.
  */
 import { ignoring } from '../../../base/catching.ts';
@@ -13,10 +16,10 @@ import { widestOf } from '../../../work/homes/homes.ts';
 import type { MeshFlow } from '../../../work/workflows/mesh-flow.ts';
 import { Batch, type BatchParts } from './batch.ts';
 import { readBulkFacts } from './facts.ts';
-import type { Progress } from './order.ts';
-import { withUnreadable } from './outcomes.ts';
-import { type BulkInput, idOf } from './run-id.ts';
-import type { BulkParts } from './verbs/verb.ts';
+import { nameOf, type Progress } from './order.ts';
+import { done, withGroup, withUnreadable } from './outcomes.ts';
+import { type BulkInput, digestOf, idOf } from './run-id.ts';
+import type { BulkParts, Item } from './verbs/verb.ts';
 import { selectionOf } from './verbs/verbs.ts';
 
 /** The run continues as new after this many steps, which bounds its journal. */
@@ -40,7 +43,8 @@ export async function runBulkChange(parts: BulkParts, flow: MeshFlow, input: Bul
           const { starter } = await readBulkFacts(client, id, { signal });
           if (starter === undefined || idOf(order) !== id)
             throw new NonRetryableError('No selection has ordered this change, so it changes nothing.');
-          return work({ ...parts, order, id, starter, signal }, attempt);
+          const given = { ...parts, order, id, starter, signal };
+          return withDue(given, await work(given, attempt));
         }),
       { retries },
     );
@@ -56,8 +60,8 @@ export async function runBulkChange(parts: BulkParts, flow: MeshFlow, input: Bul
 }
 
 export function logChange({ id, order, operationsLog }: BatchParts): Promise<void> {
-  const { verb, terms, by, reason } = order;
-  return operationsLog.record({ id: order.nonce, verb, target: `${terms} as ${id}`, by, reason });
+  const { terms, by, reason } = order;
+  return operationsLog.record({ id: order.nonce, verb: nameOf(order), target: `${terms} as ${id}`, by, reason });
 }
 
 /** Writes the entry of the operations log, and counts the items if that is quick. */
@@ -78,19 +82,53 @@ async function advanceSites({ loadSites, order, id, signal }: BatchParts, before
   throw new QuorateError('NOT_DELIVERED', 'This change is for linked sites, and no node accepts links. Start one.');
 }
 
+const limitOf = ({ perSecond }: Progress): number => Math.min(maxBatch, Math.ceil(perSecond));
+/** The journal outlasts an erasure, so it has no ids beyond the examples. */
+const markOf = ({ id }: Item): string => digestOf(id).slice(0, 12);
+
+async function withDue(parts: BatchParts, { due: _, ...progress }: Progress): Promise<Progress> {
+  const { after, absent } = progress;
+  const { signal } = parts;
+  if (after === undefined || absent.length > 0) return progress;
+  const items = await selectionOf(parts)
+    .page({ after, limit: limitOf(progress), signal, timeoutMs: countMs })
+    .then((page) => new Batch(parts, progress).due(page.items))
+    // The counts of this step matter more than those of a repeat of the next.
+    .catch(ignoring('TIMED_OUT', 'NO_QUORUM', () => signal.aborted));
+  return items === undefined ? progress : { ...progress, due: { after, items: items.map(markOf) } };
+}
+
+/** Resolves with whether this step has been begun before. After a pause it has not, and others may have changed its items. */
+async function isRepeat({ workflows, id, signal }: BatchParts): Promise<boolean> {
+  const events = (await workflows.get(id).history({ last: 2 * retries, largeValues: false, signal })).map(
+    ({ what }) => what,
+  );
+  const since = events.slice(Math.max(events.lastIndexOf('done'), events.indexOf('started') + 1) + 1);
+  return !since.includes('resume') && (since.includes('taken') || since.includes('failing'));
+}
+
+/** Resolves with the digests of the items that an interrupted attempt at this page has changed. */
+async function changedBefore(parts: BatchParts, before: Progress, items: readonly Item[]): Promise<Set<string>> {
+  const { due, after } = before;
+  if (due === undefined || due.after !== after || !(await isRepeat(parts))) return new Set();
+  return new Set(due.items).difference(new Set((await new Batch(parts, before).due(items)).map(markOf)));
+}
+
 export async function advance(parts: BatchParts, before: Progress, attempt: number): Promise<Progress> {
   const { signal } = parts;
   const absent = new Set(before.absent);
   const isPatient = absent.size === 0 && attempt <= patientAttempts;
   const { items, next, unreadable } = await selectionOf(parts).page({
     after: before.after,
-    limit: Math.min(maxBatch, Math.ceil(before.perSecond)),
+    limit: limitOf(before),
     signal,
     onAbsent: isPatient ? undefined : (home) => void absent.add(home),
   });
-  const changed = await new Batch(parts, before).change(items);
+  const earlier = absent.size === 0 ? await changedBefore(parts, before, items) : new Set();
+  const changed = await new Batch(parts, before).change(items.filter((item) => !earlier.has(markOf(item))));
   // A cancelled change still reports its last items. Any other abort must not move the cursor past the rest.
   if (!isQuorateError(signal.reason, 'WORKFLOW_FAILED')) signal.throwIfAborted();
-  const groups = withUnreadable(changed.groups, unreadable);
+  const recovered = { ...done('it was changed just before an interruption'), count: earlier.size, examples: [] };
+  const groups = withUnreadable(earlier.size > 0 ? withGroup(changed.groups, recovered) : changed.groups, unreadable);
   return { ...before, ...changed, groups, after: next, absent: [...absent] };
 }

@@ -20,6 +20,8 @@ export interface Question extends Scoring {
 const totalRisk = 0.05;
 /** The default margin, as a share of the leader's mean. */
 const usualMargin = 0.05;
+/** A rival with less than this share of the leader's trials holds up the verdict. */
+const starvedShare = 0.2;
 const maxNamed = 3;
 const maxNameLength = 40;
 
@@ -47,7 +49,10 @@ export function verdictOf(cells: readonly Cell[], question: Question): VariableV
   const areEqual = open.every(({ interval }) => interval?.every((end) => Math.abs(end) <= margin));
   const is = rivals.length === 0 || !areEqual ? 'unknown' : open.length === 0 ? 'better' : 'equal';
   const verdict = { is, value, rivals, margin } as const;
-  const summary = inWords(verdict, question.unit);
+  const trialsOf = (choice: Choice): number => (results.get(choice) as Results).all.failures.weight;
+  const starved = open.map((rival) => rival.value).filter((one) => trialsOf(one) + 10 < starvedShare * trialsOf(value));
+  const advice = ` ${listed([value])} leads, but there are too few trials of ${listed(starved)} to prove it. A floor gives a choice more trials.`;
+  const summary = inWords(verdict, question.unit) + (is === 'unknown' && starved.length > 0 ? advice : '');
   if (excluded.length === 0) return { ...verdict, summary };
   return { ...verdict, excluded, summary: `${summary} A limit on a measure excludes ${listed(excluded)}.` };
 }
