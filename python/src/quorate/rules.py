@@ -13,8 +13,10 @@ class MajorityOptions(TypedDict, total=False):
     Attributes:
         candidates: An answer that names any other is spoiled. Default: all that the answers name, in ascending order.
         field: The field that holds the vote, if answers are dataclasses, models or dicts.
-        quorum: The least weight of valid answers for there to be a winner, or a share of all weight, such as "50%".
-        match: "loose" disregards case, spacing and punctuation, so "**Yes.**" counts for "yes". Default: "exact".
+        quorum: The least weight of valid answers for there to be a winner, or a share of all weight, such as "75%".
+            Default: more than half of the weight that has not abstained.
+        match: "loose" disregards case, spacing and punctuation, so "**Yes.**" counts for "yes".
+            Default: "loose" if `candidates` are given, and else "exact".
     """
 
     candidates: Sequence[str | float | bool]
@@ -24,7 +26,7 @@ class MajorityOptions(TypedDict, total=False):
 
 
 class RuleOptions(MajorityOptions, total=False):
-    """By default, the earliest of the tied candidates wins. With `tie_break="none"`, a tie has no winner."""
+    """A tie has no winner, unless `candidates` gives an order. `tie_break` chooses either way."""
 
     tie_break: Literal["first", "none"]
 

@@ -26,7 +26,7 @@ class AllocationTerms(TypedDict, total=False):
         deadline: How long to wait for bids. Default: a day.
         sealed: Each bidder's site keeps its bid until all are fixed. Every bidder must be at a site.
         award_time: How long an award may take. If it has not begun by then, its lot goes to another bidder, and
-            otherwise it is "unknown". Default: no limit.
+            otherwise it is "unknown". Default: a day.
         solve_time: How long the solver may work on one plan. Default: a second.
     """
 

@@ -25,7 +25,7 @@ export interface AllocateOptions<Lot = string> {
   readonly sealed?: boolean | undefined;
   /**
    * How long an award may take, including its time in the winner's queue. It is then cancelled. If it had not begun, its
-   * lot goes to another bidder. If it had, or the winner's home does not say, the lot is `unknown`. Default: no limit.
+   * lot goes to another bidder. If it had, or the winner's home does not say, the lot is `unknown`. Default: a day.
    */
   readonly awardMs?: number | undefined;
   /**

@@ -12,6 +12,7 @@ import type { FlowRun } from '../../../work/workflows/flow/flow-run.ts';
 import { defineVerb, servedCall } from '../../../work/workflows/flow/verb.ts';
 import { needsOfMessage } from '../../messages/flow/grants.ts';
 import { keepForClient } from '../../rounds/flow/served.ts';
+import { areLenient } from '../../rounds/rules/options.ts';
 import { asWritten } from '../../rounds/validator/opening.ts';
 import { roundRules } from '../../rounds/validator/rules.ts';
 import type { Allocation } from '../api/allocation.ts';
@@ -58,6 +59,8 @@ export const allocateVerb = defineVerb({
   ],
 });
 
+const defaultAwardMs = 86_400_000;
+
 async function allocate<Lot>(run: FlowRun, tender: Tender<Lot>): Promise<Allocation<Lot>> {
   const flow = run.flow as Flow;
   const { clock } = run.store;
@@ -74,12 +77,13 @@ async function allocate<Lot>(run: FlowRun, tender: Tender<Lot>): Promise<Allocat
   }));
   const ledger = new Ledger(tender, lots.length, bids);
   const order = drawOrder(bids.length, round.id);
+  const { awardMs = areLenient(round.answers) ? undefined : defaultAwardMs } = tender;
   const propose = ({ lot: index, unit, bidder, price }: Win): Promise<Reply> => {
     // Awards stop when the allocation loses a `flow.race`, which marks even an ended round's wait as withdrawn.
     const withdrawal = waitBehind(asked)?.withdrawal;
     if (withdrawal !== undefined) throw withdrawal;
     const agent = bids[bidder]?.agent as AgentId;
-    return callWinner(flow, tender, { lot: lots[index], index, unit, agent, price, round: round.id });
+    return callWinner(flow, { ...tender, awardMs }, { lot: lots[index], index, unit, agent, price, round: round.id });
   };
 
   const step = bids.some(({ bid }) => bid?.sizes) ? sizedPlanStep : planStep;

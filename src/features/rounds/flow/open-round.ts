@@ -24,8 +24,10 @@ import type { RoundAnswer } from '../api/round.ts';
 import { type AnyRule, answerOf, type Correction, type EndedRound, participantOf } from '../records/answers.ts';
 import { loadAnswer, readParticipants, readUnscreened } from '../records/reading.ts';
 import { correctionOf, encodeJsonSchema, judge } from '../records/schemas.ts';
+import { lenient } from '../rules/options.ts';
 import { asWritten, entriesToOpen } from '../validator/opening.ts';
 import { type ParticipantView, type RoundNews, roundNewsSchema, type UnscreenedAnswer } from '../validator/replies.ts';
+import { roundRules } from '../validator/rules.ts';
 import type { RoundTerms } from './ask-arguments.ts';
 import { locateParticipants, mayLackKeys } from './participants.ts';
 
@@ -35,7 +37,8 @@ interface CheckedAnswer {
 }
 
 /** Returns the total weight at which the rule must be asked again, or undefined if its winner is certain. */
-function thresholdOf(rule: AnyRule, answers: readonly RoundAnswer[]): number | undefined {
+function thresholdOf(rule: AnyRule, answers: readonly RoundAnswer[], isStrict: boolean): number | undefined {
+  if (!isStrict) for (const answer of answers) lenient.add(answer);
   const responded = answers.reduce((sum, { state, weight }) => (state === 'late' ? sum : sum + weight), 0);
   const needed = rule.needs?.(answers);
   if (typeof needed !== 'number' || !(needed >= 0))
@@ -67,21 +70,25 @@ export class OpenRound {
   }
 
   open(call: OpenCall): void {
-    const { services } = this.#run.store;
-    if (services === undefined || !mayLackKeys(this.#terms, services)) {
-      this.#ask(call);
+    const { services, client } = this.#run.store;
+    const needsKeys = services !== undefined && mayLackKeys(this.#terms, services);
+    if (!needsKeys && client.isKnownToSupport(roundRules.strictRounds)) {
+      this.#ask(call, true);
       return;
     }
-    void this.#persist((within) => services.links.refresh(within)).then(
-      () => this.#ask(call),
+    void this.#persist(async (within) => {
+      if (needsKeys) await services.links.refresh(within);
+      return client.supports(roundRules.strictRounds, within);
+    }).then(
+      (mayBeStrict) => this.#ask(call, mayBeStrict),
       (error) => this.#run.flow.signal.aborted || call.write(failureOf(call, error)),
     );
   }
 
-  #ask(call: OpenCall): void {
+  #ask(call: OpenCall, mayBeStrict: boolean): void {
     void call.send(() => {
       try {
-        return this.#opening(call);
+        return this.#opening(call, mayBeStrict);
       } catch (error) {
         return failureOf(call, error);
       }
@@ -108,10 +115,11 @@ export class OpenRound {
     });
   }
 
-  #opening({ number: call, name: label }: OpenCall): Written[] {
+  #opening({ number: call, name: label }: OpenCall, mayBeStrict: boolean): Written[] {
     const { name, participants, question, deadlineMs, schema, until } = this.#terms;
     const unanswered = participants.map((one): RoundAnswer => ({ ...participantOf(one), state: 'late' }));
-    const threshold = until && thresholdOf(until, unanswered);
+    // The validators decide whether the round is strict. A quorum would never lower its first threshold.
+    const threshold = until && thresholdOf(until, unanswered, false);
     const entries = entriesToOpen({
       call,
       label,
@@ -124,6 +132,7 @@ export class OpenRound {
       schema: this.#jsonSchema(),
       isChecked: schema && true,
       warns: true,
+      ...(mayBeStrict && { strict: true }),
       threshold,
     });
     if (until !== undefined && threshold === undefined)
@@ -162,24 +171,28 @@ export class OpenRound {
 
   async #replyTo(open: OpenCall, news: RoundNews): Promise<Written[]> {
     const call = open.number;
-    const { id, end, warns } = news;
+    const { id, end, warns, strict } = news;
     const { until } = this.#terms;
     if (end !== undefined)
-      return this.#closing(open, { id, end, ...(warns && { warns }) }, await this.#answersOf(news));
+      return this.#closing(
+        open,
+        { id, end, ...(warns && { warns }), ...(strict && { strict }) },
+        await this.#answersOf(news),
+      );
     // A deploy has removed the rule, so the round takes its full course.
     if (until === undefined) return [];
     const answers = (await this.#answersOf(news)).map(({ participant, correction }) =>
       answerOf(participant, correction),
     );
     const seen = answers.filter(({ state }) => state !== 'late').length;
-    const threshold = thresholdOf(until, answers);
+    const threshold = thresholdOf(until, answers, strict === true);
     if (threshold === undefined) return [asWritten({ kind: 'round', act: 'settles', call })];
     return [asWritten({ kind: 'round', act: 'awaits', call, seen, threshold })];
   }
 
   #closing(
     { number: call, name }: OpenCall,
-    round: Pick<EndedRound, 'id' | 'end' | 'warns'>,
+    round: Pick<EndedRound, 'id' | 'end' | 'warns' | 'strict'>,
     checked: readonly CheckedAnswer[],
   ): Written[] {
     const subject = `The result of the round '${this.#terms.name}'`;

@@ -8,6 +8,7 @@ import { bytes } from '../../../protocols/store/declare.ts';
 import { parseReply } from '../../../protocols/store/store.ts';
 import { decoded, failureOf } from '../../../work/workflows/failures.ts';
 import type { Round, RoundAnswer, RoundDecision, RoundOutcome, RoundRule, RoundSeat } from '../api/round.ts';
+import { lenient } from '../rules/options.ts';
 import { unwarned } from '../rules/warnings.ts';
 import { type ParticipantView, roundNewsSchema } from '../validator/replies.ts';
 import { whyWithheld } from '../validator/statement.ts';
@@ -100,6 +101,7 @@ export function roundOf<Answer>(
   function copyAnswers(): RoundAnswer[] {
     const answers = answersOf(ended);
     if (!ended.warns) for (const answer of answers) unwarned.add(answer);
+    if (!ended.strict) for (const answer of answers) lenient.add(answer);
     return answers;
   }
   function decide(rule: AnyRule): RoundOutcome {

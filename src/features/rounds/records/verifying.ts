@@ -99,7 +99,7 @@ export function verifyRound<Answer = unknown>(
 ): VerifiedRound<Answer> {
   const ids = checkCall('verifyRound', verifyArguments, options, { file });
   const content = parse(typeof file === 'string' ? withoutMark(file) : decodeText(file, 'the file of the round'));
-  const { id, name, end, openedAt, deadlineAt, endedAt } = content;
+  const { id, name, end, strict, openedAt, deadlineAt, endedAt } = content;
   const run = parseRoundId(id)?.run;
   if (run === undefined) throw changed('id');
   const { query, statement, signers, epoch, home } = verifyProof(content.proof, ids, run);
@@ -115,7 +115,7 @@ export function verifyRound<Answer = unknown>(
   const corrections = correctionsIn(content.verdict && bytesOf(content.verdict)).map((one) =>
     confirmed[one.seat] ? { ...one, value: undefined } : one,
   );
-  const ended = { id, end, seats: participants, verdict: encodeLarge('The verdict', corrections) };
+  const ended = { id, end, strict, seats: participants, verdict: encodeLarge('The verdict', corrections) };
   const round = roundOf<Answer>(name, { ...ended, warns: true });
   const unwarned = roundOf(name, ended);
   const altered = answersOf({ seats: participants })
@@ -162,6 +162,7 @@ function requireSigned(
     ...content,
     hub: content.hub,
     sealed: content.sealed,
+    strict: content.strict,
     question: digestOf(content.question, 'question'),
     schema: digestOf(content.schema, 'schema'),
     seats: content.seats.reduce((chain, one, at) => extendChain(chain, one, digestOf(one.value, `seats.${at}`)), ''),

@@ -7,7 +7,7 @@ import { schulze } from './schulze.ts';
 
 type BuiltIn = RoundRule<unknown, RuleOutcome<RoundChoice>>;
 
-/** Exported rounds name these rules, so a rule that counts differently needs a new name or option. */
+/** Exported rounds name these rules, so a rule that counts differently needs a new name, option or term of the round. */
 const makers = new Map<string, (options?: RuleOptions) => BuiltIn>(
   Object.entries({ majorityVote, plurality, borda, schulze, medianScore }),
 );

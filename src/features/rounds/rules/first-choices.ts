@@ -34,10 +34,10 @@ export function plurality<Choice extends RoundChoice = string>(
 
 /**
  * Like `plurality`, but the winner needs more than half of the valid votes. Participants that abstain or fail count for
- * neither side, so set a `quorum` if a few must not decide for all.
+ * neither side.
  *
  * @example
- * const isApproved = round.decide(majorityVote({ quorum: 3 })).winner === true;
+ * const isApproved = round.decide(majorityVote()).winner === true;
  */
 export function majorityVote<Choice extends RoundChoice = RoundChoice>(
   options: Omit<RuleOptions<Choice>, 'tieBreak'> = {},

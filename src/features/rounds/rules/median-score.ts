@@ -21,7 +21,7 @@ const unscored = Number.NEGATIVE_INFINITY;
  * If there are no `candidates` and most answers are plain numbers, the outcome is just their `median`.
  *
  * @example
- * const { winner, median } = round.decide(medianScore({ quorum: '50%', tieBreak: 'majorityJudgment' }));
+ * const { winner, median } = round.decide(medianScore({ tieBreak: 'majorityJudgment' }));
  */
 export function medianScore<Choice extends string = string>(
   options: MedianScoreOptions<Choice> = {},

@@ -1,8 +1,14 @@
 import { invalid, type OptionNames, type Problems, refuseUnknown } from '../../../base/checks/arguments.ts';
+import type { RoundAnswer } from '../api/round.ts';
 import { isChoice } from './ballots.ts';
 import type { MedianScoreOptions, RoundChoice } from './rules.ts';
 
 export type Settings = MedianScoreOptions<RoundChoice>;
+
+export interface PollSettings extends Settings {
+  /** The earliest candidate wins a tie that remains. */
+  readonly takesFirst: boolean;
+}
 
 const common: OptionNames<Omit<Settings, 'tieBreak'>> = { candidates: true, field: true, quorum: true, match: true };
 
@@ -33,6 +39,19 @@ export function settingsOf(
   if (Object.keys(problems).length > 0) throw invalid(`The options of ${rule} are invalid`, problems);
   const copy = { candidates: candidates && [...candidates], field, quorum, tieBreak, match };
   return Object.fromEntries(Object.entries(copy).filter(([, value]) => value !== undefined));
+}
+
+/** The answers in rounds of runs that began before format 12. A replay must decide them as it did then. */
+export const lenient = new WeakSet<RoundAnswer>();
+
+export const areLenient = (answers: readonly RoundAnswer[]): boolean => answers.some((answer) => lenient.has(answer));
+
+/** Fills in the defaults. Without `quorum`, the poll derives it from the answers. */
+export function withDefaults(given: Settings, answers: readonly RoundAnswer[]): PollSettings {
+  if (areLenient(answers)) return { quorum: 0, ...given, takesFirst: given.tieBreak !== 'none' };
+  const isListed = given.candidates !== undefined;
+  const takesFirst = given.tieBreak === 'first' || (isListed && given.tieBreak !== 'none');
+  return { match: isListed ? 'loose' : 'exact', ...given, takesFirst };
 }
 
 const areCandidates = (given: unknown): boolean =>

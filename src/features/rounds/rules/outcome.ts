@@ -44,7 +44,7 @@ export function outcomeOf<Choice extends RoundChoice>(poll: Poll, count: Count):
     return { winner, winners, ...standings, reason: because(verdict) };
   }
   const tie = `${listed(winners)} tie ${how}`;
-  if (poll.settings.tieBreak === 'none') {
+  if (!poll.settings.takesFirst) {
     return { winners, ...standings, reason: because(`There is no winner: ${tie}`) };
   }
   const why = poll.settings.candidates === undefined ? 'it sorts first' : 'it is listed first';
@@ -52,13 +52,14 @@ export function outcomeOf<Choice extends RoundChoice>(poll: Poll, count: Count):
 }
 
 /** Says why the ballots are too few to decide anything, if they are. */
-export function lackOfBallots({ cast, quorum, scale, spoiled }: Poll): string | undefined {
+export function lackOfBallots({ cast, quorum, scale, settings, spoiled }: Poll): string | undefined {
   if (cast === 0n) {
     const [cause] = spoiled.map((answer) => answer.cause).sort();
     return cause === undefined ? 'nobody has answered' : `every answer is spoiled, for example because ${cause}`;
   }
   if (cast >= quorum) return undefined;
-  return `the valid answers weigh ${scale.toNumber(cast)}, and the quorum is ${scale.toNumber(quorum)}`;
+  const least = settings.quorum === undefined ? `more than ${scale.toNumber(quorum - 1n)}` : scale.toNumber(quorum);
+  return `the valid answers weigh ${scale.toNumber(cast)}, and the quorum is ${least}`;
 }
 
 /** Ends a sentence with the participants that were not counted. */

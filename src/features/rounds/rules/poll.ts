@@ -4,7 +4,7 @@ import type { RoundAnswer } from '../api/round.ts';
 import { byName, isChoice, type Matcher, type Reader, type Reading, shown } from './ballots.ts';
 import { DecimalScale, max, min, sum } from './decimal-scale.ts';
 import { looseMatcher, usualSpellings } from './matching.ts';
-import type { Settings } from './options.ts';
+import { type PollSettings, type Settings, withDefaults } from './options.ts';
 import type { RoundChoice, SpoiledAnswer } from './rules.ts';
 
 export interface Ballot<Vote> {
@@ -15,7 +15,7 @@ export interface Ballot<Vote> {
 /** All weights are in the units of `scale`. */
 export interface Poll<Vote = unknown> {
   readonly answers: readonly RoundAnswer[];
-  readonly settings: Settings;
+  readonly settings: PollSettings;
   readonly scale: DecimalScale;
   /** In the order that breaks ties. */
   readonly candidates: readonly RoundChoice[];
@@ -29,11 +29,13 @@ export interface Poll<Vote = unknown> {
   readonly cast: bigint;
   /** The weight of each participant that has not responded. */
   readonly late: readonly bigint[];
+  /** The least `cast` that decides. The default one falls if a late participant abstains, but by less than a ballot adds. */
   readonly quorum: bigint;
 }
 
-export function pollOf<Vote>(answers: readonly RoundAnswer[], settings: Settings, readVote: Reader<Vote>): Poll<Vote> {
-  const { quorum = 0, field } = settings;
+export function pollOf<Vote>(answers: readonly RoundAnswer[], given: Settings, readVote: Reader<Vote>): Poll<Vote> {
+  const settings = withDefaults(given, answers);
+  const { quorum, field } = settings;
   const weights = answers.map(({ weight }) => weight);
   const scale = new DecimalScale(typeof quorum === 'number' ? [...weights, quorum] : weights);
   const allowed = settings.candidates && new Set(settings.candidates);
@@ -57,7 +59,6 @@ export function pollOf<Vote>(answers: readonly RoundAnswer[], settings: Settings
     for (const name of namesIn(reading)) mentions.set(name, (mentions.get(name) ?? 0) + 1);
   }
   const candidates = settings.candidates ?? [...mentions.keys()].sort(byName);
-  const total = sum(weights.map((weight) => scale.toUnits(weight)));
   return {
     answers,
     settings,
@@ -69,8 +70,14 @@ export function pollOf<Vote>(answers: readonly RoundAnswer[], settings: Settings
     spoiled,
     cast: sum(ballots.map(({ weight }) => weight)),
     late: answers.filter(({ state }) => state === 'late').map(({ weight }) => scale.toUnits(weight)),
-    quorum: typeof quorum === 'number' ? scale.toUnits(quorum) : percentOf(total, Number.parseFloat(quorum)),
+    quorum: quorumOf(settings, answers, scale),
   };
+}
+
+function quorumOf({ quorum }: Settings, answers: readonly RoundAnswer[], scale: DecimalScale): bigint {
+  const weightOf = (some: readonly RoundAnswer[]): bigint => sum(some.map(({ weight }) => scale.toUnits(weight)));
+  if (quorum === undefined) return weightOf(answers.filter(({ state }) => state !== 'abstained')) / 2n + 1n;
+  return typeof quorum === 'number' ? scale.toUnits(quorum) : percentOf(weightOf(answers), Number.parseFloat(quorum));
 }
 
 const exactly: Matcher = (name) => name;

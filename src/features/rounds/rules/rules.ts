@@ -9,15 +9,21 @@ export interface RuleOptions<Choice extends RoundChoice = string> {
   readonly candidates?: readonly Choice[] | undefined;
   /** The field that holds the vote, if answers are objects such as `{ vote, why }`. Default: the whole answer. */
   readonly field?: string | undefined;
-  /** The least weight of valid answers for there to be a winner, or a share of all weight, such as `'50%'`. */
+  /**
+   * The least weight of valid answers for there to be a winner, or a share of all weight, such as `'75%'`. Default: more
+   * than half of the weight that has not abstained.
+   */
   readonly quorum?: number | `${number}%` | undefined;
-  /** With `'first'` (default), the earliest of the tied `candidates` wins. With `'none'`, a tie has no `winner`. */
+  /**
+   * With `'first'`, the earliest of the tied `candidates` wins. With `'none'`, a tie has no `winner`. Default: `'first'`
+   * if `candidates` are given, and else `'none'`.
+   */
   readonly tieBreak?: 'first' | 'none' | undefined;
   /**
    * `'loose'` disregards case, spacing, width, quotes, Markdown emphasis and the punctuation of a sentence, so `**Yes.**`
    * counts for `'yes'`, and `'True'` for `true`. Symbols, signs, decimal points and accents still count. A name that
    * matches several `candidates` must be exactly one of them. Without `candidates`, the outcome has the most frequent
-   * spellings, so `until` waits for all answers. Default `'exact'`.
+   * spellings, so `until` waits for all answers. Default: `'loose'` if `candidates` are given, and else `'exact'`.
    */
   readonly match?: 'exact' | 'loose' | undefined;
 }
@@ -25,7 +31,7 @@ export interface RuleOptions<Choice extends RoundChoice = string> {
 export interface MedianScoreOptions<Choice extends RoundChoice = string> extends Omit<RuleOptions<Choice>, 'tieBreak'> {
   /**
    * `'majorityJudgment'` orders candidates with equal medians by removing their middle scores, the lower of two first,
-   * until those differ. If all their scores are equal, the earliest wins, as with `'first'` (default).
+   * until those differ. If all their scores are equal, the default applies.
    */
   readonly tieBreak?: RuleOptions['tieBreak'] | 'majorityJudgment';
 }

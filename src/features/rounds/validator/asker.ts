@@ -27,6 +27,7 @@ import {
   roundValues,
   saveParticipant,
   saveRound,
+  strictAfter,
 } from './rows.ts';
 import { endScreening } from './screening.ts';
 import { digestOfTerms } from './signatures.ts';
@@ -39,11 +40,13 @@ export function openRound(change: Change, run: Run, wait: WholeEntry, opening: O
   const { rows } = change;
   const { at, call, timeoutMs, value: question } = wait;
   const { name, home, trace, isChecked, warns, threshold, signing } = opening;
+  const strict = run.number > (rows.get(strictAfter, []) ?? 0) && opening.strict;
   const draft = draftOf(change, run, call as number);
   if (opening.from !== draft.participants || timeoutMs === undefined || question === undefined)
     throw new Error('A round needs its question, its deadline and all its participants.');
   addParticipants(change, draft, opening);
-  const terms = { name, home, trace, isChecked, openedAt: at, deadlineAt: at + timeoutMs, ...(warns && { warns }) };
+  const counting = { ...(warns && { warns }), ...(strict && { strict }) };
+  const terms = { name, home, trace, isChecked, openedAt: at, deadlineAt: at + timeoutMs, ...counting };
   const signed = signing && { signing, digest: digestOfTerms({ ...terms, ...signing, id: idOf(draft), question }) };
   const round = { ...draft, terms: { ...terms, ...signed }, threshold };
   if (signing?.keys !== undefined) {

@@ -73,6 +73,8 @@ export const opening = v.strictObject({
   isChecked: flag,
   /** The asker's rules give warnings. */
   warns: since(10, flag),
+  /** The asker's rules can need a quorum by default. They do unless its run is older than that rule. */
+  strict: since(12, flag),
   /** The owner is told when this much weight has responded. */
   threshold: v.optional(weight),
   signing: v.optional(signing),

@@ -107,8 +107,9 @@ function moveTimeout(change: Change, { asker: { number, call } }: OpenedRound, u
 /** Tells the owner once that the weight which it awaits has responded. Saves the head. */
 export function checkThreshold(change: Change, round: OpenedRound): void {
   if (round.threshold !== undefined && round.weight >= round.threshold * tolerance) {
+    const { isChecked, strict } = round.terms;
     round.threshold = undefined;
-    tell(change, round, 'began', { id: idOf(round), isChecked: round.terms.isChecked });
+    tell(change, round, 'began', { id: idOf(round), isChecked, ...(strict && { strict }) });
   }
   saveRound(change.rows, round);
 }
@@ -141,8 +142,8 @@ function tellEnd(change: Change, round: OpenedRound, news: RoundNews): void {
   const isSmall = bytes <= maxToldBytes;
   const endsWait = isSmall && !terms.isChecked;
   const all = isSmall && { seats: allParticipants(rows, round).map(finalView) };
-  const warns = terms.warns && { warns: terms.warns };
-  tell(change, round, endsWait ? 'done' : 'began', { ...news, ...all, ...warns, isChecked: terms.isChecked });
+  const counting = { ...(terms.warns && { warns: terms.warns }), ...(terms.strict && { strict: terms.strict }) };
+  tell(change, round, endsWait ? 'done' : 'began', { ...news, ...all, ...counting, isChecked: terms.isChecked });
   if (endsWait) rows.delete(roundOfCall, [asker.number, asker.call]);
 }
 

@@ -7,7 +7,10 @@ import { pageOfNamed } from '../../../protocols/coordination/primitives/named.ts
 import {
   type Answer,
   done,
+  type Follows,
+  noNode,
   type QuotaClass,
+  type RowContext,
   type RowReader,
   type RowReducer,
 } from '../../../protocols/store/declare.ts';
@@ -38,8 +41,10 @@ import {
   roundHeads,
   roundValues,
   screenings,
+  strictAfter,
   unscreened,
 } from './rows.ts';
+import { roundRules } from './rules.ts';
 import { chainOf, digestOfValue, type RoundStatement, withoutErrors } from './statement.ts';
 
 type Query<Verb extends string> = RoundQuery & { kind: `rounds.${Verb}` };
@@ -49,7 +54,7 @@ const maxPageBytes = 64 * 1024;
 const maxPageParticipants = 1_000;
 const maxPageRounds = 100;
 
-/** Only reads. A round changes together with its run, so the journal has its commands. */
+/** Has no commands. A round changes together with its run, so the journal has its commands. */
 export class RoundsReducer implements RowReducer<never, RoundQuery> {
   readonly name = 'rounds';
   readonly commands = v.variant('kind', []);
@@ -61,6 +66,12 @@ export class RoundsReducer implements RowReducer<never, RoundQuery> {
 
   apply(command: never): Answer {
     return command;
+  }
+
+  upgraded(before: Follows, { rows, follows, nextToken }: RowContext): void {
+    const payer = { node: noNode, name: this.name };
+    if (follows(roundRules.strictRounds) && !before(roundRules.strictRounds))
+      rows.put(strictAfter, [], nextToken(), payer);
   }
 
   query(query: RoundQuery, rows: RowReader): Answer {
@@ -143,6 +154,7 @@ function statementOf(rows: RowReader, round: OpenedRound, query: Query<'statemen
     endedAt: ended.at,
     hub: terms.signing?.hub,
     sealed: round.sealing && true,
+    ...(terms.strict && { strict: terms.strict }),
     seats: query.withheld
       ? chainOf(withoutErrors(allParticipants(rows, round).map(finalView), query.withheld))
       : round.chain,

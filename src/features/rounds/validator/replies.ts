@@ -97,6 +97,7 @@ export const roundNewsSchema = v.object({
   end: v.optional(roundEndSchema),
   isChecked: flag,
   warns: flag,
+  strict: flag,
   screens: flag,
   seats: v.optional(v.array(participantSchema)),
 });

@@ -56,6 +56,7 @@ interface Terms {
   readonly trace: string | undefined;
   readonly isChecked: true | undefined;
   readonly warns?: true;
+  readonly strict?: true;
   readonly openedAt: number;
   readonly deadlineAt: number;
   /** These two are set if sites take part, which sign the digest. */
@@ -90,6 +91,8 @@ export const openRounds = table<[round: number]>('rounds.open');
 export const heldRounds = table<[round: number]>('rounds.held');
 /** The round of each call, from its draft to the end of its wait. */
 export const roundOfCall = table<[run: number, call: number], number>('rounds.call');
+/** In a group that began in an earlier format: a token above the number of each run from before `strictRounds`. */
+export const strictAfter = table<[], number>('rounds.strictAfter');
 /** The rounds that go when a run is forgotten. */
 export const keptRounds = table<[roundKey: number, round: number]>('rounds.kept');
 /** The missing participants that have been asked: an agent by the run that answers, and a person by their subject. */

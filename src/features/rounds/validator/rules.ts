@@ -6,4 +6,6 @@ export const roundRules = defineRules({
   withheldErrors: 11,
   /** An asker can hold a round, which then keeps its participants from expiring until its decision. */
   heldRounds: 11,
+  /** The built-in rules of a round need a quorum by default, and an award has a time limit. */
+  strictRounds: 12,
 });

@@ -16,6 +16,8 @@ export const roundFacts = {
   /** Set if sites take part: the id under which they know the hub. */
   hub: v.optional(v.string()),
   sealed: v.optional(v.literal(true)),
+  /** As in the round's opening. */
+  strict: v.optional(v.literal(true)),
 };
 
 export const roundStatementSchema = v.object({
