@@ -348,7 +348,7 @@ async function withdraw(mesh: Mesh, wanted: string): Promise<Withdrawn> {
   const withdrawn = [...counted, ...ignored].some(({ node }) => node === mesh.id);
   const left = terms?.here === 'adopted';
   // If the application defined the variable, keep the definition and withdraw only the contribution.
+  variable.withdraw();
   if (left) variable[Symbol.dispose]();
-  else variable.withdraw();
   return { name: wanted, withdrawn, left };
 }

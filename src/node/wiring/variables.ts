@@ -17,6 +17,7 @@ import { Seals, sealKeysMap } from '../../protocols/variables/learning/seals.ts'
 import { sumsMap, TrialLogs } from '../../protocols/variables/learning/trial-logs.ts';
 import { MeshVariables } from '../../protocols/variables/mesh-variables.ts';
 import type { VariableMirror } from '../../protocols/variables/mirror.ts';
+import { keptPrefix } from '../../protocols/variables/stored/kept.ts';
 import { definitionsMap, StoredDefinitions } from '../../protocols/variables/stored/stored-definitions.ts';
 import { callerInRun } from '../../work/workflows/flow/verbs/variable.ts';
 import { brakeFindings } from '../health/brakes.ts';
@@ -49,7 +50,7 @@ async function start(
   // Restore the hints: every node that published one may have ended, while the validators still hold the value.
   for (const key of formerHints(former, self)) if (entries.of(key).size === 0) entries.set(key, true);
   const ofValues = options.mode === 'hybrid' ? 'own' : 'none';
-  const reach = (name: string) => (name.startsWith(brakesPrefix) ? 'shared' : ofValues);
+  const reach = (name: string) => (name.startsWith(brakesPrefix) || name.startsWith(keptPrefix) ? 'shared' : ofValues);
   const copies = mirror ? undefined : new AgreementCopies(entries, former, reach);
   const agreements = mirror ? undefined : new MapAgreements({ coordination, clock, hlc, onError, copies });
   const logTools = { entries, hlc, clock, rng, onError };
@@ -82,6 +83,7 @@ async function start(
     former,
   );
   const definedBy = clock.now() + definingMs;
+  const writes = new Set<unknown>();
   const variables = new MeshVariables({
     entries,
     hlc,
@@ -90,6 +92,7 @@ async function start(
     agreements,
     mirror,
     definitions,
+    keeping: { knowsValidators, writes },
     learning: { logs, coordination, budget: new FitBudget(clock), braking, choosing, seals, rng, caller: callerInRun },
     onError,
     onConflict: (name, error) => {
@@ -102,7 +105,7 @@ async function start(
     variables.stop();
     agreements?.stop();
     seals.stop();
-    await Promise.all([logs.stop(), released?.stop(), storing]);
+    await Promise.all([logs.stop(), released?.stop(), storing, ...writes]);
   });
   // A single process has its validator at hand, so `observe` works from the first line of its program.
   if (options.mode === 'local') await definitions.load().catch(ignoring(isExpected));

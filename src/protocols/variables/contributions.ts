@@ -9,6 +9,7 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { Value } from '../../base/value.ts';
+import { isPlainObject } from '../../crdt/registry/record.ts';
 import type { Definition } from './definition.ts';
 import { type ContributionEntry, readContribution } from './entries.ts';
 import type { Checked } from './kinds/kind.ts';
@@ -98,6 +99,11 @@ export function judgeContribution<T>(
   if (!hlc.observe(at)) return { reason: 'its clock is too far ahead', prematureAt: at };
   const contribution = Object.freeze({ node, value: checked.value, weight, performance, at });
   return { contribution, held: heldOf(definition, hlc, read.value) };
+}
+
+/** A deploy may have changed the definition without its version, so a kept value counts if it still fits. */
+export function judgeKept<T>(definition: Definition<T>, hlc: HybridClock, node: NodeId, entry: Value): Verdict<T> {
+  return judgeContribution(definition, hlc, node, isPlainObject(entry) ? { ...entry, k: definition.digest } : entry);
 }
 
 export function readValue<T>(

@@ -9,6 +9,7 @@
 import * as v from 'valibot';
 import { attempt } from '../../base/catching.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { fieldOf } from '../../base/thrown-fields.ts';
 import type { Value } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import { isPlainObject } from '../../crdt/registry/record.ts';
@@ -98,6 +99,10 @@ export function writeContribution(contribution: ContributionEntry): Value {
     ...(held === undefined ? {} : { h: { v: held.value, s: held.since } }),
   };
 }
+
+/** Takes the place of a withdrawn contribution. One that merely disappears goes on counting (`stored/kept.ts`). */
+export const writeWithdrawal = (at: number): Value => ({ t: at, withdrawn: true });
+export const isWithdrawal = (entry: Value): boolean => fieldOf(entry, 'withdrawn') === true;
 
 export function readContribution(entry: Value): Checked<ContributionEntry> {
   const parsed = v.safeParse(contributionSchema, entry);

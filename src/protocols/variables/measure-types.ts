@@ -37,4 +37,6 @@ export interface MeasureStanding<T> {
 export interface Measure<T> extends MeasureOptions {
   readonly name: string;
   readonly choices: readonly MeasureStanding<T>[];
+  /** If it has a limit: the choices whose ratings lack it. They are excluded as if they broke it, and health warns. */
+  readonly unmeasured?: readonly T[] | undefined;
 }

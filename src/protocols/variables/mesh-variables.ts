@@ -60,8 +60,13 @@ export class MeshVariables implements Variables {
     this.#announcements = new Announcements(tools, definitions);
     this.#keeper = definitions && new DefinitionKeeper(definitions, this.#announcements, tools);
     this.#adoption = new Adoption(this.#announcements, this, () => {
-      // Only nodes that define a variable notify agents, and store its definition.
-      const passive = { entries: readOnly(tools.entries), audience: undefined, definitions: undefined };
+      // Only nodes that define a variable notify agents, and store its definition and contributions.
+      const passive = {
+        entries: readOnly(tools.entries),
+        audience: undefined,
+        definitions: undefined,
+        keeping: undefined,
+      };
       this.#observed ??= new MeshVariables({ ...tools, ...passive, onConflict: () => undefined });
       return this.#observed;
     });

@@ -1,8 +1,8 @@
 /**
  * Receives, validates and proposes the agreed value of one variable.
  *
- * Strong variables, and those that learn, follow the validators from the start. Other variables do so only once some node publishes a hint
- * (`a/<name>`) that an agreement exists.
+ * Strong variables, and those that learn, follow the validators from the start. Other variables do so once
+ * this node knows the validators, or some node publishes a hint (`a/<name>`) that an agreement exists.
  */
 import type { Value } from '../../base/value.ts';
 import type { EntryKey } from '../sharing/entry-keys.ts';
@@ -38,13 +38,13 @@ export class SharedAgreement<T> {
     this.#options = options;
     const { definition, entries } = options;
     this.#hintKey = agreedHintKey(definition.name);
-    this.#unwatch = entries.onKey(this.#hintKey, () => this.#follow());
+    this.#unwatch = entries.onKey(this.#hintKey, () => this.follow());
   }
 
   /** Starts following the agreement, if one may exist. */
   start(): void {
     const { definition, entries } = this.#options;
-    if (definition.sync === 'strong' || definition.learns || entries.of(this.#hintKey).size > 0) this.#follow();
+    if (definition.sync === 'strong' || definition.learns || entries.of(this.#hintKey).size > 0) this.follow();
   }
 
   get agreed(): AgreedValue<T> | undefined {
@@ -71,7 +71,7 @@ export class SharedAgreement<T> {
     options: OrderingOptions,
   ): Promise<{ readonly version: number }> {
     const { definition, agreements } = this.#options;
-    this.#follow();
+    this.follow();
     const { name, version, digest } = definition;
     return agreements.propose(name, { value: value as Value, definition: { version, digest }, at, ifVersion }, options);
   }
@@ -87,7 +87,7 @@ export class SharedAgreement<T> {
     if (this.#options.entries.own(this.#hintKey) !== undefined) this.#options.entries.delete(this.#hintKey);
   }
 
-  #follow(): void {
+  follow(): void {
     if (this.#unfollow !== undefined || this.#hasStopped) return;
     // Set first: the listener may be called before `follow` returns.
     this.#unfollow = () => undefined;

@@ -96,6 +96,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     else this.#onMirrored();
     this.#brakes?.start();
     this.#agreement?.start();
+    this.keeper?.proceed();
   }
 
   get value(): T {
@@ -148,6 +149,10 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
 
   protected onShown(): void {
     this.#audience?.notify(this.#news());
+  }
+
+  protected onValidators(): void {
+    this.#agreement?.follow();
   }
 
   async get(options?: InContext): Promise<T> {
@@ -451,7 +456,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
 
   async #load(): Promise<void> {
     const waiting = { timeoutMs: validatorsWaitMs };
-    await Promise.all([this.#agreement?.load(waiting), this.#brakes?.load(waiting)]);
+    await Promise.all([this.keeper?.load(waiting), this.#agreement?.load(waiting), this.#brakes?.load(waiting)]);
     if (this.#ofHub !== undefined) await this.#ofHub.load(validatorsWaitMs);
     await this.#learner?.log.loaded;
     if (this.#guardrails !== undefined) await this.#guardrails.load();

@@ -1,7 +1,7 @@
 /**
  * This node's current value of a variable. It is recomputed when an input changes.
  *
- * The inputs are this node's contribution, those of other nodes, the agreed value, the trials, the brakes, and a
+ * The inputs are this node's contribution, those of other nodes, the kept ones, the agreed value, the trials, the brakes, and a
  * cooldown timer. Each of them calls `decide`, the only place where the value changes.
  * `SharedVariable` adds the rest.
  */
@@ -12,11 +12,27 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import { Cursor } from '../../base/runtime/cursor.ts';
 import { defaultMaxAheadMs, stampToMs } from '../../base/runtime/hlc.ts';
-import { SharedFold } from '../sharing/shared-fold.ts';
-import { causeAmong, judgeContribution, type Reading, readContributions, type Verdict } from './contributions.ts';
+import type { Value } from '../../base/value.ts';
+import { isInScope, SharedFold } from '../sharing/shared-fold.ts';
+import {
+  causeAmong,
+  judgeContribution,
+  judgeKept,
+  type Reading,
+  readContributions,
+  type Verdict,
+} from './contributions.ts';
 import { type AgreedValue, type Decision, decide, explain, type Memory } from './decision.ts';
 import type { Definition } from './definition.ts';
-import { type ContributionEntry, contributionKey, writeContribution } from './entries.ts';
+import {
+  type ContributionEntry,
+  contributionKey,
+  isWithdrawal,
+  writeContribution,
+  writeWithdrawal,
+} from './entries.ts';
+import { ContributionKeeper } from './stored/contribution-keeper.ts';
+import { stampOf } from './stored/kept.ts';
 import type { Held } from './switching.ts';
 import type { VariablesTools } from './tools.ts';
 import type { Contribution } from './variable-options.ts';
@@ -25,11 +41,16 @@ import type { VariableChange, VariableExplanation } from './variables.ts';
 /** The longest timer. Timestamps are compared with the wall clock, which may jump, so it is checked again hourly. */
 const longestWaitMs = 3_600_000;
 
+const withdrawn = { reason: 'withdrawn' };
+
 export abstract class ShownValue<T> {
   readonly definition: Definition<T>;
   readonly #tools: VariablesTools;
   readonly #others: SharedFold<Verdict<T>, ReadonlyMap<NodeId, Verdict<T>>>;
   #own: Contribution<T> | undefined;
+  /** What this node has last written: its contribution, or its withdrawal. */
+  #ownEntry: Value;
+  protected readonly keeper: ContributionKeeper | undefined;
   /** The held choice that was published with this node's contribution. */
   #written: Held<T> | undefined;
   /** Fires at the end of a cooldown, or when a timestamp is no longer too far ahead. */
@@ -51,9 +72,16 @@ export abstract class ShownValue<T> {
     this.#others = new SharedFold(tools, {
       key: contributionKey(definition.name),
       scope: definition.scope,
-      parse: (value, node) => judgeContribution(definition, tools.hlc, node, value),
-      fold: (said) => said,
+      parse: (value, node) => (isWithdrawal(value) ? withdrawn : judgeContribution(definition, tools.hlc, node, value)),
+      fold: (said) => new Map([...said].filter(([, verdict]) => verdict !== withdrawn)),
       onChange: (changed) => this.decide(causeAmong(changed, this.#others.value)),
+    });
+    const { scope, sync, learns } = definition;
+    const isOfHub = scope === 'cluster' && tools.mirror !== undefined;
+    if (scope === 'node' || sync === 'strong' || learns || isOfHub) return;
+    this.keeper = new ContributionKeeper(definition, tools, {
+      onStored: () => this.decide(),
+      onValidators: () => this.onValidators(),
     });
   }
 
@@ -67,6 +95,7 @@ export abstract class ShownValue<T> {
   /** Returns the nearest value that the brakes allow. */
   protected abstract braked(value: T): T;
   protected abstract onShown(): void;
+  protected abstract onValidators(): void;
 
   protected get own(): Contribution<T> | undefined {
     return this.#own;
@@ -87,14 +116,19 @@ export abstract class ShownValue<T> {
       throw error;
     }
     this.decide(own.node);
+    this.keeper?.proceed();
   }
 
   withdraw(): void {
-    if (this.#own === undefined || this.hasEnded) return;
+    const { entries, hlc } = this.#tools;
+    const isKept = [...this.reading.counted, ...this.reading.ignored].some(({ node }) => node === entries.self);
+    if ((this.#own === undefined && !isKept) || this.hasEnded) return;
     this.#own = undefined;
     this.#written = undefined;
-    this.#others.withdraw();
-    this.decide(this.#tools.entries.self);
+    this.#ownEntry = writeWithdrawal(hlc.now());
+    this.#others.tryWrite(this.#ownEntry);
+    this.decide(entries.self);
+    this.keeper?.proceed();
   }
 
   watch(options: { readonly signal?: AbortSignal | undefined } = {}): AsyncIterable<VariableChange<T>> {
@@ -134,7 +168,7 @@ export abstract class ShownValue<T> {
   protected decide(cause?: NodeId): void {
     const { entries, hlc, clock } = this.#tools;
     this.reading = readContributions({
-      others: this.mirrored ?? this.#others.value,
+      others: this.mirrored ?? this.#withKept(),
       self: entries.self,
       own: this.#own && { contribution: this.#own, held: this.#written },
       baseline: this.#baseline,
@@ -160,6 +194,7 @@ export abstract class ShownValue<T> {
   /** Stops all updates and watches. This node's entry remains. */
   stop(): void {
     this.hasEnded = true;
+    this.keeper?.stop();
     this.#others.stop();
     this.#alarm.cancel();
     for (const cursor of [...this.#cursors]) cursor.end();
@@ -178,6 +213,24 @@ export abstract class ShownValue<T> {
     this.#others.withdraw();
   }
 
+  /** Returns the verdicts of the other live nodes and of those that are gone. This node's last process is among them. */
+  #withKept(): ReadonlyMap<NodeId, Verdict<T>> {
+    const others = this.#others.value;
+    if (this.keeper === undefined) return others;
+    const { entries, hlc } = this.#tools;
+    const { definition } = this;
+    const live = [...entries.of(contributionKey(definition.name))].filter(
+      ([node, entry]) =>
+        node !== entries.self && isInScope(entries, definition.scope, node) && hlc.observe(stampOf(entry)),
+    );
+    if (this.#ownEntry !== undefined) live.push([entries.self, this.#ownEntry]);
+    const isLive = new Set(live.map(([node]) => node));
+    const gone = this.keeper.merge(live).filter(([node, entry]) => !isLive.has(node) && !isWithdrawal(entry));
+    if (gone.length === 0) return others;
+    const kept = gone.map(([node, entry]) => [node, judgeKept(definition, hlc, node, entry)] as const);
+    return new Map([...kept, ...others].sort(([a], [b]) => (a < b ? -1 : 1)));
+  }
+
   get #baseline(): number {
     return this.agreement?.at ?? 0;
   }
@@ -187,7 +240,9 @@ export abstract class ShownValue<T> {
     const { version, digest } = this.definition;
     if (this.#own === undefined) return;
     const entry = { ...this.#own, version, digest, held: this.#written };
-    this.#others.write(writeContribution(entry as ContributionEntry));
+    const written = writeContribution(entry as ContributionEntry);
+    this.#others.write(written);
+    this.#ownEntry = written;
   }
 
   #writeHeld(held: Held<T>): void {

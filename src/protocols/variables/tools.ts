@@ -41,6 +41,15 @@ export interface VariablesTools {
   readonly learning?: LearningTools | undefined;
   /** If undefined, a definition lasts only while a node has it. */
   readonly definitions?: StoredDefinitions | undefined;
+  /** If undefined, contributions are not stored with the validators. */
+  readonly keeping?:
+    | {
+        /** A node that asks for validators which it does not know is not ready. */
+        readonly knowsValidators: () => boolean;
+        /** The writes under way, for which a stop waits. */
+        readonly writes: Set<unknown>;
+      }
+    | undefined;
   /** Set at a linked site. */
   readonly mirror?: VariableMirror | undefined;
   /** Logs errors that have no caller to be thrown to. */

@@ -134,12 +134,11 @@ export const variableKinds = ['float', 'integer', 'boolean', 'choice', 'composit
  * This node's handle on a variable. Create it once and keep it; reading it is as cheap as reading a field.
  *
  * @remarks
- * A contribution counts until its node withdraws it, stops or becomes unreachable. After a burst of 200 changes, a node
- * sends ten a second. Other nodes may then miss intermediate values, but not the last one.
+ * A contribution counts until its node withdraws it. If that node stops or becomes unreachable, it counts until the next
+ * `set` or `withdraw` on any node, so a deploy changes no value. The validators store the contributions in the background.
+ * After a burst of 200 changes, a node sends ten a second. Other nodes may then miss intermediate values, but not the last.
  *
- * If nodes define the variable differently, the definition that most nodes use wins, or the earliest in a tie. A node
- * that starts later learns of an agreed value from any node that knows it. With `sync: 'strong'`, it always asks the
- * validators.
+ * If nodes define the variable differently, the definition that most nodes use wins, or the earliest in a tie.
  */
 export interface Variable<T> extends Brakes<T>, Extensible, Disposable {
   readonly name: string;
@@ -220,7 +219,7 @@ export interface Variable<T> extends Brakes<T>, Extensible, Disposable {
    * Throws `INVALID_ARGUMENT` (always, for a strong variable), `OUT_OF_RANGE`, `DEFINITION_CONFLICT`, `STOPPED`.
    */
   report(performance: number | MeasuredRating<number>, trial?: TrialOptions<T>): void;
-  /** Removes this node's contribution. */
+  /** Removes this node's contribution, and with it those of nodes that are gone. */
   withdraw(): void;
   /**
    * Yields each future change in order. A reader that falls more than 1,000 changes behind misses the oldest.
@@ -245,7 +244,7 @@ export interface Variable<T> extends Brakes<T>, Extensible, Disposable {
    * `DEFINITION_CONFLICT`, `STOPPED`.
    */
   coordinate(options?: CoordinateOptions<T>): Promise<VariableWrite<T>>;
-  /** Removes this node's contribution and definition. The handle keeps its last value. A stored definition stays. */
+  /** Removes this node's definition, as a stop does. The handle keeps its last value. Only `withdraw` undoes a `set`. */
   [Symbol.dispose](): void;
 }
 

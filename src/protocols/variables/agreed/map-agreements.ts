@@ -91,6 +91,12 @@ export class MapAgreements {
     return () => this.#unfollow(name, followed);
   }
 
+  /** Returns the newest copy that this node has, without asking the validators. */
+  copyOf(name: string): Agreed | undefined {
+    const copy = this.#tools.copies?.get(name);
+    return copy && this.#tools.hlc.observe(copy.at) ? copy : undefined;
+  }
+
   /** Resolves with the current agreement, which the name's listener also gets if it is news. Throws as a read does. */
   async read(name: string, options?: OrderingOptions): Promise<Agreed | undefined> {
     const found = await this.#map.get(name, options);

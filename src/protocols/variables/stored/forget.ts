@@ -15,6 +15,7 @@ import { contentsMap } from '../learning/choices/contents.ts';
 import { measuresLogOf } from '../learning/measures/stored.ts';
 import { sumsMap } from '../learning/trial-logs.ts';
 import type { VariablesTools } from '../tools.ts';
+import { keptKeyOf } from './kept.ts';
 
 const forgetArguments = v.object({ ...orderingOptions, ...attributionOptions, name: variableName });
 
@@ -37,13 +38,14 @@ export async function forgetVariable(
   // The definition goes first, or its observers would go on with trials that have no brakes.
   const deleted = [await definitions.delete(name, options)];
   for (const key of [name, brakesKeyOf(name)]) deleted.push(await coordination.map(agreementsMap).delete(key, options));
-  for (const [mapName, owner] of [
-    [sumsMap, name],
-    [sumsMap, measuresLogOf(name)],
-    [contentsMap, name],
+  for (const [mapName, prefix] of [
+    [agreementsMap, keptKeyOf(name)],
+    [sumsMap, `${keyPart(name)}/`],
+    [sumsMap, `${keyPart(measuresLogOf(name))}/`],
+    [contentsMap, `${keyPart(name)}/`],
   ] as const) {
     const map = coordination.map(mapName);
-    for await (const { key } of map.entries({ ...options, prefix: `${keyPart(owner)}/`, largeValues: false }))
+    for await (const { key } of map.entries({ ...options, prefix, largeValues: false }))
       deleted.push(await map.delete(key, options));
   }
   if (deleted.includes(true)) await braking.record({ verb: 'variables forget', target: name, by, reason });

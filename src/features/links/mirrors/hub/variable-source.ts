@@ -16,6 +16,7 @@ import { brakesKeyOf, brakesPrefix, readBrakes } from '../../../../protocols/var
 import { measuresLogOf } from '../../../../protocols/variables/learning/measures/stored.ts';
 import { baseKeyOf } from '../../../../protocols/variables/learning/trial-log.ts';
 import { sumsMap } from '../../../../protocols/variables/learning/trial-logs.ts';
+import { keptKeyOf, keptPrefix } from '../../../../protocols/variables/stored/kept.ts';
 import type { StoredDefinitions } from '../../../../protocols/variables/stored/stored-definitions.ts';
 import type { Pattern } from '../patterns.ts';
 import { checkCount, digestOf, type Head } from '../protocol.ts';
@@ -69,6 +70,8 @@ export class VariableSource {
   onNotice(map: string, key: string): void {
     if (map === sumsMap) this.#outdate(this.#ofLog(key.slice(0, key.indexOf('/'))), Number.POSITIVE_INFINITY);
     else if (key.startsWith(brakesPrefix)) this.#outdate(this.#published.get(key.slice(brakesPrefix.length)), 0);
+    else if (key.startsWith(keptPrefix))
+      this.#outdate(this.#published.get(key.slice(keptPrefix.length, -1)), contributionsMs);
     else this.#onChange(key, 0);
   }
 
@@ -125,13 +128,14 @@ export class VariableSource {
 
   async #edit(name: string, { budget }: Published): Promise<Edited | undefined> {
     const { clock, coordination } = this.#parts;
-    const [agreed, base, brakes, measures] = await Promise.all([
+    const [agreed, base, brakes, measures, kept] = await Promise.all([
       coordination.map(agreementsMap).get(name),
       coordination.map(sumsMap).get(baseKeyOf(name)),
       coordination.map(agreementsMap).get(brakesKeyOf(name)),
       coordination.map(sumsMap).get(baseKeyOf(measuresLogOf(name))),
+      coordination.map(agreementsMap).get(keptKeyOf(name)),
     ]);
-    const edition = editionOf(name, this.#parts, agreed, base, brakes, measures);
+    const edition = editionOf(name, this.#parts, agreed, base, brakes, measures, kept);
     if (edition === undefined) return undefined;
     const bytes = encodeValue(edition);
     // Urgent editions ignore the budget. Charging them while it is overdrawn could delay others for days.
@@ -144,7 +148,7 @@ export class VariableSource {
     const agreements = coordination.map<Value>(agreementsMap);
     const names = new Set(stored?.names().filter((name) => name.startsWith(prefix)));
     for await (const { key } of agreements.entries({ prefix, largeValues: false })) {
-      if (!key.startsWith(brakesPrefix)) checkCount(names.add(key).size);
+      if (!key.startsWith(brakesPrefix) && !key.startsWith(keptPrefix)) checkCount(names.add(key).size);
     }
     for await (const { value, version } of agreements.entries({ prefix: brakesPrefix, largeValues: false })) {
       const name = readBrakes(fromEntry(value, version))?.variable;

@@ -8,10 +8,17 @@ import type { Value } from '../../../../base/value.ts';
 import type { Versioned } from '../../../../protocols/coordination/primitives/atoms/atoms.ts';
 import type { SharedEntries } from '../../../../protocols/sharing/shared-entries.ts';
 import { bytes, decodedAs, node, whole } from '../../../../protocols/store/declare.ts';
-import { contributionKey, definitionKey, readDefinition } from '../../../../protocols/variables/entries.ts';
+import { fromEntry } from '../../../../protocols/variables/agreed/agreements.ts';
+import {
+  contributionKey,
+  definitionKey,
+  isWithdrawal,
+  readDefinition,
+} from '../../../../protocols/variables/entries.ts';
 import { isMeasuresLog } from '../../../../protocols/variables/learning/measures/stored.ts';
 import { baseCodec } from '../../../../protocols/variables/learning/sums/codec.ts';
 import type { MirrorReading } from '../../../../protocols/variables/mirror.ts';
+import { readKept, withKept } from '../../../../protocols/variables/stored/kept.ts';
 import type { StoredDefinitions } from '../../../../protocols/variables/stored/stored-definitions.ts';
 
 const entry = v.custom<Value>(() => true);
@@ -51,7 +58,7 @@ export interface Definitions {
 export const labelOf = ({ version, digest }: { readonly version: number; readonly digest: string }): string =>
   `${version} ${digest}`;
 
-/** Returns undefined if the variable has no agreed value, no brakes and no definition. */
+/** Returns undefined if the variable has no stored value, no brakes and no definition. */
 export function editionOf(
   name: string,
   { entries, stored }: Definitions,
@@ -59,6 +66,7 @@ export function editionOf(
   base: Versioned<Value> | undefined,
   brakes?: Versioned<Value>,
   measures?: Versioned<Value>,
+  kept?: Versioned<Value>,
 ): Edition | undefined {
   const definers = new Map<string, string>();
   for (const [author, given] of entries.of(definitionKey(name))) {
@@ -67,11 +75,13 @@ export function editionOf(
   }
   const last = definers.size === 0 ? readDefinition(stored?.get(name)) : undefined;
   if (last !== undefined) definers.set('', labelOf(last));
-  if (definers.size === 0 && agreed === undefined && brakes === undefined) return undefined;
-  const contributions = [...entries.of(contributionKey(name))].filter(([author]) => definers.has(author));
+  const left = readKept(kept && fromEntry(kept.value, kept.version));
+  if (definers.size === 0 && agreed === undefined && brakes === undefined && kept === undefined) return undefined;
+  const live = [...entries.of(contributionKey(name))].filter(([author]) => definers.has(author));
+  const contributions = withKept(live, left).entries.filter(([, entry]) => !isWithdrawal(entry));
   return {
     definitions: [...new Set(definers.values())].sort(),
-    contributions: contributions.sort(([a], [b]) => (a < b ? -1 : 1)),
+    contributions: contributions.map(([author, entry]) => [author, entry]),
     agreed,
     ...(brakes && { brakes }),
     sums: base && { version: base.version, bytes: anonymous(base.value) },

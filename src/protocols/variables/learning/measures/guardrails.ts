@@ -1,4 +1,4 @@
-/** Keeps the measures of one variable, and excludes the choices that clearly break a limit on one. */
+/** Keeps the measures of one variable, and excludes the choices that clearly break a limit on one or lack that measure. */
 
 import { isDeepStrictEqual } from 'node:util';
 import { sum } from '../../../../base/collections/weighted.ts';
@@ -11,11 +11,13 @@ import type { Measure } from '../../measure-types.ts';
 import type { LearningTools } from '../../tools.ts';
 import type { VariableExplanation } from '../../variables.ts';
 import type { Bounds } from '../brakes/bounds.ts';
+import type { Point } from '../evidence.ts';
 import { type Choice, spaceOf } from '../search-space.ts';
 import { idOf, type Rating } from '../sums/events.ts';
 import type { TrialLog } from '../trial-log.ts';
 import { type ChoiceReading, readingsOf } from './readings.ts';
 import { measuredPoint, measuresLogOf } from './stored.ts';
+import { unmeasuredIn } from './unmeasured.ts';
 
 interface Parts extends Pick<LearningTools, 'logs' | 'budget'> {
   readonly clock: Clock;
@@ -32,6 +34,8 @@ interface Read {
   readonly at: number;
   readonly count: number;
   readonly readings: readonly ChoiceReading[];
+  /** By the name of each measure that has a limit. */
+  readonly unmeasured: ReadonlyMap<string, readonly Point[]>;
 }
 
 /** It outlives a handle, because a node that only observes a variable opens one for each call. */
@@ -41,6 +45,7 @@ const maxAgeMs = 1_000;
 const maxGrowth = 1 / 16;
 /** Up to this many measurements, a program reads its own. That bounds the readings that it can force. */
 const fewMeasurements = 512;
+const ratingsPerReading = 32;
 /** On virtual time, reading takes no time. */
 const leastCostMs = 1;
 
@@ -48,6 +53,7 @@ export class Guardrails<T> {
   readonly #present: () => Definition<T>;
   readonly #parts: Parts;
   readonly #log: TrialLog;
+  readonly #scores: TrialLog;
   readonly #following: Alarm;
   readonly #unsubscribe: () => void;
   #read: Read | undefined;
@@ -60,6 +66,7 @@ export class Guardrails<T> {
     this.#present = present;
     this.#parts = parts;
     this.#log = parts.logs.of(measuresLogOf(present().name));
+    this.#scores = parts.logs.of(present().name);
     this.#following = new Alarm(parts.clock, () => this.catchUp());
     this.#unsubscribe = this.#log.onChange(() => this.#followSoon());
     this.#followSoon();
@@ -72,12 +79,18 @@ export class Guardrails<T> {
     return this.#bounds.all;
   }
 
-  /** Set while choices that break a limit must take trials, unless an operator has pinned one. */
+  /** Set while choices that break a limit must take trials, unless an operator has pinned one, or lack a measure. */
   get finding(): Finding | undefined {
     const { bounds } = this;
+    const { name } = this.#present();
     const isUsed = (choice: Choice): boolean => !bounds.isDisabled('', choice) && !bounds.isExcluded('', choice);
+    const lacking = this.#standings().flatMap(({ unmeasured = [] }) => unmeasured as readonly Choice[]);
+    if (lacking.some((choice) => !bounds.isDisabled('', choice))) {
+      const advice = 'Give that measure with the ratings of every choice, disable the choice, or remove the limit.';
+      return warn('measures', `variable '${name}' cannot check a limit: ${this.#inWords()}`, advice);
+    }
     if (bounds.pins.size > 0 || !this.#excluded.some(isUsed)) return undefined;
-    const found = `variable '${this.#present().name}' has no choice for its trials within its limits: ${this.#inWords()}`;
+    const found = `variable '${name}' has no choice for its trials within its limits: ${this.#inWords()}`;
     return warn(
       'measures',
       found,
@@ -113,11 +126,14 @@ export class Guardrails<T> {
   catchUp(): void {
     if (this.#hasStopped) return;
     const read = this.#recent();
-    if (read.revision !== this.#log.revision) this.#following.setBy(read.at + maxAgeMs);
+    if (read.revision !== this.#revision) this.#following.setBy(read.at + maxAgeMs);
     if (read === this.#read) return;
     this.#read = read;
-    const breaking = this.#standings().flatMap(({ choices }) => choices.filter(({ breaks }) => breaks !== undefined));
-    const excluded = [...new Set(breaking.map(({ value }) => value as Choice))].sort();
+    const standings = this.#standings();
+    const breaking = standings.flatMap(({ choices }) => choices.filter(({ breaks }) => breaks !== undefined));
+    // While no choice has a measure, none is known to be safer than another.
+    const lacking = standings.flatMap(({ choices, unmeasured = [] }) => (choices.length > 0 ? unmeasured : []));
+    const excluded = [...new Set([...breaking.map(({ value }) => value), ...lacking] as Choice[])].sort();
     if (isDeepStrictEqual(excluded, this.#excluded)) return;
     this.#excluded = excluded;
     this.#bounds = undefined;
@@ -143,7 +159,10 @@ export class Guardrails<T> {
         const point = measure === name ? space.fromStored(stored) : undefined;
         return point === undefined ? [] : { value: space.valueAt(point), ...reading };
       });
-      return { name, ...options, choices: choices.sort((a, b) => order.indexOf(a.value) - order.indexOf(b.value)) };
+      choices.sort((a, b) => order.indexOf(a.value) - order.indexOf(b.value));
+      const points = (this.#read?.unmeasured.get(name) ?? []).map((stored) => space.fromStored(stored));
+      const unmeasured = points.filter((point) => point !== undefined).map((point) => space.valueAt(point));
+      return { name, ...options, choices, ...(unmeasured.length > 0 && { unmeasured }) };
     });
   }
 
@@ -157,12 +176,26 @@ export class Guardrails<T> {
         const excluded = bounds.hasFloor('', choice) ? 'is excluded despite its floor' : 'is excluded';
         return `${choice} ${bounds.isExcluded('', choice) ? excluded : 'breaks a limit'} (${breachInWords(measure, standing)})`;
       });
-    return this.#standings().flatMap(inWords).join(', ');
+    const lackInWords = ({ name, unmeasured = [] }: Measure<T>): string[] =>
+      (unmeasured as readonly Choice[]).map((choice) =>
+        bounds.isExcluded('', choice)
+          ? `${choice} is excluded (its ratings lack ${name})`
+          : `the ratings of ${choice} lack ${name}`,
+      );
+    return this.#standings()
+      .flatMap((measure) => [...inWords(measure), ...lackInWords(measure)])
+      .join(', ');
+  }
+
+  /** Ratings without measures count too, but only in steps, so that they force no reading each. */
+  get #revision(): number {
+    return this.#log.revision + Math.floor(this.#scores.revision / ratingsPerReading);
   }
 
   #recent(): Read {
     const { clock, budget } = this.#parts;
-    const { revision, since } = this.#log;
+    const revision = this.#revision;
+    const { since } = this.#log;
     const terms = `${since} ${this.#present().digest}`;
     const last = lastRead.get(this.#log);
     const began = clock.now();
@@ -174,7 +207,11 @@ export class Guardrails<T> {
     }
     const cells = this.#log.plainCells();
     const count = sum(cells.map(({ rated }) => rated));
-    const read = { terms, revision, at: began, count, readings: readingsOf(cells, this.#present().measures ?? {}) };
+    const { measures = {} } = this.#present();
+    const limited = Object.entries(measures).filter(([, { min, max }]) => (min ?? max) !== undefined);
+    const scores = limited.length === 0 ? [] : this.#scores.plainCells();
+    const unmeasured = new Map(limited.map(([name]) => [name, unmeasuredIn(name, scores, cells)]));
+    const read = { terms, revision, at: began, count, readings: readingsOf(cells, measures), unmeasured };
     budget.charge(Math.max(leastCostMs, clock.now() - began));
     lastRead.set(this.#log, read);
     return read;
