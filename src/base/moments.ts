@@ -1,5 +1,7 @@
 /** Points in time, as people type them. */
 
+import { parseIsoTime } from './encoding/canonical-forms.ts';
+
 const units: readonly (readonly [names: RegExp, ms: number])[] = [
   [/^ms$/, 1],
   [/^(s|secs?|seconds?)$/, 1_000],
@@ -12,18 +14,11 @@ const units: readonly (readonly [names: RegExp, ms: number])[] = [
 export const momentProblem =
   "must be a time ago, such as 10m, 1h, 7d or '2 hours ago', or an ISO time with its zone, such as 2026-03-01T09:00Z";
 
-/**
- * Returns milliseconds since 1970, or undefined if the text is not a time. An ISO time needs its zone, because it would
- * otherwise mean another moment on another machine.
- */
+/** Returns milliseconds since 1970, or undefined if the text is not a time. */
 export function parseMoment(typed: string, now: number): number | undefined {
   if (typed === 'now') return now;
   const [, amount, unit = ''] = /^(\d{1,12}(?:\.\d+)?) ?([a-z]+)(?: ago)?$/.exec(typed) ?? [];
   const [, ms] = units.find(([names]) => names.test(unit)) ?? [];
   if (ms !== undefined) return now - Math.round(Number(amount) * ms);
-  const [, day] = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)$/.exec(typed) ?? [];
-  // Date.parse takes 30 February for a day in March.
-  if (day === undefined || !new Date(day).toJSON()?.startsWith(day)) return undefined;
-  const date = Date.parse(typed);
-  return Number.isNaN(date) ? undefined : date;
+  return parseIsoTime(typed);
 }

@@ -3,6 +3,7 @@
  */
 
 import * as v from 'valibot';
+import { parseIsoTime } from '../base/encoding/canonical-forms.ts';
 import { noted, notedField, noteField, noteOf, subjectOf } from '../base/encoding/extensions.ts';
 import { changeFields, type Fields, type Tag, tagOf } from '../base/encoding/json-tags.ts';
 import { collide } from '../base/encoding/map-keys.ts';
@@ -55,14 +56,10 @@ function bytesIn(json: unknown): Uint8Array | undefined {
   return isWhole ? new Uint8Array(Buffer.from(json, 'base64')) : undefined;
 }
 
-const time = /^((?:\d{4}|[+-]\d{6})-\d\d-)(\d\d)T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/;
-
 function dateIn(json: unknown): Date | undefined {
   if (json === null) return new Date(Number.NaN);
-  const [whole, month, day] = (typeof json === 'string' && time.exec(json)) || [];
-  if (whole === undefined || Number.isNaN(Date.parse(whole))) return undefined;
-  // `Date` takes 30 February for a day in March.
-  return new Date(`${month}${day}T00:00Z`).getUTCDate() === Number(day) ? new Date(whole) : undefined;
+  const time = typeof json === 'string' ? parseIsoTime(json) : undefined;
+  return time === undefined ? undefined : new Date(time);
 }
 
 function mapIn(json: unknown, inner: Inner): Map<unknown, unknown> | undefined {

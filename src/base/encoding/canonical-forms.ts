@@ -95,13 +95,26 @@ export function dateOfSeconds(seconds: number): Date {
  */
 export const hintTags: ReadonlySet<number> = new Set([21, 22, 23, 24, 32, 33, 34, 35, 36, 55_799]);
 
+const isoTime = /^((?:\d{4}|[+-]\d{6})-\d\d-\d\d)T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)$/;
+
+/**
+ * Returns the milliseconds since 1970 of an ISO time, or undefined if there is no such time. It needs its zone, because it
+ * would otherwise mean another moment on another machine.
+ */
+export function parseIsoTime(text: string): number | undefined {
+  const [, day] = isoTime.exec(text) ?? [];
+  // Date.parse takes 30 February for a day in March.
+  if (day === undefined || new Date(`${day}T00:00Z`).getUTCDate() !== Number(day.slice(-2))) return undefined;
+  const time = Date.parse(text);
+  return Number.isNaN(time) ? undefined : time;
+}
+
 const dateTime =
   /^(\d{4}-\d\d-\d\d)T((?:[01]\d|2[0-3]):[0-5]\d):([0-5]\d|60)(?:\.(\d+))?(Z|[+-](?:[01]\d|2[0-3]):[0-5]\d)$/;
 
 /** Converts tag 0 (a text of RFC 3339) to a Date, cut to milliseconds. A leap second becomes the second after it. */
 export function dateOfText(text: unknown): Date | undefined {
   const [, day, minute, second, fraction = '', zone] = (typeof text === 'string' && dateTime.exec(text)) || [];
-  // `Date` takes 30 February for a day in March.
-  if (day === undefined || new Date(day).getUTCDate() !== Number(day.slice(8))) return undefined;
-  return new Date(Date.parse(`${day}T${minute}:00${zone}`) + Number(`${second}${fraction.slice(0, 3).padEnd(3, '0')}`));
+  const start = parseIsoTime(`${day}T${minute}${zone}`);
+  return start === undefined ? undefined : new Date(start + Number(`${second}${fraction.slice(0, 3).padEnd(3, '0')}`));
 }

@@ -6,6 +6,7 @@
  */
 
 import { didYouMean } from '../checks/known-names.ts';
+import { parseIsoTime } from '../encoding/canonical-forms.ts';
 import { momentProblem, parseMoment } from '../moments.ts';
 import { type Literal, operatorSymbols, readLiterals, readTerm, splitTerms } from '../terms.ts';
 import type { Value } from '../value.ts';
@@ -196,6 +197,16 @@ function checked([path, given, op]: Condition, vocabulary: Vocabulary, now: numb
   const isChoice = type === 'boolean' || typeof type === 'object';
   if (isChoice && !isList) refuse(`${name} can only be compared with = and !=`);
   if (op === 'contains' && type !== 'text' && type !== 'data') refuse(`${name} is no text; compare it with <, > or =`);
+  // Dates in a state or an input are ordered as ISO text, where any day would fit in.
+  const [day] =
+    (!isList &&
+      op !== 'contains' &&
+      type === 'data' &&
+      typeof given === 'string' &&
+      /^\d{4}-\d\d-\d\d(?=T|$)/.exec(given)) ||
+    [];
+  if (day !== undefined && parseIsoTime(`${day}T00:00Z`) === undefined)
+    refuse(`${name} is compared with ${day}, a day that does not exist`);
   if (!isList) return [path, typedAs(type, name, given, now), op];
   return [path, values.map((value) => (value === null && !isChoice ? null : typedAs(type, name, value, now))), op];
 }

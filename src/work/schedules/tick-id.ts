@@ -1,5 +1,7 @@
 /** The id of the work that a tick starts. Its last part is a token, so it never repeats. */
 
+import { parseIsoTime } from '../../base/encoding/canonical-forms.ts';
+
 export const tickId = (schedule: string, at: number, token: number): string =>
   `${schedule}@${new Date(at).toISOString()}#${token}`;
 
@@ -12,6 +14,6 @@ export const tickId = (schedule: string, at: number, token: number): string =>
  */
 export function tickOf(id: string | undefined): { readonly schedule: string; readonly at: number } | undefined {
   const [, schedule, time = ''] = /^(.+)@(\d{4}-\d\d-\d\dT[\d:.]{12}Z)#\d+$/s.exec(id ?? '') ?? [];
-  const at = Date.parse(time);
-  return schedule === undefined || Number.isNaN(at) ? undefined : { schedule, at };
+  const at = parseIsoTime(time);
+  return schedule === undefined || at === undefined ? undefined : { schedule, at };
 }
