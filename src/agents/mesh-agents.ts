@@ -108,6 +108,8 @@ export class MeshAgents implements Omit<Agents, keyof FeatureAgents> {
   /** Covers only this mesh, without the peers of its links. */
   readonly own: AgentListings;
   readonly search: AgentSearch;
+  /** The kinds that this node hosts. */
+  readonly hostedKinds: HostedKinds['byName'];
   readonly [deploys]: Deploys;
   readonly [invitations]: InvitedMethods<MeshFlow> = invitedMethods;
   readonly #parts: MeshAgentsParts;
@@ -159,10 +161,12 @@ export class MeshAgents implements Omit<Agents, keyof FeatureAgents> {
     this.namedValues = () => supervised.namedValues();
     this.sleepingKinds = durable.kinds;
     this.search = durable.search;
+    this.hostedKinds = this.#hosted.byName;
     this[deploys] = durable.deploys;
     this.manager = {
       limitsOf: (id) => this.#limitsOf(id),
       keeps: (id) => supervised.keeps(id),
+      kindOf: (id) => supervised.kindOf(id),
       replicasOf: (kind) => supervised.replicasOf(kind),
       awaited: (criteria, exclude) => supervised.awaited(criteria, exclude),
       wakeable: (criteria, wanted) => durable.search.wakeable(criteria, wanted),

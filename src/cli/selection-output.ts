@@ -130,7 +130,8 @@ async function showCount<Item extends SelectedItem>({
   terminal.out(csv ? [headings, ...rows].map(csvRow).join('') : tableOf(headings, rows));
   note(`${plural(total, view.noun)} in all.`);
   if (others > 0) note(`Smaller groups have ${plural(others, view.noun)}. To see more groups, raise --limit.`);
-  if (!isExact) note('There were too many groups to hold, so their counts may be too low. Narrow the terms.');
+  if (!isExact)
+    note('The counts may be too low, as items were left out or the groups were too many. Narrow the terms.');
   return exitCodes.ok;
 }
 

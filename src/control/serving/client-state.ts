@@ -1,9 +1,8 @@
 /** How the state of an agent reaches a serving client. */
+import { unmigrated } from '../../agents/shared/states/stored-form.ts';
 import { noteOf, withNote } from '../../base/encoding/extensions.ts';
 
 type State = Record<string, unknown>;
-
-const unmigrated = 'quorate.unmigrated';
 
 /** Returns what the view of a state shows now. */
 export const stateForClient = (view: State): State => withNote({ ...view }, noteOf(view));

@@ -57,7 +57,7 @@ export class Indexer {
   constructor(parts: IndexerParts, config: KindConfig) {
     this.#parts = parts;
     this.#config = config;
-    this.#description = encodeDescription(config.metadata);
+    this.#description = encodeDescription(config.metadata, config);
     this.#following = parts.client.follow({
       topics: [staleTopic(config.name)],
       everyMs: pollMs,

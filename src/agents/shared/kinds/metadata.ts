@@ -1,12 +1,14 @@
 /** What the validators are told of a kind and of each of its agents, so that they can be found while they sleep. */
 
 import { hash } from 'node:crypto';
+import * as v from 'valibot';
 import { invalid } from '../../../base/checks/arguments.ts';
-import { decodeValue, encodeValue } from '../../../base/encoding/codec.ts';
+import { decodeValue, encodeLarge, encodeValue } from '../../../base/encoding/codec.ts';
 import { messageOf, QuorateError } from '../../../base/errors.ts';
 import type { Value } from '../../../base/value.ts';
 import { isPlainObject, type Problems, type RecordFields } from '../../../crdt/registry/record.ts';
 import { readFields } from '../../../crdt/registry/record-fields.ts';
+import type { StateShape } from '../states/stored-form.ts';
 import { defaultZone, encodeMetadata, type Metadata, maxMetadataBytes, maxTerms, termsOf } from '../states/terms.ts';
 
 /** The option `metadata` of a kind. */
@@ -64,11 +66,33 @@ function excessOf(metadata: Metadata, encoded: string): string | undefined {
 /** The fields of the registry that all agents of a kind share. The schemas of messages are too large to be among them. */
 const shared = ['capabilities', 'version', 'custom', 'description', 'capacity', 'preferences', 'timeoutMs'] as const;
 
+/** Each search reads the descriptions of all kinds, so they have no larger defaults of a state. */
+const maxDefaultsBytes = 4_096;
+const shapeSchema = v.object({
+  stateVersion: v.number(),
+  isDefined: v.boolean(),
+  initialState: v.optional(v.unknown()),
+  lacksDefaults: v.optional(v.boolean()),
+});
+/** What a node without the code of a kind knows of its states. */
+export type DescribedShape = v.InferOutput<typeof shapeSchema>;
+
+function describeShape({ stateVersion, isDefined, initialState }: StateShape): DescribedShape {
+  if (initialState === undefined) return { stateVersion, isDefined };
+  const isSmall = encodeLarge('The initial state', initialState).length <= maxDefaultsBytes;
+  return { stateVersion, isDefined, ...(isSmall ? { initialState } : { lacksDefaults: true }) };
+}
+
+export function shapeIn(description: Uint8Array): DescribedShape | undefined {
+  const decoded = decodeValue(description);
+  return decoded.ok && v.is(v.object({ shape: shapeSchema }), decoded.value) ? decoded.value.shape : undefined;
+}
+
 /** Even an empty description tells a node that has heard of no host that the kind sleeps. */
-export function encodeDescription(metadata: Readonly<Record<string, unknown>>): Uint8Array {
+export function encodeDescription(metadata: Readonly<Record<string, unknown>>, shape?: StateShape): Uint8Array {
   const fields = readFields(Object.fromEntries(shared.map((name) => [name, metadata[name]])), new Map());
   const given = Object.entries(fields).filter(([, value]) => !(Array.isArray(value) && value.length === 0));
-  return encodeValue(Object.fromEntries(given));
+  return encodeValue({ ...Object.fromEntries(given), ...(shape && { shape: describeShape(shape) }) });
 }
 
 /** Any member may have written a description, so one that no host could have made counts as empty. */

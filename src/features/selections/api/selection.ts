@@ -32,7 +32,7 @@ export interface SelectedItem {
   readonly fields?: { readonly [path: string]: Value };
 }
 
-/** The items that a scan has left out, because their state, input or error could not be read. They may match. */
+/** The items that a scan has left out, because their state, input or error could not be read or migrated. They may match. */
 export interface UnreadableItems {
   readonly count: number;
   /** The first 100. */
@@ -71,7 +71,10 @@ export interface SelectionCount {
   readonly groups: readonly SelectionGroup[];
   /** With `by`: how many of `total` are counted in none of `groups`. */
   readonly others: number;
-  /** False if there were too many groups to hold. A group may then have more members among `others`. */
+  /**
+   * False if items were unreadable or a home was absent. Also if there were too many groups to hold, and a group may
+   * then have more members among `others`.
+   */
   readonly isExact: boolean;
   readonly unreadable?: UnreadableItems | undefined;
 }

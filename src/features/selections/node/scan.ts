@@ -120,7 +120,14 @@ export function selectionOf<Item, PageOptions extends SelectionPageOptions>(
     },
     async count(given) {
       const options = checkCall('count', countArguments, given);
-      return (await readerFor(options)).count(options);
+      let isWhole = true;
+      const onAbsent: ScanOptions['onAbsent'] = (...absence) => {
+        isWhole = false;
+        given?.onAbsent?.(...absence);
+      };
+      const watched = { ...options, onAbsent: options.onAbsent && onAbsent };
+      const counted = await (await readerFor(options)).count(watched);
+      return { ...counted, isExact: counted.isExact && isWhole };
     },
     async *[Symbol.asyncIterator]() {
       const reader = await readerFor({});

@@ -85,7 +85,8 @@ export class Tally {
     const groups = this.#largest(limit).map(([, group]) => group);
     const others = this.#paths.length === 0 ? 0 : groups.reduce((left, { count }) => left - count, this.#total);
     const unreadable = this.#unreadable;
-    return { total: this.#total, groups, others, isExact: this.#isExact, ...(unreadable && { unreadable }) };
+    const isExact = this.#isExact && unreadable === undefined;
+    return { total: this.#total, groups, others, isExact, ...(unreadable && { unreadable }) };
   }
 
   #largest(count: number): [string, Group][] {

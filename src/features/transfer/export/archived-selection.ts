@@ -1,13 +1,14 @@
 /** Selects agents in restored homes. Those have no registry and no hosts, so all their agents count as asleep. */
 
-import { decodeDescription } from '../../../agents/shared/kinds/metadata.ts';
+import { type DescribedShape, decodeDescription, shapeIn } from '../../../agents/shared/kinds/metadata.ts';
 import { candidatesSchema, kindsSchema } from '../../../agents/shared/states/commands.ts';
 import { decodeMetadata, defaultZone } from '../../../agents/shared/states/terms.ts';
 import { agentFilter, prefixOf } from '../../../base/selection/agent-filter.ts';
 import { type Condition, checkExcluded, valuesOf } from '../../../base/selection/conditions.ts';
-import { invalidCriteria } from '../../../base/selection/criteria.ts';
+import { invalidCriteria, type Path } from '../../../base/selection/criteria.ts';
 import { completeFields } from '../../../crdt/registry/record-fields.ts';
 import { requirePath } from '../../selections/node/scanners/agents.ts';
+import { stateForTerms } from '../../selections/node/scanners/shapes.ts';
 import { storedFieldsOf } from '../../selections/node/scanners/stored-fields.ts';
 import { maxAgents } from '../validator/export-queries.ts';
 import type { SelectedIds, SourceHome } from './source.ts';
@@ -17,6 +18,7 @@ interface StoredKind {
   readonly kind: string;
   /** The fields that its agents share. */
   readonly shared: ReturnType<typeof completeFields>;
+  readonly described: DescribedShape | undefined;
   readonly isIndexing: boolean;
 }
 
@@ -42,18 +44,18 @@ export async function selectArchived(
   if (fields.includes('custom') && kinds.some(({ isIndexing }) => isIndexing))
     throw invalidCriteria(['metadata was being indexed at that time; select by state.* instead, or try another time']);
 
-  const withStates = fields.includes('state');
+  const inState = conditions.map(([path]) => path).filter(([field]) => field === 'state');
   async function* everyAgent(): AsyncGenerator<Scanned, void> {
-    for (const kind of kinds) yield* agentsOf(kind, { prefix: prefixOf(conditions) }, withStates);
+    for (const kind of kinds) yield* agentsOf(kind, { prefix: prefixOf(conditions) }, inState);
   }
   for (const [path] of conditions) if (path.length > 1) await requirePath(everyAgent(), path);
-  return matching(kinds, conditions, withStates);
+  return matching(kinds, conditions, inState);
 }
 
 async function* matching(
   kinds: readonly StoredKind[],
   conditions: readonly Condition[],
-  withStates: boolean,
+  inState: readonly Path[],
 ): AsyncGenerator<SelectedIds, void> {
   const matches = agentFilter(conditions);
   const prefix = prefixOf(conditions);
@@ -62,7 +64,7 @@ async function* matching(
     const own = named && [...new Set(named.map(String))].filter((id) => id.startsWith(`${kind.kind}/`));
     const ids: string[] = [];
     for (const range of own?.map((id) => ({ prefix, ids: [id] })) ?? [{ prefix }]) {
-      for await (const agent of agentsOf(kind, range, withStates))
+      for await (const agent of agentsOf(kind, range, inState))
         if (matches(agent) && ids.push(agent.id) === maxAgents) yield [kind.home, ids.splice(0)];
     }
     yield [kind.home, ids];
@@ -74,16 +76,16 @@ async function* kindsIn(homes: readonly SourceHome[]): AsyncGenerator<StoredKind
     for await (const { kinds } of home.client.pages({ kind: 'states.kinds' }, kindsSchema, ({ next }) => next)) {
       for (const [kind, , isIndexing, description] of kinds) {
         const shared = completeFields({ ...(description && decodeDescription(description)), kind }, defaultZone);
-        yield { home, kind, shared, isIndexing };
+        yield { home, kind, shared, described: description && shapeIn(description), isIndexing };
       }
     }
   }
 }
 
 async function* agentsOf(
-  { home, kind, shared }: StoredKind,
+  { home, kind, shared, described }: StoredKind,
   range: { readonly prefix: string; readonly ids?: readonly string[] },
-  withStates: boolean,
+  inState: readonly Path[],
 ): AsyncGenerator<Scanned & Record<string, unknown>, void> {
   const { client } = home;
   const query = { kind: 'states.find', of: kind, clauses: [], limit: maxAgents, ...range };
@@ -91,7 +93,7 @@ async function* agentsOf(
     const stored = storedFieldsOf(
       client,
       agents.map(([id]) => id),
-      withStates,
+      inState.length === 0 ? undefined : (_, state) => stateForTerms(kind, { described }, state, inState),
       {},
     );
     for (const [id, zone, metadata] of agents) {

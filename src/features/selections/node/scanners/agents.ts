@@ -7,7 +7,11 @@ import {
   foundOf,
   type SearchParts,
 } from '../../../../agents/durable/search/agent-search.ts';
+import type { HostedKind } from '../../../../agents/shared/kinds/kind-options.ts';
+import { type DescribedShape, shapeIn } from '../../../../agents/shared/kinds/metadata.ts';
+import { kindsSchema } from '../../../../agents/shared/states/commands.ts';
 import { homesAbsent } from '../../../../base/absent-homes.ts';
+import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import { pause } from '../../../../base/runtime/clock.ts';
 import { agentFilter, prefixOf } from '../../../../base/selection/agent-filter.ts';
@@ -25,6 +29,7 @@ import type { Path } from '../../../../base/selection/criteria.ts';
 import { ofAgents } from '../../../../base/selection/vocabularies.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { Criteria } from '../../../../crdt/registry/criteria.ts';
+import { kindOfId } from '../../../../crdt/registry/record.ts';
 import { recordFields } from '../../../../crdt/registry/record-fields.ts';
 import { type Home, widestOf } from '../../../../work/homes/homes.ts';
 import { merged } from '../../../../work/homes/listing.ts';
@@ -36,12 +41,14 @@ import { pathOf, type Resumed, type Scanner, type ScanStep, selectionOf, withVal
 import type { Extent } from '../sites.ts';
 import { unreadableFor } from '../unreadable.ts';
 import { requirePath } from './paths.ts';
-import { tryStoredFields } from './stored-fields.ts';
+import { stateForTerms } from './shapes.ts';
+import { type StateReader, tryStoredFields } from './stored-fields.ts';
 
 export { requirePath };
 
 export interface AgentScanParts extends Pick<SearchParts, 'homes' | 'kinds'>, Extent {
   readonly search: AgentSearch;
+  readonly hosted: ReadonlyMap<string, HostedKind>;
   readonly changes: Changes;
 }
 
@@ -96,7 +103,10 @@ class AgentScanner implements Scanner<SelectedAgent, AgentPageOptions> {
     const matches = agentFilter(left);
     const mayMatch = agentFilter(left.filter(([[field]]) => field !== 'state'));
     const change = await this.#changeTest(options, false);
-    const withStates = [...paths, ...this.conditions.map(([path]) => path)].some(([field]) => field === 'state');
+    const inState = [...paths, ...this.conditions.map(([path]) => path)].filter(([field]) => field === 'state');
+    const readers = new Map<Home, Promise<StateReader>>();
+    const readerIn = (home: Home): Promise<StateReader> | undefined =>
+      inState.length === 0 ? undefined : getOrInsert(readers, home, () => this.#stateReader(home, inState, options));
     const { store } = widestOf(this.#parts.homes);
     const { scope } = this.#parts;
     for (let { after } = options; ;) {
@@ -105,7 +115,7 @@ class AgentScanner implements Scanner<SelectedAgent, AgentPageOptions> {
       const candidates = agents.filter(
         ({ id }) => !id.startsWith('quorate/') && scope?.hasAgent(id) !== false && change?.passes(id) !== false,
       );
-      for await (const item of this.#withStored(candidates, withStates, options)) {
+      for await (const item of this.#withStored(candidates, readerIn, options)) {
         const { id, problem } = item;
         if (problem === undefined && matches(item)) yield { item, cursor: () => id };
         else if (problem !== undefined && mayMatch(item))
@@ -146,14 +156,34 @@ class AgentScanner implements Scanner<SelectedAgent, AgentPageOptions> {
     }
   }
 
-  #withStored(agents: readonly Candidate[], withStates: boolean, options: ScanOptions): AsyncIterable<Scanned> {
+  async #stateReader(
+    { store }: Home,
+    paths: readonly Path[],
+    { signal, timeoutMs }: ScanOptions,
+  ): Promise<StateReader> {
+    const described = new Map<string, DescribedShape | undefined>();
+    const pages = store.client.pages({ kind: 'states.kinds' }, kindsSchema, ({ next }) => next, { signal, timeoutMs });
+    for await (const { kinds } of pages)
+      for (const [kind, , , description] of kinds) described.set(kind, description && shapeIn(description));
+    return (id, stored) => {
+      const kind = kindOfId(id);
+      const own = this.#parts.hosted.get(kind)?.config;
+      return stateForTerms(kind, { own, described: described.get(kind) }, stored, paths);
+    };
+  }
+
+  #withStored(
+    agents: readonly Candidate[],
+    readerIn: (home: Home) => Promise<StateReader> | undefined,
+    options: ScanOptions,
+  ): AsyncIterable<Scanned> {
     const { homes, search } = this.#parts;
     const { signal, timeoutMs, onAbsent } = options;
     const byHome = Map.groupBy(agents, ({ id, keeper }) => keeper ?? homes.known(id) ?? widestOf(homes));
     async function* readIn(home: Home): AsyncGenerator<Scanned, void> {
       const left = byHome.get(home) as Candidate[];
       const ids = left.map(({ id }) => id);
-      for await (const stored of tryStoredFields(home.store.client, ids, withStates, { signal, timeoutMs })) {
+      for await (const stored of tryStoredFields(home.store.client, ids, await readerIn(home), { signal, timeoutMs })) {
         const agent = left.shift() as Candidate;
         const key = agent.id.startsWith(`${agent.kind}/`) ? agent.id.slice(`${agent.kind}/`.length) : undefined;
         yield { ...agent, ...stored, key, home: search.homeOf(agent.id, home) ?? home.name };

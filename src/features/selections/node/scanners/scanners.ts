@@ -22,7 +22,10 @@ export function scannersOf({ homes, workflows, agents, operationsLog, survey }: 
       selectRuns({ ...extent, ...shared, readerAt: (home) => workflows.at(home).reader }, where),
     agents: (extent: Extent, where: Where) =>
       'search' in agents
-        ? selectAgents({ ...extent, ...shared, search: agents.search, kinds: agents.sleepingKinds }, where)
+        ? selectAgents(
+            { ...extent, ...shared, search: agents.search, kinds: agents.sleepingKinds, hosted: agents.hostedKinds },
+            where,
+          )
         : refuse('select')(),
     tasks: (extent: Extent, where: Where) => selectTasks({ ...extent, ...shared }, where),
     schedules: (extent: Extent, where: Where) => selectSchedules({ ...extent, ...shared }, where),

@@ -2,7 +2,6 @@
 
 import { latestSchema, maxLatestIds } from '../../../../agents/shared/states/commands.ts';
 import { loadState } from '../../../../agents/shared/states/reading.ts';
-import { readVersioned } from '../../../../agents/shared/states/stored-form.ts';
 import { stampToMs } from '../../../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
 import type { OrderingOptions } from '../../../../protocols/store/options.ts';
@@ -15,21 +14,24 @@ export interface StoredFields {
   readonly problem?: unknown;
 }
 
+/** Makes the state that terms speak of out of a stored one. */
+export type StateReader = (id: AgentId, stored: Value) => Value;
+
 /** Yields the fields of each agent in turn. A state may have 64 MiB, so it is loaded only when its turn has come. */
 export async function* tryStoredFields(
   client: CommandClient,
   ids: readonly AgentId[],
-  withStates: boolean,
+  stateOf: StateReader | undefined,
   wait: OrderingOptions,
 ): AsyncGenerator<StoredFields, void> {
   let released: string | undefined;
   for (let at = 0; at < ids.length;) {
-    const query = { kind: 'states.latest', ids: ids.slice(at, at + maxLatestIds), withStates };
+    const query = { kind: 'states.latest', ids: ids.slice(at, at + maxLatestIds), withStates: !!stateOf };
     for (const save of parseReply(latestSchema, unwrap(await client.query(query, wait)))) {
       const id = ids[at] as AgentId;
       let read: Omit<StoredFields, 'savedAt'>;
       try {
-        read = { state: readVersioned(save && (await loadState(client, id, save, wait)).state).state };
+        read = { state: stateOf?.(id, save && (await loadState(client, id, save, wait)).state) };
       } catch (problem) {
         if (isExpected(problem)) throw problem;
         // A later save has replaced this one, so the query is repeated from here.
