@@ -58,7 +58,7 @@ async def test_a_node_that_was_left_may_still_answer(node, end):
 async def test_a_host_is_anchored_by_what_a_move_would_lose(mesh, name, keeps):
     is_anchored = mesh._requests.connection._is_anchored
 
-    @quorate.agent(name, rebalance=True, stays_deleted=True)
+    @quorate.agent(name, rebalance=True)
     class Browser(quorate.Agent):
         @quorate.query
         async def visit(self):

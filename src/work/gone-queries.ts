@@ -5,26 +5,19 @@ import type { AgentId } from '../base/value.ts';
 import type { OrderingOptions } from '../protocols/store/options.ts';
 import { parseReply, type Store, unwrap } from '../protocols/store/store.ts';
 import { maxProbedIds } from './gone.ts';
-import { workRules } from './rules.ts';
 
 const idsSchema = v.array(v.string());
 
-/**
- * Resolves with those of a home's agents that are deleted and asleep, or that are guests. With the date `after`, only
- * later deletions count, if the home can tell.
- */
+/** Resolves with those of a home's agents that are deleted and asleep, or that are guests. */
 export async function agentsThatAre(
   what: 'deleted' | 'guests',
   { client }: Store,
   agents: readonly AgentId[],
   options: OrderingOptions,
-  after?: number,
 ): Promise<AgentId[]> {
   const found: AgentId[] = [];
-  if (agents.length === 0) return found;
-  const isDated = after !== undefined && (await client.supports(workRules.earlierDeletions, options));
   for (let at = 0; at < agents.length; at += maxProbedIds) {
-    const query = { kind: `states.${what}`, ids: agents.slice(at, at + maxProbedIds), ...(isDated && { after }) };
+    const query = { kind: `states.${what}`, ids: agents.slice(at, at + maxProbedIds) };
     found.push(...parseReply(idsSchema, unwrap(await client.query(query, options))));
   }
   return found;

@@ -2,8 +2,7 @@
  * When a participant is *gone*, so that no round, vote, auction or barrier waits for it.
  *
  * - It is `deleted` while it has a tombstone: from its deletion until it gets an ordinary durable call, saves a state or
- *   is started. A mere wake changes nothing, so being asked cannot revive it. Programs also delete an agent to reset it.
- *   So a vote, auction or barrier disregards a deletion that came before it, unless the kind has `staysDeleted`.
+ *   is started. A mere wake changes nothing, so being asked cannot revive it.
  * - It is `unknown` if no node has ever hosted its kind. An agent that sleeps, moves or has lost its hosts is not gone.
  *
  * An agent that has stored nothing, or has expired, is not gone either. It answers as a *guest*: no search finds it, and its record ends

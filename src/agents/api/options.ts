@@ -125,7 +125,7 @@ export interface AgentKindOptions<State = Value, View = unknown>
   readonly patches?: readonly string[];
   /**
    * Limits the chains of calls that pass through these agents, so that a loop ends by itself. A run beyond a limit fails
-   * with a `NonRetryableError` whose `code` is `CHAIN_LIMIT`, before its code runs. Default: no limit.
+   * with a `NonRetryableError` whose `code` is `CHAIN_LIMIT`, before its code runs. Default: a `maxDepth` of 10,000.
    */
   readonly chain?: ChainLimits;
   /**
@@ -151,14 +151,9 @@ export interface AgentKindOptions<State = Value, View = unknown>
    */
   readonly rebalance?: boolean;
   /**
-   * Keeps a deleted agent out of later votes, auctions and barriers too, until it gets a durable call or saves a state.
-   * Default false: only those that were open go on without it. In later ones it votes and bids from its default state,
-   * and a barrier waits for it. A round never asks a deleted agent. Needs `idleMs`.
-   */
-  readonly staysDeleted?: boolean;
-  /**
    * Tries a one-way message again if its action fails, before it becomes owed. The options are those of a step. A retry
-   * repeats no finished step, and the sender's later messages do not wait for it. Default: no retries.
+   * repeats no finished step, and the sender's later messages do not wait for it. The step that failed keeps its key.
+   * Default: 3 retries, the first after a second. `{ retries: 0 }` turns them off.
    */
   readonly retryMessages?: { readonly retries: number; readonly backoffMs?: number };
   /** How many messages each agent handles at a time. With 1, it handles them one by one. Default: the node's limit. */
@@ -221,7 +216,8 @@ export interface AgentKindOptions<State = Value, View = unknown>
   /**
    * With `strong`, an agent runs only while the validators grant its id to its node, and no acknowledged save is
    * lost. It starts elsewhere within two seconds if its process exits, and after half a minute if that hangs.
-   * With `eventual`, the default, it starts elsewhere at once, and both sides of a partition may run it.
+   * With `eventual`, it starts elsewhere at once, and both sides of a partition may run it.
+   * Default: `eventual` with `merge`. Otherwise an agent is strong from its first save on, and needs no quorum before.
    *
    * @remarks
    * An eventual agent loses a save if its node dies within milliseconds and never returns. A paused instance can also
@@ -236,7 +232,7 @@ export interface AgentKindOptions<State = Value, View = unknown>
   /**
    * Combines two states when both sides of a partition have saved. `state` is that of the larger side.
    * The states may share a past, so combine them like the union of sets.
-   * Default: the state of the larger side counts.
+   * It makes `consistency` default to `eventual`. Without it, an eventual agent keeps the state of the larger side.
    */
   readonly merge?: (state: State | undefined, other: State) => State;
 }
@@ -256,7 +252,6 @@ export interface HostOptions
     | 'keepMs'
     | 'deleteAfterIdleMs'
     | 'rebalance'
-    | 'staysDeleted'
     | 'retryMessages'
     | 'timeoutMs'
     | 'startTimeoutMs'

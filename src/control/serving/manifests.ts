@@ -45,7 +45,6 @@ export const manifestSchema = v.variant('type', [
     deleteAfterIdleMs: number,
     keepMs: number,
     rebalance: flag,
-    staysDeleted: flag,
     retryMessages: v.exactOptional(v.strictObject({ retries: v.number(), backoffMs: number })),
     home: v.exactOptional(v.picklist(['byKey', 'spread', 'zone'])),
     stateVersion: number,
@@ -74,6 +73,7 @@ export const manifestSchema = v.variant('type', [
     keepMs: number,
     waitingInMemory: number,
     optimistic: flag,
+    /** Ignored: clients of the last release send it. */
     namedKeys: flag,
     chain,
     patches,

@@ -32,20 +32,13 @@ export const betweenHomesService = defineService({
     const whileValidator = validatorJobs(lifecycle, groups);
     // A mesh without homes pays only for its barriers.
     whileValidator(homes.root, () => (hasHomes() ? new ZoneTicks(groups) : undefined));
-    const barrierWatches: { root?: BarrierWatch; own?: BarrierWatch } = {};
     for (const home of servedBy(homes)) {
       whileValidator(home, () => (hasHomes() ? new InviteeDriver(homes, home) : undefined));
       whileValidator(home, () => (options.mode === 'local' ? undefined : new AbsentWorkers(home.store, membership)));
-      whileValidator(home, () => {
-        const watch = new BarrierWatch(homes, home);
-        barrierWatches[home === homes.root ? 'root' : 'own'] = watch;
-        return watch;
-      });
+      whileValidator(home, () => new BarrierWatch(homes, home));
     }
-    return { barrierWatches };
+    return {};
   },
-  findings: ({ barrierWatches }) => barrierWatches.root?.findings() ?? [],
-  homeFindings: ({ barrierWatches }) => barrierWatches.own?.findings() ?? [],
 });
 
 /**

@@ -1,7 +1,6 @@
 /** Lets votes and auctions invite agents that may be asleep. */
 import { isAwaited } from '../../agents/durable/sleep/held-up.ts';
 import { kindKey } from '../../agents/shared/hosts/entries.ts';
-import { readKind } from '../../agents/shared/hosts/kind-hosts.ts';
 import { startSuffix } from '../../base/access/owned-ids.ts';
 import { ignoring, whenSettled } from '../../base/catching.ts';
 import { isQuorateError } from '../../base/errors.ts';
@@ -47,15 +46,10 @@ export function sleepersOver<Custom>(
       .values()
       .some((entry) => 'clients' in Object(entry));
   const has: Sleepers['has'] = (agent) => messaging.sendQueues.waker?.known.mayWake(agent) === true;
-  const staysDeleted: Sleepers['staysDeleted'] = (agent) =>
-    entries
-      .of(kindKey(kindOfId(agent)))
-      .values()
-      .some((entry) => readKind(entry)?.staysDeleted);
-  /** Resolves with true if the agent stays deleted, and the vote or auction knows. It wakes nobody. */
+  /** Resolves with true if the agent is deleted, and the vote or auction knows. It wakes nobody. */
   const excuseIfDeleted = async (home: string, ...[agent, to, id, signal]: Parameters<Sleepers['invite']>) => {
     const { store } = homes().at(home);
-    if (!staysDeleted(agent) || store.locate(agent) !== undefined) return false;
+    if (store.locate(agent) !== undefined) return false;
     const own = await homes().find(agent, { signal });
     if ((await agentsThatAre('deleted', own.store, [agent], { signal })).length === 0) return false;
     const of = to === 'vote' ? { home, id } : (await fetchAuction(store, id)).of;
@@ -63,7 +57,6 @@ export function sleepersOver<Custom>(
   };
   return (home) => ({
     has,
-    staysDeleted,
     learn: (agent) => messaging.unheard?.learn(agent),
     mayBeElsewhere: (agent) => has(agent) && homes().known(agent)?.name !== home,
     linkOf(agent) {

@@ -101,8 +101,6 @@ export interface Sleepers {
   learn(agent: AgentId): Promise<void> | undefined;
   /** Whether the agent may live in another home than this store's, which then cannot tell who speaks for it. */
   mayBeElsewhere(agent: AgentId): boolean;
-  /** Whether a host has the agent's kind with `staysDeleted`. */
-  staysDeleted(agent: AgentId): boolean;
   /** Returns the peer that has the agent, if it is known to live across a link. */
   linkOf(agent: AgentId): string | undefined;
   /** Resolves with whether this node hosts the agent's kind in the agent's home. Rejects as queries do. */

@@ -101,8 +101,8 @@ it('replaces a paused agent, whose waiting calls then see the new state', async 
   expect(await waiting.result()).toBe(3);
 });
 
-it('undeletes despite staysDeleted, tells watchers, and rings an overdue alarm once', async () => {
-  const { sim, mesh, ada } = await shop(cartWith({ staysDeleted: true }));
+it('undeletes, tells watchers, and rings an overdue alarm once', async () => {
+  const { sim, mesh, ada } = await shop(cartWith({}));
   await ada.add('a');
   await ada.remind(5_000);
   const lines = await exported(mesh);

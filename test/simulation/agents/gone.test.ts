@@ -153,23 +153,22 @@ describe.each(half(Object.entries(placements)))('with %s', (_, placement) => {
     expect(team.logged).toEqual([]);
   });
 
-  it.each([false, true])('an earlier deletion, with staysDeleted: %s', async (staysDeleted) => {
-    await using team = await office(placement, { staysDeleted });
+  it('an earlier deletion counts too', async () => {
+    await using team = await office(placement);
     const cells = all.map((primitive) => scene(team, primitive, 'reset'));
     for (const move of ['hire', 'delete'] as const) await Promise.all(cells.map((cell) => cell[move]()));
     const runs = await Promise.all(cells.map(({ open }) => open()));
     await Promise.all(cells.map(({ close }) => close()));
     await team.sim.advance(settleMs);
     expect(await team.found()).toEqual([]);
-    if (!staysDeleted) await Promise.all(cells.map(({ arrive }) => arrive()));
     expect(await Promise.all(runs.map((run) => run.result({ timeoutMs: 20_000 })))).toEqual(
-      all.map((primitive) => (staysDeleted || primitive === 'round' ? 'without cy' : 'with cy')),
+      all.map(() => 'without cy'),
     );
     expect(team.logged).toEqual([]);
   });
 
   it('being asked neither creates an agent nor revives one that a query has woken', async () => {
-    await using team = await office(placement, { staysDeleted: true });
+    await using team = await office(placement);
     const asking = all.filter((primitive) => !isBarrier(primitive));
     for (const primitive of asking) {
       const { open } = scene(team, primitive, 'never stored');
@@ -190,38 +189,29 @@ describe.each(half(Object.entries(placements)))('with %s', (_, placement) => {
   });
 });
 
-it.each(['wait', 'proceed'] as const)(
-  'health names the deleted agent that a barrier with %s waits for',
-  async (onLost) => {
-    await using team = await office(placements.cluster);
-    const found = () => team.mesh.health().findings.map((finding) => finding.found);
-    const terms = { participants: ['guest/ada', 'member/cy'], onLost };
-    await team.mesh.agents.delete('member/cy');
-    const guest = defineAgent({
-      name: 'guest',
-      state: {},
-      actions: { meet: ({ flow }) => flow.arrive('gate', terms) },
-    });
-    const waiting = await team.mesh.agents.host(guest).get('ada').meet.start();
-    await team.sim.advance(65_000);
-    expect(found()).toEqual([expect.stringMatching(/barrier .* waits for the deleted agent 'member\/cy'/)]);
-    await waiting.cancel();
-    await team.sim.advance(70_000);
-    expect(found()).toEqual([]);
-  },
-);
-
-it('a barrier warns of an earlier deletion, heeds a repeated one, and then goes on without the agent', async () => {
-  await using team = await office(placements.cluster);
-  const meet = () => team.get('member/ada').begin.start(['proceed', ['member/ada', 'member/cy']]);
-  await team.mesh.agents.delete('member/cy');
-  const first = await meet();
-  await team.sim.advance(90_000);
-  expect(await first.status()).toMatchObject({ state: 'running' });
-  expect(team.logged).toEqual([expect.stringContaining('delete it again, or give its kind staysDeleted')]);
-  await team.mesh.agents.delete('member/cy');
-  expect(await first.result({ timeoutMs: settleMs })).toBe('without cy');
-  expect(await (await meet()).result({ timeoutMs: settleMs })).toBe('without cy');
+it.each([
+  ['before the first arrival', placements.cluster],
+  ['while others wait', placements['four validators']],
+  ['after its own arrival', placements.cluster],
+] as const)('by default, a barrier breaks for an agent that is deleted %s', async (when, placement) => {
+  await using team = await office(placement);
+  const participants = ['guest/ada', 'guest/bo', 'guest/cy'];
+  const guest = defineAgent({
+    name: 'guest',
+    state: {},
+    actions: { meet: ({ flow }) => flow.arrive('gate', { participants }).catch(({ data }) => data.reason) },
+  });
+  const guests = team.mesh.agents.host(guest);
+  await team.sim.advance(settleMs);
+  if (when === 'before the first arrival') await team.mesh.agents.delete('guest/cy');
+  if (when === 'after its own arrival') await guests.get('cy').meet.start();
+  const waiting = await guests.get('ada').meet.start();
+  if (when !== 'before the first arrival') {
+    await team.sim.advance(settleMs);
+    expect(await waiting.status()).toMatchObject({ state: 'running' });
+    await team.mesh.agents.delete('guest/cy');
+  }
+  expect(await waiting.result({ timeoutMs: settleMs })).toBe('lost');
 });
 
 it('a voter that is deleted while it thinks stays missing when the asker is replayed', async () => {
@@ -240,9 +230,9 @@ it('a voter that is deleted while it thinks stays missing when the asker is repl
   expect(await mesh.workflows.get(id).result()).toMatchObject({ missing: ['member/cy', 'member/lucy'] });
 });
 
-it('in one process, no primitive waits for an agent that stays deleted', async () => {
+it('in one process, no primitive waits for an agent that is deleted', async () => {
   await using mesh = await createMesh();
-  const members = mesh.agents.host(memberWith({ staysDeleted: true }));
+  const members = mesh.agents.host(memberWith({}));
   await members.get('cy').hire();
   await mesh.agents.delete('member/cy');
   const ends = all.map((primitive) => members.get(primitive).begin([primitive, [`member/${primitive}`, 'member/cy']]));

@@ -29,7 +29,7 @@ const placements: [string, Placement][] = [
   ['for a spread agent', { inShop: ['helper'], isSpread: true }],
 ];
 
-type KindOptions = Pick<HostOptions, 'staysDeleted' | 'deleteAfterIdleMs'>;
+type KindOptions = Pick<HostOptions, 'deleteAfterIdleMs'>;
 
 async function stage(wait: IdleWait, { inShop, helperKey = key, isSpread }: Placement, options: KindOptions = {}) {
   const errors: string[] = [];
@@ -154,7 +154,7 @@ it('inspect shows a wait at once, long before the next tick', async () => {
   expect(await all.after(2_000)).toMatchObject(kept);
 });
 
-it('with staysDeleted, an expired agent still takes part, as one that was never created', async () => {
+it('an expired agent still takes part, as one that was never created', async () => {
   const takePart: IdleWait = async (flow, deadlineMs) => {
     const participants = [helper];
     const { answers } = await flow.ask('question', { participants, deadlineMs });
@@ -166,7 +166,7 @@ it('with staysDeleted, an expired agent still takes part, as one that was never 
     const { awards } = await flow.allocate('offer', { bidders: participants, lots: ['one'], goal: 'highestBid' });
     return [answers[0]?.state, accepted, sold, passage, awards.length];
   };
-  await using all = await stage(takePart, { inShop: [] }, { staysDeleted: true });
+  await using all = await stage(takePart, { inShop: [] });
   expect(await all.after(period + slack)).toBeUndefined();
   expect(await (await all.begin()).result({ timeoutMs: 120_000 })).toEqual(['answered', true, true, 'TIMED_OUT', 1]);
 });

@@ -43,7 +43,6 @@ class AgentOptions(TypedDict, total=False):
     keep: Duration | None
     home: Literal["byKey", "spread", "zone"] | None
     rebalance: bool
-    stays_deleted: bool
     retry_messages: MessageRetries | None
     initial_state: object
     publish: Sequence[str]
@@ -61,7 +60,6 @@ class WorkflowOptions(TypedDict, total=False):
     keep: Duration | None
     waiting_in_memory: int | None
     optimistic: bool
-    named_keys: bool
     chain: ChainLimits | None
     patches: Sequence[str] | None
 
@@ -75,7 +73,7 @@ def agent(
     clients: Sequence[str] = (),
     server_only: Sequence[str] = (),
     shared_calls: Sequence[str] = (),
-    retry_queries: bool | Sequence[str] = False,
+    retry_queries: bool | Sequence[str] = True,
     **options: Unpack[AgentOptions],
 ) -> Callable[[Code], Code]:
     """Define an agent, for `mesh.host` and `mesh.agents.get`.
@@ -98,8 +96,8 @@ def agent(
             `methods` allows exactly those instead, and a connection without a grant may call all.
         server_only: The methods that no grant opens.
         shared_calls: The actions whose calls every client of the agent may see. Default: each sees only its own.
-        retry_queries: Lets all queries, or those in the list, be tried again elsewhere when their host or a client's
-            connection is lost. Such a query may run more than once. Default: the caller gets `UnknownOutcomeError`.
+        retry_queries: The queries of an `Agent` that are tried again elsewhere when their host or a client's connection
+            is lost. Default: all. Leave out one that has effects. Its caller then gets `UnknownOutcomeError`.
         timeout: How long callers wait, unless they say otherwise. Default: a minute.
         concurrency: How many calls run at once in each process, or how many queries for each key. Default 64.
         idle: When an agent for a key falls asleep. Default: 30 seconds.
@@ -110,10 +108,8 @@ def agent(
             `"spread"` one that is chosen at first use. It is served in the home of the host's node.
         rebalance: Lets busy agents move to a node that has begun to host them, which loses their attributes.
             Default: an agent gets there when it next wakes.
-        stays_deleted: Keeps a deleted agent out of later votes, auctions and barriers too, until its next action.
-            Default: it votes and bids from its initial state, and a barrier waits for it.
         retry_messages: Tries a one-way message again if its action fails, as in `{"retries": 5, "backoff": 2}`. The
-            options are those of a step. The sender's later messages do not wait for a retry.
+            options are those of a step. The sender's later messages do not wait for a retry. Default: 3 retries.
         initial_state: Default: the defaults of the state's class, or an empty dict.
         publish: The fields of the state that watchers may see.
         metadata: The fields of the state by which searches find the agent, also while it sleeps. Criteria name them
@@ -143,16 +139,14 @@ def workflow(name: str, **options: Unpack[WorkflowOptions]) -> Callable[[Corouti
         waiting_in_memory: How many more runs than `concurrency` one node keeps loaded. The others wait in storage.
             Default: up to 2,000.
         optimistic: Go on before a step's result is stored. A crash may then repeat up to 32 more steps.
-        named_keys: Make `current().key` from a step's name instead of its position, so that it survives a deploy that
-            adds steps. Default: True, but False under `mesh.workflow`.
         chain: Limits the chains of calls that pass through it, as in `{"max_depth": 20, "max_calls": 500}`. A run
-            beyond a limit fails before its code runs, and is not retried. Default: no limit.
+            beyond a limit fails before its code runs, and is not retried. Default: a `max_depth` of 10,000.
         patches: The names of all changes that this code has or had behind `flow.patched`. A run that has taken another
-            is `stuck` until some code lists it. Write `[]` from the first release on, so that a rollback to it is
-            safe. Default: no list, and any run goes on whose steps match.
+            is `stuck` until some code lists it. You need the list once you have deleted the line of a patch. Default:
+            no list, and a run is `stuck`, before any effect, at a patch that this code does not ask for.
     """
     check_name(name)
-    return lambda code: marked(code, define_workflow(name, code, {"named_keys": True, **options}))
+    return lambda code: marked(code, define_workflow(name, code, options))
 
 
 def worker(queue: str, *, concurrency: int = 1) -> Callable[[Code], Code]:
@@ -202,7 +196,6 @@ def define_workflow(
         waitingInMemory=options.get("waiting_in_memory"),
         optimistic=options.get("optimistic") or None,
         chain=_chain_limits(options.get("chain")),
-        namedKeys=options.get("named_keys") or None,
         patches=_patch_list(options.get("patches")),
     )
     return Definition(offer, {"": Signature(code, 1)}, is_lenient=is_lenient)
@@ -254,7 +247,7 @@ def _with_retries(definition: Definition, wanted: bool | Sequence[str]) -> Defin
     offer = definition.offer
     if isinstance(wanted, str) or not isinstance(wanted, bool | Sequence):
         raise TypeError(f"retry_queries cannot be {wanted!r}. Pass True, or a list of the names of queries.")
-    if not wanted:
+    if not wanted or (wanted is True and offer["type"] != "kind"):
         return definition
     if offer["type"] != "kind":
         raise TypeError(f"retry_queries needs an agent for each key. Derive '{offer['name']}' from quorate.Agent.")
@@ -278,7 +271,6 @@ def _kind_fields(definition: Definition, options: AgentOptions) -> dict[str, Any
         keepMs=milliseconds(options.get("keep")),
         home=options.get("home"),
         rebalance=options.get("rebalance") or None,
-        staysDeleted=options.get("stays_deleted") or None,
         retryMessages=_message_retries(options.get("retry_messages")),
         concurrency=definition.offer.get("concurrency", None if definition.is_durable else 1),
         initialState=None if initial is None else ordered(initial, [*publish, *metadata]),

@@ -14,7 +14,6 @@ import { rejected, unknownOutcome } from '../../../protocols/messaging/outcome.t
 import { type Answer, maxValueBytes } from '../../../protocols/store/declare.ts';
 import { encodeInput, parseReply, type Sent } from '../../../protocols/store/store.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
-import { workRules } from '../../../work/rules.ts';
 import { callOfSender } from '../../../work/schedules/ringing.ts';
 import { notOwner, type RunEnd } from '../../../work/workflows/failures.ts';
 import type { Entry, Written } from '../../../work/workflows/journal/commands.ts';
@@ -198,20 +197,13 @@ export class AgentRunner {
     };
   }
 
-  #add({
-    id,
-    input,
-    call,
-    attends,
-    evenIfDeleted,
-    isNew,
-  }: Omit<Arrival, 'workflow' | 'stored'>): Promise<RunEnd | undefined> {
+  #add({ id, input, call, attends, isNew }: Omit<Arrival, 'workflow' | 'stored'>): Promise<RunEnd | undefined> {
     const { name, order } = this.#parts.config;
     const workflow = `${name}.${call.method}`;
     const stored = Promise.withResolvers<RunEnd | undefined>();
     this.events += 1;
     this.#intake.add(
-      { id, workflow, input, call, attends, evenIfDeleted, isNew, stored },
+      { id, workflow, input, call, attends, isNew, stored },
       order === 'turns' ? call.subject : undefined,
     );
     return stored.promise;
@@ -233,14 +225,13 @@ export class AgentRunner {
 
   /** Returns undefined unless the call is an invitation. Resolves with the id of its run. */
   acceptInvitation(call: DurableCall): Promise<string> | undefined {
-    const { config, homes, handler, memory, record } = this.#parts;
+    const { homes, handler, memory, record } = this.#parts;
     const { method, trace, beganAt } = call;
     return invitationFor(findMethod(handler, method), call, homes, record.store)?.then(async (run) => {
-      const evenIfDeleted = !config.staysDeleted && (await record.store.client.supports(workRules.earlierDeletions));
       await this.committing;
       const input = encodeInput('An invitation', { ...run.input, state: memory.stored } satisfies InvitedInput);
       const invitation = { method, trace, beganAt, isKeyless: true };
-      await this.#add({ id: run.id, input, call: invitation, attends: run.attends, evenIfDeleted, isNew: false });
+      await this.#add({ id: run.id, input, call: invitation, attends: run.attends, isNew: false });
       return run.id;
     });
   }

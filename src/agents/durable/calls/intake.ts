@@ -22,7 +22,6 @@ export interface Arrival {
   readonly call: Partial<DurableCall> & Pick<DurableCall, 'method' | 'beganAt'>;
   /** For an invitation: that field of `journal.start`. */
   readonly attends?: Sent | undefined;
-  readonly evenIfDeleted?: boolean | undefined;
   /** Whether neither a run nor an execution has this id. Undefined until the validators have been asked. */
   isNew: boolean | undefined;
   /** Resolves when the call is stored: with its end, if that was stored with it. */
@@ -33,7 +32,7 @@ export interface Arrival {
 export function startOf(
   config: KindConfig,
   { id: agent, token, store }: Pick<FencedStore, 'id' | 'token' | 'store'>,
-  { id, workflow, input, call, attends, evenIfDeleted }: Omit<Arrival, 'isNew' | 'stored'>,
+  { id, workflow, input, call, attends }: Omit<Arrival, 'isNew' | 'stored'>,
   at?: number,
 ): Sent {
   const { trace, subject, hasBegun, isKeyless, cause, dependent, chain, beganAt } = call;
@@ -60,7 +59,6 @@ export function startOf(
     ...(dependent !== undefined && dependentField(store, dependent)),
     ...(hasChain && { chain, limits: config.chain }),
     ...(attends !== undefined && { attends }),
-    ...(evenIfDeleted && { evenIfDeleted }),
     ...(at !== undefined && { at }),
   };
   return command;

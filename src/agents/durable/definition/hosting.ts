@@ -55,7 +55,7 @@ export const ofKind = <Name extends string>(...names: Name[]) => v.entriesFromLi
 export const hostOptions = {
   ...ofKind('idleMs', 'deleteAfterIdleMs', 'timeoutMs', 'startTimeoutMs', 'stopTimeoutMs', 'maxFailures'),
   ...ofKind('hosts', 'home', 'placement', 'requires', 'concurrency', 'mailboxSize'),
-  ...ofKind('capabilities', 'version', 'custom', 'keepMs', 'rebalance', 'staysDeleted', 'retryMessages'),
+  ...ofKind('capabilities', 'version', 'custom', 'keepMs', 'rebalance', 'retryMessages'),
 };
 const hostArguments = v.object({ ...hostOptions, ...ofKind('replace') });
 
@@ -72,7 +72,7 @@ export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKi
     answers: _answers,
     actions,
     queries,
-    retryQueries,
+    retryQueries = true,
     state,
     clients,
     serverOnly,

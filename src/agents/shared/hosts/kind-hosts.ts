@@ -36,6 +36,8 @@ const kindSchema = v.object({
   timeoutMs: v.optional(numberFrom(1, maxTimeoutMs)),
   /** Differs for each definition with `publish`, so that watchers notice new code. */
   publishes: v.optional(v.number()),
+  /** The names in the option `methods`, which any grant covers unless the kind comes from `defineAgent`. */
+  described: v.optional(names),
   /** The methods that any grant of an agent covers, if the kind comes from `defineAgent`. */
   clients: v.optional(names),
   /** Those that no grant covers, and those whose calls all its clients see. */
@@ -49,7 +51,6 @@ const kindSchema = v.object({
   firstCalls: v.optional(names),
   /** The queries that may run again after an unknown outcome. */
   retryQueries: v.optional(names),
-  staysDeleted: v.optional(v.boolean()),
   deleteAfterIdleMs: v.optional(expiryMs),
   onDelete: v.optional(v.boolean()),
   /** A mistake of a caller is an error. */
@@ -84,6 +85,7 @@ export class KindHosts {
   readonly #keys: Set<string>;
   /** A kind without hosts stays, because calls wait for it while all of them restart. */
   readonly #definitions = new Map<string, Definition>();
+  readonly #described = new Map<string, readonly string[]>();
 
   readonly #clock: Pick<Clock, 'wallNow'>;
   #announcedAt = 0;
@@ -106,6 +108,10 @@ export class KindHosts {
   /** A call may reach any host, so a method is open only if each host with a definition opens it. */
   #readDefinition(kind: string): void {
     const hosts = this.of(kind);
+    const lists = hosts.flatMap(({ described }) => (described === undefined ? [] : [described]));
+    const common = lists[0]?.filter((method) => lists.every((list) => list.includes(method)));
+    if (common !== undefined) this.#described.set(kind, common);
+    else if (hosts.length > 0 || this.#described.size > maxRemembered) this.#described.delete(kind);
     const defining = hosts.filter(({ clients }) => clients !== undefined);
     const inAll = (list: 'clients' | 'sharedCalls' | 'retryQueries'): readonly string[] =>
       defining.map((host) => host[list] ?? []).reduce((open, one) => open.filter((method) => one.includes(method)));
@@ -125,8 +131,14 @@ export class KindHosts {
     return this.#definitions.get(kind);
   }
 
+  /** Returns the methods that all hosts of a kind describe. */
+  describedBy(kind: string): readonly string[] | undefined {
+    return this.#described.get(kind);
+  }
+
+  /** Returns the kinds of which it is known what they open to clients. */
   definedKinds(): Iterable<string> {
-    return this.#definitions.keys();
+    return new Set([...this.#definitions.keys(), ...this.#described.keys()]);
   }
 
   /** Yields the kinds that live nodes host. */

@@ -54,10 +54,10 @@ const own = {
   chain: chainOption,
   keepMs: v.optional(v.custom<number>(isRetention, 'must be a whole number of at least 60000, or Infinity')),
   rebalance: flag,
-  staysDeleted: flag,
   deleteAfterIdleMs: v.optional(wholeFrom(shortestExpiryMs, longestExpiryMs)),
   retryMessages: v.optional(
     v.strictObject({ retries: wholeFrom(0, maxMessageRetries), backoffMs: v.optional(wholeFrom(1, 24 * hour), 1_000) }),
+    { retries: 3 },
   ),
   migrate: v.optional(functionOf<NonNullable<AgentKindOptions['migrate']>>()),
   publish: v.optional(functionOf<NonNullable<AgentKindOptions['publish']>>()),
@@ -116,6 +116,7 @@ export function kindConfig(name: string, options: object, newMark: () => number)
     /** A mistake is an error. Other kinds keep working, with a warning. */
     isStrict: definition?.isStrict === true,
     firstCalls: definition?.firstCalls ?? [],
+    serverOnly: definition?.serverOnly ?? [],
     onDelete,
     background,
     initialState: copyPayload(config.initialState),
@@ -124,6 +125,8 @@ export function kindConfig(name: string, options: object, newMark: () => number)
     /** How long an agent that goes on elsewhere may first finish the calls whose callers wait. */
     answerMs: config.stopTimeoutMs === undefined ? answerMs : 0,
     restart: config.restart ?? 'permanent',
+    /** Undefined: each agent is strong from its first save on. */
+    consistency: config.consistency ?? (config.merge && ('eventual' as const)),
     // The supervisor needs these two options while it runs agents of a kind that sleeps, as during a deploy.
     ...(sleeps && ({ consistency: 'strong', restart: 'transient' } as const)),
     /** What other nodes must know to wake and to call its agents. */
@@ -134,7 +137,6 @@ export function kindConfig(name: string, options: object, newMark: () => number)
           ...(config.home !== undefined && { home: config.home }),
           ...(timeoutMs !== undefined && { timeoutMs }),
           ...(config.initialState && { mayBeDurable: true }),
-          ...(config.staysDeleted && { staysDeleted: true }),
           ...(config.deleteAfterIdleMs !== undefined && { deleteAfterIdleMs: config.deleteAfterIdleMs }),
           ...(onDelete && { onDelete: true }),
           ...definition,
@@ -169,10 +171,8 @@ function problemsOf(given: Readonly<Record<string, unknown>>) {
   }
   if (given['retryMessages'] !== undefined && (given['idleMs'] === undefined || given['initialState'] === undefined))
     problems['retryMessages'] = 'needs idleMs and initialState, because only durable methods take messages';
-  for (const option of ['rebalance', 'staysDeleted']) {
-    if (given[option] === true && given['idleMs'] === undefined)
-      problems[option] = 'needs idleMs, because it applies only to agents that sleep';
-  }
+  if (given['rebalance'] === true && given['idleMs'] === undefined)
+    problems['rebalance'] = 'needs idleMs, because it applies only to agents that sleep';
   return given['idleMs'] === undefined ? problems : { ...problems, ...problemsOfSleep(given) };
 }
 

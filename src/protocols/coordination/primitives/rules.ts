@@ -20,4 +20,6 @@ export const primitiveRules = defineRules({
   quietTasks: 11,
   /** The pause of a queue says who made it, why and when, and paused queues are listed. */
   queuePauses: 11,
+  /** A deleted participant breaks a barrier with `onLost: 'wait'`. */
+  deletionsBreak: 12,
 });

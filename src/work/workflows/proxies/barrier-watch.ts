@@ -1,12 +1,9 @@
 /**
  * Each validator reports the deleted agents that the barriers of its group wait for. Nobody else could: those who have
  * arrived may be asleep, and the home of a missing agent knows nothing of the barrier.
- * If a barrier goes on waiting for such an agent, health says so.
  */
 import * as v from 'valibot';
 import { ignoring, reportUnless } from '../../../base/catching.ts';
-import { type Finding, warn } from '../../../base/reporting/finding.ts';
-import { printable } from '../../../base/reporting/printable.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { kindOfId } from '../../../crdt/registry/record.ts';
@@ -55,17 +52,6 @@ export class BarrierWatch {
     for (const id of this.#watched.keys()) this.#forget(id);
   }
 
-  findings(): Finding[] {
-    const [first, ...others] = [...this.#watched].filter(([, { awaitedDeleted }]) => awaitedDeleted !== undefined);
-    if (first === undefined) return [];
-    const [id, { awaitedDeleted }] = first;
-    const more = others.length > 0 ? `, and ${others.length} more for deleted agents` : '';
-    const found = `the barrier '${id}' waits for the deleted agent '${awaitedDeleted}'${more}`;
-    const advice =
-      "Let a new agent with that id arrive, or cancel the runs that wait. To avoid this, give the barrier onLost: 'proceed' and the kind staysDeleted, or set deadlineMs.";
-    return [warn('barriers', printable(found), advice)];
-  }
-
   async #list(signal: AbortSignal): Promise<void> {
     const { client } = this.#store;
     const next = (page: readonly string[]): string | undefined => page[watchedPerPage - 1];
@@ -96,9 +82,7 @@ class WatchedBarrier {
   readonly #nextCheck: Alarm;
   /** For each home with a missing agent, the function that ends the subscription to its deletions. */
   readonly #subscriptions = new Map<Home, () => void>();
-  #missing: ReadonlySet<unknown> = new Set();
-  /** For each home, a deleted agent that does not count as lost. */
-  readonly #awaited = new Map<Home, AgentId | undefined>();
+  #participants: ReadonlySet<unknown> = new Set();
   #following: Following | undefined;
 
   constructor(homes: Homes, store: Store, id: string, onIdle: () => void) {
@@ -125,11 +109,6 @@ class WatchedBarrier {
     for (const unsubscribe of this.#subscriptions.values()) unsubscribe();
   }
 
-  /** A deleted agent for which the barrier has waited long. */
-  get awaitedDeleted(): AgentId | undefined {
-    return this.#hasWaitedLong ? this.#awaited.values().find((agent) => this.#missing.has(agent)) : undefined;
-  }
-
   #checkSoon(): void {
     this.#nextCheck.setBy(this.#store.clock.now() + gatherMs);
   }
@@ -140,9 +119,11 @@ class WatchedBarrier {
     signal.throwIfAborted();
     const status = !answer.ok && answer.code === 'NOT_FOUND' ? undefined : parseReply(statusSchema, unwrap(answer));
     if (status === undefined || status.arrivedCount === 0) return this.#onIdle();
-    const { missing, lost } = status;
-    const agents = [...new Set(missing).difference(new Set(lost))].filter((one) => !isPerson(one) && kindOfId(one));
-    this.#missing = new Set(agents);
+    const { arrived, missing, lost } = status;
+    this.#participants = new Set([...arrived, ...missing]);
+    // A barrier that waits for those who are lost must still learn that one of them is deleted.
+    const excused = new Set(lost.length === 0 || (await this.#waitsForLost(signal)) ? [] : lost);
+    const agents = missing.filter((one) => !excused.has(one) && !isPerson(one) && kindOfId(one));
     // An absent home must not delay the news from the others.
     const homes = await Promise.all(agents.map((one) => this.#homes.find(one, { signal }).catch(ignoring(isExpected))));
     signal.throwIfAborted();
@@ -154,38 +135,12 @@ class WatchedBarrier {
   async #report(status: Status, home: Home, agents: readonly AgentId[], signal: AbortSignal): Promise<void> {
     if (!this.#subscriptions.has(home)) this.#subscriptions.set(home, this.#subscribe(home));
     const at = { id: this.#id, epoch: status.epoch, generation: status.generation };
-    const lost = await this.#lostAmong(status, home, agents, signal);
+    const lost = await agentsThatAre('deleted', home.store, agents, { signal });
     while (lost.length > 0) {
       const command = { kind: 'barrier.report', at, lost: lost.splice(0, maxReports), areDeleted: true };
       const answer = await this.#store.client.repeat(command, { signal });
       if (!answer.ok && answer.code !== 'NOT_FOUND') unwrap(answer);
     }
-  }
-
-  /** A deletion before the first arrival may have been a reset, unless the last generation has opened without it. */
-  async #lostAmong(
-    { firstArrivalAt, last }: Status,
-    home: Home,
-    agents: readonly AgentId[],
-    signal: AbortSignal,
-  ): Promise<AgentId[]> {
-    const { store } = home;
-    const deleted = await agentsThatAre('deleted', store, agents, { signal });
-    if (deleted.length === 0 || (await this.#waitsForLost(signal))) {
-      this.#awaited.set(home, deleted[0]);
-      return [];
-    }
-    const meanwhile = await agentsThatAre('deleted', store, deleted, { signal }, firstArrivalAt ?? undefined);
-    const missed = new Set([...meanwhile, ...(last?.opened ? last.missing : [])]);
-    const isLost = (agent: AgentId): boolean => missed.has(agent) || this.#store.sleepers?.staysDeleted(agent) === true;
-    const awaited = deleted.find((agent) => !isLost(agent));
-    this.#awaited.set(home, awaited);
-    if (awaited !== undefined && this.#hasWaitedLong) {
-      this.#store.warn?.(
-        `A barrier waits for an agent of the kind '${kindOfId(awaited)}' that was deleted before the first arrival, because it may begin anew. For onLost to apply, delete it again, or give its kind staysDeleted.`,
-      );
-    }
-    return deleted.filter(isLost);
   }
 
   async #waitsForLost(signal: AbortSignal): Promise<boolean> {
@@ -200,7 +155,7 @@ class WatchedBarrier {
   #subscribe({ store }: Home): () => void {
     return store.client.subscribe(deletedTopic, {
       onEvent: (agent) => {
-        if (this.#missing.has(agent)) this.#checkSoon();
+        if (this.#participants.has(agent)) this.#checkSoon();
       },
       onGap: () => this.#checkSoon(),
     });

@@ -4,11 +4,11 @@ import type { InScope, OrderingOptions } from '../../../store/options.ts';
 import type { Invitee } from '../invitee.ts';
 
 /**
- * What happens to a generation when a participant is lost. A durable agent is lost when it is deleted while others
- * wait, or when its call is cancelled while it waits with them. An earlier deletion counts if its kind has
- * `staysDeleted`. It is not lost while it sleeps or moves.
+ * What happens to a generation when a participant is lost. A durable agent is lost while it is deleted, or when its call
+ * is cancelled while it waits with others. It is not lost while it sleeps or moves.
  *
- * - `wait`: it waits for the participant to return, and breaks at the deadline.
+ * - `wait`: it waits for the participant to return, and breaks at the deadline. A deleted agent does not return, so
+ *   that breaks it at once.
  * - `break`: it breaks immediately, for all participants.
  * - `proceed`: it opens without the lost participants if at least `minimum` have arrived. A participant that has not
  *   arrived by the deadline counts as lost.

@@ -236,8 +236,10 @@ export abstract class BarrierCore<Stored extends Generations> {
     const { validators } = this.context;
     // Ignore reports until a participant is waiting.
     if (at.generation === barrier.header.generation && barrier.arrivals.size > 0) {
-      barrier.report(client, lost, areDeleted && validators.includes(client) && maxFaulty(validators.length) === 0);
-      this.endOrSchedule(barrier);
+      const isWitnessed = areDeleted === true && validators.includes(client);
+      barrier.report(client, lost, isWitnessed && maxFaulty(validators.length) === 0);
+      if (isWitnessed && this.isBrokenByDeletion(barrier, lost)) this.end(barrier, 'lost');
+      else this.endOrSchedule(barrier);
     }
     return stateOf(barrier, at.generation);
   }
@@ -250,6 +252,10 @@ export abstract class BarrierCore<Stored extends Generations> {
     }
     this.endOrSchedule(barrier);
     return done({ state: 'withdrawn' });
+  }
+
+  protected isBrokenByDeletion(_barrier: Stored, _deleted: readonly string[]): boolean {
+    return false;
   }
 
   protected admit(barrier: Stored, arrival: Omit<Arrival, 'until'>): Answer | undefined {

@@ -185,6 +185,11 @@ class CoreOnRows extends BarrierCore<RowBarrier> {
     return refused('NOT_PERMITTED', { id: barrier.header.id, agent, reason: 'lives-elsewhere' });
   }
 
+  protected override isBrokenByDeletion({ header, reported, lapsed }: RowBarrier, deleted: readonly string[]): boolean {
+    if (header.onLost !== 'wait' || !this.context.follows(primitiveRules.deletionsBreak)) return false;
+    return deleted.some((agent) => reported.has(agent) || lapsed.has(agent));
+  }
+
   #admitAndWatch(barrier: RowBarrier, arrival: Omit<Arrival, 'until'>): Answer | undefined {
     const { rows, follows, emit } = this.context;
     const { id, onLost } = barrier.header;
