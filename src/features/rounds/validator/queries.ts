@@ -2,13 +2,13 @@
 
 import * as v from 'valibot';
 import { encodeValue } from '../../../base/encoding/codec.ts';
+import { noNode } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import { pageOfNamed } from '../../../protocols/coordination/primitives/named.ts';
 import {
   type Answer,
   done,
   type Follows,
-  noNode,
   type QuotaClass,
   type RowContext,
   type RowReader,
