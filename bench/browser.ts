@@ -17,6 +17,7 @@ const { json, pages: count, calls } = benchArguments({ pages: 7, calls: 500 });
 await using server = await createMesh({
   mode: 'cluster',
   listen: ['/ip4/127.0.0.1/tcp/0/ws'],
+  networkKey: false,
   discover: false,
 });
 await server.registry.register('echo', (message) => message);

@@ -305,7 +305,7 @@ step('a library can emit declarations for what it gets from a mesh', () => {
 /** A member that keeps its identity, and so locks its data directory, and listens in all ways. Prints the version that it says it has. */
 const member = `import { createMesh } from 'quorate';
 const listen = ['/ip4/127.0.0.1/tcp/0', '/ip4/127.0.0.1/tcp/0/ws'];
-createMesh({ mode: 'cluster', dataDir: process.argv[2], listen }).then(async (mesh) => {
+createMesh({ mode: 'cluster', dataDir: process.argv[2], listen, networkKey: false }).then(async (mesh) => {
   console.log(mesh.status().version);
   await mesh.stop();
 });

@@ -104,6 +104,19 @@ async def test_joins_a_node_of_run_mesh(quorate_machine, starts):
     assert starts() == 0
 
 
+async def test_an_unnamed_mesh_refuses_another_project(quorate_machine, monkeypatch, tmp_path):
+    def enter(name):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "pyproject.toml").write_text(f'[project]\nname = "{name}"\n')
+        monkeypatch.chdir(tmp_path / name)
+
+    enter("shop")
+    async with quorate.connect(start=True):
+        enter("game")
+        with pytest.raises(quorate.InvalidArgumentError, match='Add mesh="game"'):
+            await quorate.connect(start=True)
+
+
 async def test_the_command_of_a_node_starts_no_other(quorate_machine, monkeypatch, starts):
     monkeypatch.setenv("_QUORATE_PARENT_MESH", "default")
     with pytest.raises(quorate.NotDeliveredError):

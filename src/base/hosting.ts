@@ -18,5 +18,12 @@ const platforms: readonly HostingPlatform[] = [
 export const hostingPlatformOf = (env: NodeJS.ProcessEnv): HostingPlatform | undefined =>
   platforms.find(({ variable }) => env[variable]);
 
+export const isProduction = (env: NodeJS.ProcessEnv): boolean =>
+  env['NODE_ENV'] === 'production' || hostingPlatformOf(env) !== undefined;
+
+/** Whether a node must keep what it confirms. Tests and development containers lose their data on purpose. */
+export const mustKeepData = (env: NodeJS.ProcessEnv): boolean =>
+  isProduction(env) && !/^(1|true|yes|on)$/i.test(env['QUORATE_THROWAWAY']?.trim() ?? '');
+
 /** The least time for the stop of a program and its node. The node needs half of it. */
 export const leastStopSeconds = 10;

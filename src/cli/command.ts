@@ -3,6 +3,7 @@
  */
 
 import { type Command, Option } from 'commander';
+import { checkPath } from '../base/checks/arguments.ts';
 import { isQuorateError, QuorateError } from '../base/errors.ts';
 import { aroundJson } from '../control/json-faults.ts';
 import { checkInput, type Fields, type Input, type Signature, type Typed } from '../control/operation.ts';
@@ -84,6 +85,7 @@ async function run(declared: CliCommand, built: Command, shell: Shell): Promise<
   try {
     const typed = typedFor(declared, built);
     const files = filesOf(declared, typed, fromFile === true);
+    checkPaths(declared, typed);
     const input = await inputFrom(declared, typed, files, shell);
     if (!json) noteDoubts(declared, input, files, shell);
     return await declared.run(input, { ...shell, json, node, typed });
@@ -101,6 +103,16 @@ function typedFor({ input, arrange }: CliCommand, built: Command): Typed {
     Object.entries(input).map(([name, field]) => [name, isArgument(field) ? words.shift() : options[name]]),
   );
   return arrange?.(typed, built.parent?.args ?? []) ?? typed;
+}
+
+/** A shell leaves the `~` of `--data-dir=~/data` alone, and so does a process manager. */
+function checkPaths({ input }: CliCommand, typed: Typed): void {
+  for (const [name, { usage, isFile = () => true }] of Object.entries(input)) {
+    if (!/[<[](file|dir|folder|module)\b/.test(usage)) continue;
+    for (const word of [typed[name]].flat()) {
+      if (typeof word === 'string' && isFile(word)) checkPath(usage.replace(/ .*/, ''), word);
+    }
+  }
 }
 
 /** The file of each field that is read from one, or from standard input. */

@@ -30,6 +30,8 @@ export const topics = {
       '`QUORATE_LINK_PROXY`: The HTTP proxy through which a site dials its hub, as `http://USER:PASSWORD@HOST:PORT`.',
       '`QUORATE_NEIGHBOURS`: `true` connects a site to its crew, and opens a port for that. So does a list of their addresses, with commas.',
       '`QUORATE_RELEASE`: The version of your application, which labels a node and its runs. Python reads it too.',
+      '`QUORATE_NETWORK_KEY`: The network key, in place of `networkKey` or `--network-key-file`.',
+      '`QUORATE_THROWAWAY`: `true` lets a node start in production although its data will not last. Production means `NODE_ENV=production`, or a known hosting platform.',
       '`QUORATE_ARCHIVE`: The bucket (`s3://bucket/prefix`) or folder for continuous backups.',
       '`QUORATE_S3_PATH_STYLE`: `true` puts the bucket in the path, and `false` in the host name. The default is `true` if `AWS_ENDPOINT_URL` is set.',
       '`QUORATE_S3_PROVIDER`: `s3`, `gcs` or `tigris`, if the host in `AWS_ENDPOINT_URL` does not tell.',
@@ -39,16 +41,15 @@ export const topics = {
     ]),
     'The command line reads these, but `createMesh` does not:',
     list([
-      '`QUORATE_NETWORK_KEY`: The network key, in place of `--network-key-file`. In your own program, pass `networkKey` to `createMesh`.',
       "`QUORATE_HTTP_TOKEN`: The HTTP API's own token for `quorate up --http`, of at least 16 characters.",
       '`QUORATE_PYTHON`: The interpreter with which `quorate check` loads Python. The command that pip installs sets its own.',
       '`QUORATE_JSON`: With `plain`, commands and tools print a date as a string, and read no tags such as `$date`.',
-      '`QUORATE_MCP_SECRET`: The bearer token for `quorate mcp --http` and `quorate up --mcp`. By default, a random one is printed.',
+      '`QUORATE_MCP_SECRET`: The bearer token for `quorate mcp --http` and `quorate up --mcp`. In a terminal, `quorate mcp --http` prints a random one by default.',
     ]),
     '`runMesh` reads these:',
     list([
       '`QUORATE_MONITORING`: The port, or `HOST:PORT`, for health routes, metrics and the dashboard.',
-      "`QUORATE_DASHBOARD_TOKEN`: The dashboard's token, of at least 16 characters. `quorate up --dashboard` reads it too.",
+      "`QUORATE_DASHBOARD_TOKEN`: The dashboard's token, of at least 16 characters. It also opens the findings of `/readyz?verbose`. `quorate up` reads it too.",
     ]),
     "Python's `connect` reads these:",
     list([

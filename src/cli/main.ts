@@ -6,5 +6,5 @@ const problem = runtimeProblem();
 if (problem !== undefined) {
   console.error(problem);
   process.exitCode = 1;
-} else if (process.env['_QUORATE_PRINT_VARIABLES']) await import('./print-variables.ts');
+} else if (process.env['_QUORATE_PYTHON_ASKS']) await import('./for-python.ts');
 else await import('./run.ts');

@@ -106,7 +106,6 @@ const otherWords = new Map<string, string>([
   ['query', 'agents'],
   ['start', 'up'],
   ['ps', 'status'],
-  ['dashboard', 'up --dashboard'],
   ['health', 'doctor'],
   ['archive', 'up --archive'],
 ]);

@@ -10,6 +10,7 @@ import { accessSync, chmodSync, constants, lstatSync, mkdirSync, readdirSync, st
 import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { attempt, isOneOf, isSystemError } from '../base/catching.ts';
+import { checkPath } from '../base/checks/arguments.ts';
 import { isQuorateError, messageOf, QuorateError } from '../base/errors.ts';
 import { isOpenToOthers, type System, systemOf } from '../base/system.ts';
 
@@ -21,7 +22,7 @@ const ownIn = (temporary: string): string => join(temporary, `quorate-${userId()
 /** Returns the directory that is set, or that the system keeps for this user alone. */
 function privateDirectory(env: NodeJS.ProcessEnv, users: string, system: System): string | undefined {
   const own = env['QUORATE_RUNTIME_DIR'];
-  if (own) return own;
+  if (own) return checkPath('QUORATE_RUNTIME_DIR', own);
   if (system.sharedTemporary === undefined) {
     return join(env[system.stateVariable] || join(homedir(), 'AppData', 'Local'), 'quorate-run');
   }
@@ -115,6 +116,7 @@ export function socketsInAll([first, ...others]: readonly [string, ...string[]])
 
 /** Creates the directory if needed. Throws `CONTROL_UNAVAILABLE` if it is unusable or belongs to another user. */
 export function prepareControlDirectory(directory: string): void {
+  checkPath('directory', directory);
   explained(directory, () => {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
     if (isOpenToOthers(requireOwn(directory))) chmodSync(directory, 0o700);

@@ -5,7 +5,7 @@ import { EventLog } from './overview/event-log.ts';
 
 export interface Facts {
   /** The options that the node was started with, which `mesh.status()` does not include. */
-  readonly options: Pick<MeshOptions, 'bootstrap'>;
+  readonly options: Pick<MeshOptions, 'bootstrap'> & { readonly dashboard?: string };
   readonly events: EventLog;
 }
 

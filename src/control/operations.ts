@@ -42,7 +42,7 @@ import { storage } from './operations/storage.ts';
 import { streams } from './operations/streams.ts';
 import { drain, supervision } from './operations/supervision.ts';
 import { tasks } from './operations/tasks.ts';
-import { top } from './operations/top.ts';
+import { dashboard, top } from './operations/top.ts';
 import { validators } from './operations/validators.ts';
 import { variableBrakes } from './operations/variable-brakes.ts';
 import { variableChoices } from './operations/variable-choices.ts';
@@ -60,6 +60,7 @@ const declared: Readonly<Record<string, readonly Operation[]>> = {
   'Projects and nodes:': [status, doctor, log, drain, outbox],
   'The mesh and its agents:': [
     top,
+    dashboard,
     members,
     endMember,
     ...homes,

@@ -39,6 +39,8 @@ export interface ControlOptions {
    * addresses that have failed are checked.
    */
   readonly bootstrap?: readonly string[];
+  /** The link that `quorate dashboard` prints, such as the `url` of `serveDashboard`. */
+  readonly dashboard?: string;
   /**
    * The directory for the socket. It is recreated if it is deleted. Default: `QUORATE_RUNTIME_DIR`,
    * `$XDG_RUNTIME_DIR/quorate`, or a per-user directory in `/tmp`; on Windows, `%LOCALAPPDATA%\quorate-run`.
@@ -46,7 +48,7 @@ export interface ControlOptions {
   readonly directory?: string;
 }
 
-const controlNames: OptionNames<ControlOptions> = { bootstrap: true, directory: true };
+const controlNames: OptionNames<ControlOptions> = { bootstrap: true, dashboard: true, directory: true };
 
 export interface ControlServer {
   /**

@@ -56,7 +56,7 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
         readonly name?: string | undefined;
         /**
          * What the hub may do here, written like the grant of a client.
-         * @defaultValue everything with the agents that live in the site's home
+         * @defaultValue nothing in `cluster` mode. A device opens the agents of its home, except their `serverOnly` methods
          */
         readonly offer?: Omit<AccessGrant, 'subject'> | undefined;
         /**
@@ -139,6 +139,9 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
       };
   /**
    * The name of the mesh: 1 to 64 characters of `a-z A-Z 0-9 . _ -`. Nodes of different meshes never join each other.
+   *
+   * Without a name, the mesh and its data belong to the first project that uses them on this machine, and any other
+   * project is refused. A project is known by the name in its `package.json` or `pyproject.toml`, or else by its folder.
    * @defaultValue `'default'`
    */
   readonly mesh?: string;
@@ -211,6 +214,9 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    * missing. Only one process can use it at a time. With `discover: false` and no `dataDir`, the node has a new
    * identity at each start. Processes that run together on a machine share the first one's validator. A new directory
    * with nobody to join starts empty.
+   *
+   * In production, a node that has nobody to join refuses a directory in memory or on its container's own disk. It
+   * also refuses to start empty beside an archive that has its mesh. `QUORATE_THROWAWAY=true` allows both.
    * @defaultValue a directory under `QUORATE_STATE_DIR`, which `discover` chooses
    */
   readonly dataDir?: string;
@@ -293,10 +299,13 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    */
   readonly discover?: boolean;
   /**
-   * A secret of 64 hex digits that all members share. Create one with `quorate keygen --network`. Without this or
-   * `allow`, anyone who can reach the port can join the mesh.
+   * A secret of 64 hex digits that all members share. Create one with `quorate keygen --network`.
+   *
+   * A node needs this or `allow` if strangers could reach it: if it listens on or announces an address beyond loopback,
+   * a WebSocket or a relay, or has `libp2p.peerDiscovery`. With `false`, anybody who reaches the node can join the mesh.
+   * @defaultValue the value of `QUORATE_NETWORK_KEY`
    */
-  readonly networkKey?: string;
+  readonly networkKey?: string | false | undefined;
   /**
    * The ids of the nodes that may be members. Other nodes are rejected. Give all nodes the same list, and also set
    * `coordination.validators`.

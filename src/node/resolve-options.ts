@@ -3,7 +3,15 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import * as v from 'valibot';
 import { asLinkAddress, asMultiaddr } from '../base/addresses.ts';
-import { numberFrom, problemOf, problemsIn, unknownIn, wholeFrom, wrongOptions } from '../base/checks/arguments.ts';
+import {
+  numberFrom,
+  problemOf,
+  problemsIn,
+  problemWithPath,
+  unknownIn,
+  wholeFrom,
+  wrongOptions,
+} from '../base/checks/arguments.ts';
 import { current } from '../base/deprecated.ts';
 import { isNodeId, type NodeId } from '../base/identity/node-id.ts';
 import { hostName } from '../base/identity/node-name.ts';
@@ -200,7 +208,16 @@ export const schema = v.object({
     {},
   ),
   measureCapacity: v.optional(v.boolean('must be true or false'), false),
-  dataDir: v.optional(v.pipe(v.string('must be a path'), v.minLength(1, 'must not be empty'))),
+  dataDir: v.optional(
+    v.pipe(
+      v.string('must be a path'),
+      v.minLength(1, 'must not be empty'),
+      v.check(
+        (path) => problemWithPath(path) === undefined,
+        ({ input }) => `${problemWithPath(input)}`,
+      ),
+    ),
+  ),
   archive: v.optional(v.unknown()),
   encryptionKey: v.optional(v.unknown()),
   listen: v.optional(listenAddresses(asMultiaddr), ['/ip4/127.0.0.1/tcp/0']),
@@ -209,7 +226,10 @@ export const schema = v.object({
   bootstrap: v.optional(addresses(64), []),
   discover: v.optional(v.boolean('must be true or false'), true),
   networkKey: v.optional(
-    v.pipe(v.string(), v.regex(/^[0-9a-fA-F]{64}$/, 'must be 64 hex digits (quorate keygen --network)')),
+    v.custom<string | false>(
+      (given) => given === false || (typeof given === 'string' && /^[0-9a-fA-F]{64}$/.test(given)),
+      'must be 64 hex digits (quorate keygen --network)',
+    ),
   ),
   allow: v.optional(
     v.pipe(
@@ -305,9 +325,15 @@ export function resolveOptions<Custom>(
   if (options?.measureCapacity && Object.keys({ ...options.capacity, cpu: 0, memoryMB: 0 }).length > maxCapacities) {
     fields['capacity'] ??= `must have at most ${maxCapacities} entries, including the measured cpu and memoryMB`;
   }
-  const release = options?.release ?? (env['QUORATE_RELEASE'] || undefined);
-  const [issue] = v.safeParse(schema.entries.release, release).issues ?? [];
-  if (issue !== undefined) fields['release'] ??= `comes from QUORATE_RELEASE, which ${issue.message}`;
+  const orVariable = <Name extends 'release' | 'networkKey'>(option: Name, variable: string) => {
+    const value = options?.[option] ?? (env[variable]?.trim() || undefined);
+    const [issue] = v.safeParse(schema.entries[option], value).issues ?? [];
+    if (issue !== undefined) fields[option] ??= `comes from ${variable}, which ${issue.message}`;
+    return value;
+  };
+  const release = orVariable('release', 'QUORATE_RELEASE');
+  const networkKey =
+    (options?.mode ?? 'local') === 'local' ? undefined : orVariable('networkKey', 'QUORATE_NETWORK_KEY');
   if (Object.keys(fields).length > 0) throw wrongOptions(fields);
   const {
     link: _,
@@ -316,7 +342,7 @@ export function resolveOptions<Custom>(
     zone = home ?? (options.mode === 'hybrid' ? hostName() : 'default'),
     membership: { joinTimeoutMs, ...members },
     dataDir,
-    networkKey,
+    networkKey: _key,
     allow,
     metadata,
     logger,
@@ -327,9 +353,6 @@ export function resolveOptions<Custom>(
     ...rest
   } = parsed.output as v.InferOutput<typeof schema>;
   const log = unfailing(logger ?? (logLevel === undefined ? defaultLogger : fullLogger));
-  // Using the variable would cut an upgraded node off from those that run without a key.
-  if (env['QUORATE_NETWORK_KEY'] && networkKey === undefined && rest.mode !== 'local' && link === undefined)
-    log.warn('This node has no network key. To use QUORATE_NETWORK_KEY, pass it to createMesh as networkKey.');
   if (agreement.largeChunks)
     log.warn('coordination.largeChunks has no effect, because it made no save faster. Remove the option.');
   const isHybrid = rest.mode === 'hybrid';
@@ -337,6 +360,7 @@ export function resolveOptions<Custom>(
     ...rest,
     ...(link && { link }),
     ...(release && { release }),
+    isUnnamed: options.mesh === undefined,
     name,
     zone,
     home: isHybrid ? zone : home,
@@ -344,7 +368,8 @@ export function resolveOptions<Custom>(
     dataDir,
     ...resolveArchives(options, env, log),
     encryptionKey: options.encryptionKey,
-    networkKey: networkKey?.toLowerCase(),
+    networkKey: networkKey ? networkKey.toLowerCase() : undefined,
+    admitsAnybody: networkKey === false,
     allow,
     coordination: { ...agreement, group: agreement.group?.toLowerCase() },
     metadata: metadata as StandardSchemaV1<unknown, Custom> | undefined,

@@ -31,6 +31,8 @@ export interface ResolvedOptions<Custom = Record<string, Value>> {
     | (Pace & { readonly listen: readonly string[]; readonly announce: readonly string[] })
     | undefined;
   readonly mesh: string;
+  /** The option `mesh` was left out. */
+  readonly isUnnamed: boolean;
   /** If undefined, `defaultNodeName` provides a name once the id is known. */
   readonly name: string | undefined;
   readonly zone: string;
@@ -60,6 +62,8 @@ export interface ResolvedOptions<Custom = Record<string, Value>> {
   readonly bootstrap: readonly string[];
   readonly discover: boolean;
   readonly networkKey: string | undefined;
+  /** The option `networkKey` is false. */
+  readonly admitsAnybody: boolean;
   readonly allow: readonly NodeId[] | undefined;
   readonly libp2p: Required<Libp2pOptions>;
   readonly metadata: StandardSchemaV1<unknown, Custom> | undefined;

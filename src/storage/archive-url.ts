@@ -1,6 +1,7 @@
 /** Checks the URL of an archive, without loading a store. No problem repeats the URL, which may hold a secret. */
 import { fileURLToPath } from 'node:url';
 import { attempt } from '../base/catching.ts';
+import { problemWithPath } from '../base/checks/arguments.ts';
 
 export const archiveVariable = 'QUORATE_ARCHIVE';
 
@@ -20,7 +21,8 @@ export function archiveFolder(url: string): string | undefined {
 export function problemWithArchiveUrl(url: unknown): string | undefined {
   if (typeof url !== 'string' || url === '' || url.trim() !== url) return `must be ${forms}`;
   const scheme = schemeOf(url);
-  if (scheme === undefined) return undefined;
+  const ofShell = problemWithPath(url);
+  if (scheme === undefined || ofShell !== undefined) return ofShell;
   if (scheme === 'file') {
     return url.startsWith('file://') && archiveFolder(url) ? undefined : 'must be like file:///mnt/archive';
   }

@@ -4,6 +4,7 @@ import { constants } from 'node:fs';
 import { access, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { codeOf, ignoring, isSystemError } from '../base/catching.ts';
+import { checkPath } from '../base/checks/arguments.ts';
 import { QuorateError } from '../base/errors.ts';
 import { sqliteResultOf } from '../base/runtimes.ts';
 import { checksummed, verified } from './checksum.ts';
@@ -19,8 +20,9 @@ export interface DataDirLock extends Pick<Ownership, 'lost'> {
   release(): Promise<void>;
 }
 
-/** Creates the directory (0700) when it is missing. Throws `DATA_DIR_UNUSABLE`. */
+/** Creates the directory (0700) when it is missing. Throws `DATA_DIR_UNUSABLE` and `INVALID_ARGUMENT`. */
 export async function prepareDataDir(path: string): Promise<void> {
+  checkPath('dataDir', path);
   try {
     await makeDirectory(resolve(path));
     await access(path, constants.R_OK | constants.W_OK | constants.X_OK);

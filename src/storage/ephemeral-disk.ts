@@ -1,6 +1,7 @@
 /** Tells whether a directory will be gone when its container is replaced. */
-import { statSync } from 'node:fs';
-import { hostingPlatformOf } from '../base/hosting.ts';
+import { existsSync, statSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import { hostingPlatformOf, mustKeepData } from '../base/hosting.ts';
 import { fileSystemTypeOf } from './file-system.ts';
 
 const inMemory = 'in memory';
@@ -12,13 +13,12 @@ const places = new Map([
   [0x794c_7630, inContainer],
 ]);
 
-/**
- * Returns where an existing directory is, if that does not last. It looks only in production, because tests and
- * development containers keep data in such places on purpose.
- */
-export async function ephemeralPlaceOf(directory: string, env = process.env): Promise<string | undefined> {
+/** Returns where a directory is or will be, if that does not last although it must. */
+export async function ephemeralPlaceOf(path: string, env = process.env): Promise<string | undefined> {
+  if (!mustKeepData(env)) return undefined;
+  let directory = resolve(path);
+  while (!existsSync(directory) && directory !== dirname(directory)) directory = dirname(directory);
   const isHosted = hostingPlatformOf(env) !== undefined;
-  if (!isHosted && env['NODE_ENV'] !== 'production') return undefined;
   // On a platform that runs containers as virtual machines, the root looks like any disk.
   const isOnRoot = isHosted && statSync(directory).dev === statSync('/').dev;
   return places.get(await fileSystemTypeOf(directory)) ?? (isOnRoot ? inContainer : undefined);

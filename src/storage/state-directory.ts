@@ -3,6 +3,7 @@
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { attempt, isSystemError } from '../base/catching.ts';
+import { checkPath } from '../base/checks/arguments.ts';
 import { systemOf } from '../base/system.ts';
 
 /** Returns a state directory inside `dataDir`, for a node that does not share state with others on its machine. */
@@ -17,9 +18,10 @@ export const stateDirectoryIn = (dataDir: string): string => join(resolve(dataDi
  */
 export function stateDirectory(dataDir: string | undefined, env: NodeJS.ProcessEnv = process.env): string | undefined {
   const own = env['QUORATE_STATE_DIR'];
-  if (own !== undefined) return own === '' ? undefined : resolve(own);
-  const base = env[systemOf().stateVariable];
-  if (base) return join(base, 'quorate');
+  if (own !== undefined) return own === '' ? undefined : resolve(checkPath('QUORATE_STATE_DIR', own));
+  const { stateVariable } = systemOf();
+  const base = env[stateVariable];
+  if (base) return join(checkPath(stateVariable, base), 'quorate');
   const home = homeDirectory();
   if (home !== '') return join(home, '.local', 'state', 'quorate');
   return dataDir === undefined ? undefined : stateDirectoryIn(dataDir);
@@ -33,6 +35,6 @@ export const lacksStateDirectory = (dataDir: string | undefined): boolean =>
  * Returns the home directory. The result is empty if `HOME` is empty or the user id has no passwd entry, as in some
  * containers.
  */
-function homeDirectory(): string {
+export function homeDirectory(): string {
   return attempt(homedir, isSystemError) ?? '';
 }

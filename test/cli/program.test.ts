@@ -405,8 +405,12 @@ describe('quorate', () => {
     ['status --mesh shop', '--node'],
     ['--json status', 'after the command'],
     ['lock deploy echo -n hi', "put '--' before the command"],
-    ['dashboard', 'quorate up --dashboard'],
     ['health', 'quorate doctor'],
+    ['up --listen 0.0.0.0:0', '--no-network-key'],
+    ['up --data-dir=~/data', '--data-dir contains ~'],
+    ['keygen --network --out "key"', '--out contains "'],
+    ['init $HOME/app', 'contains $HOME'],
+    ['mcp --http 0', 'Set QUORATE_MCP_SECRET'],
   ])('points from %s to %s', async (typed, meant) => {
     const { err } = await run(...typed.split(' '));
     expect(err).toContain(meant);

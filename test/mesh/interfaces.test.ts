@@ -24,7 +24,7 @@ it('a node on all interfaces keeps its addresses', async () => {
     return listen.call(this, { host: '127.0.0.1', port: 0 }, onListening);
   });
   onTestFinished(() => bind.mockRestore());
-  const mesh = await node({ listen: ['/ip4/0.0.0.0/tcp/0'], discover: false });
+  const mesh = await node({ listen: ['/ip4/0.0.0.0/tcp/0'], networkKey: false, discover: false });
   const { addresses } = mesh.status();
   failToList();
   expect(mesh.status().addresses).toEqual(addresses);

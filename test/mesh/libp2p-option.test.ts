@@ -73,7 +73,7 @@ it('a node that lacks a transport skips its addresses quietly', async () => {
     '/memory/nowhere',
     ...['1', '2', '3', '4'].map((port) => `/ip4/127.0.0.1/udp/${port}/webrtc-direct`),
   ];
-  const [a, b] = [await beside([seed], both), await beside([seed], { announce })];
+  const [a, b] = [await beside([seed], both), await beside([seed], { announce, networkKey: false })];
   const plain = await node({ bootstrap: a.status().addresses, logger: { ...quiet, warn, error: warn } });
   await callEachOther(seed, a, b, plain);
   expect(plain.membership.get(a.id)?.addresses.join()).toContain('/quic-v1/p2p/');
@@ -149,7 +149,7 @@ it('nodes join the peers that they discover, and dial a stranger once', async ()
   let dials = 0;
   stranger.addEventListener('connection:close', () => dials++);
   present.push(() => ({ id: stranger.peerId, multiaddrs: stranger.getMultiaddrs() }));
-  const options = { libp2p: { peerDiscovery: [discovery] } };
+  const options: MeshOptions = { libp2p: { peerDiscovery: [discovery] }, networkKey: false };
   const [a, other] = await Promise.all([node(options), node({ ...options, mesh: 'other' })]);
   await a.registry.register('first', () => 'here');
   const b = await node(options);

@@ -47,6 +47,7 @@ async function onHosts(count: number, run: (edge: Edge) => Promise<void>): Promi
     const [command, ...rest] = hosts.command(host) as [string, ...string[]];
     const given = {
       mesh: 'edge',
+      networkKey: false,
       discover: false,
       dataDir: join(folder, `${host}`),
       listen: [`/ip4/${hosts.address(host)}/tcp/4700`],

@@ -13,6 +13,7 @@ if (!outer.some((one) => one.address.startsWith('11.77.0.')) || outer.length !==
 const mesh = await createMesh({
   mode: 'cluster',
   mesh: meshName,
+  networkKey: false,
   listen: [`/ip4/${address}/tcp/4700`],
   libp2p: { peerDiscovery: [mdns({ interval: 1_000 })] },
   logLevel: 'error',

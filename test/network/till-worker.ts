@@ -35,7 +35,13 @@ async function openOffice(): Promise<Answer> {
 
 async function openTill(link: string): Promise<Answer> {
   const libp2p = { peerDiscovery: [mdns({ interval: 1_000 })] };
-  const mesh = await createMesh({ link, listen: [`/ip4/${address}/tcp/4700`], libp2p, logLevel: 'silent' });
+  const mesh = await createMesh({
+    link,
+    listen: [`/ip4/${address}/tcp/4700`],
+    networkKey: false,
+    libp2p,
+    logLevel: 'silent',
+  });
   const own = mesh.agents.host(till).get(`shop/${address}`);
   return async ({ sale, keep }) => {
     if (sale !== undefined) await own.sell(sale, { timeoutMs: 60_000 });

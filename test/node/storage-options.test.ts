@@ -49,16 +49,6 @@ it('a page refuses both options', () => {
   expect(Object.keys(inPage({ archive: 's3://bucket', encryptionKey: 'hush' }))).toEqual(['archive', 'encryptionKey']);
 });
 
-it('warns of a network key that is only in the environment', () => {
-  const networkKey = 'ab'.repeat(32);
-  const warnings = (options: object) => {
-    const logger = { ...defaultLogger, warn: vi.fn() };
-    resolveOptions({ ...options, logger }, { QUORATE_NETWORK_KEY: networkKey });
-    return logger.warn.mock.calls.length;
-  };
-  expect([{ mode: 'cluster' }, { mode: 'cluster', networkKey }, {}].map(warnings)).toEqual([1, 0, 0]);
-});
-
 it("gives a home the mesh's archive, or one of its own", () => {
   const urlsOf = (options: object, variables = {}) => {
     const { archive, homeArchive } = resolveOptions({ mode: 'cluster', ...options }, variables);

@@ -11,6 +11,7 @@ import { MeshProcess } from './mesh-process.ts';
 import { chromiumProgram, Pages } from './pages.ts';
 
 const listen = ['/ip4/127.0.0.1/tcp/0', '/ip4/127.0.0.1/tcp/0/ws'];
+const forPages = { listen, discover: false, networkKey: false } as const;
 const decides = { validators: ['self'], durable: false } as const;
 const addressFor = (mesh: Mesh): string => mesh.status().addresses.find((each) => each.includes('/ws/')) as string;
 
@@ -46,11 +47,11 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
   });
 
   it('keeps a document across a reload while it is alone, and merges it when it joins', async () => {
-    const server = await node({ listen, discover: false });
+    const server = await node(forPages);
     const plan = await server.documents.open('plan');
     plan.getMap().set('server', 1);
     const page = await pages.page();
-    const closed = await node({ listen, discover: false });
+    const closed = await node(forPages);
     const bootstrap = [addressFor(closed)];
     await closed.stop();
     await join(page, server, { bootstrap, membership: { joinTimeoutMs: 0 } });
@@ -69,7 +70,7 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
   });
 
   it('reads a durable stream live, and appends to a topic', async () => {
-    const server = await node({ listen, discover: false, coordination: decides });
+    const server = await node({ ...forPages, coordination: decides });
     const page = await pages.page();
     await join(page, server);
     const copied = page.evaluate(async () => {
@@ -87,7 +88,7 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
   });
 
   it('calls agents and is called, streams, and sees variables change', async () => {
-    const server = await node({ listen, discover: false });
+    const server = await node(forPages);
     await server.registry.register('words', {
       count: (text: string) => text.split(' ').length,
       async *each(text: string) {
@@ -119,7 +120,7 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
   });
 
   it('takes locks, counts and votes as a client of the validators', async () => {
-    const server = await node({ listen, discover: false, coordination: decides });
+    const server = await node({ ...forPages, coordination: decides });
     const page = await pages.page();
     await join(page, server);
     const got = await page.evaluate(async () => {
@@ -144,7 +145,7 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
   });
 
   it('stores and loads large values', async () => {
-    const server = await node({ listen, discover: false, coordination: decides });
+    const server = await node({ ...forPages, coordination: decides });
     const page = await pages.page();
     await join(page, server);
     const large = Array.from({ length: 300_000 }, (_, index) => index).join();
@@ -157,7 +158,7 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
   });
 
   it('calls agents of nodes that listen for TCP only', async () => {
-    const server = await node({ listen, discover: false });
+    const server = await node(forPages);
     const other = await beside([server], { discover: false });
     await other.registry.register('far', (text: string) => text.length);
     await pollUntil(() => server.registry.lookup('far') !== undefined);
@@ -167,7 +168,7 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
   });
 
   it('reaches another page through the node that both have joined', async () => {
-    const server = await node({ listen, discover: false });
+    const server = await node(forPages);
     const [one, other] = [await pages.page(), await pages.page()];
     await join(one, server);
     const id = await join(other, server);
@@ -183,7 +184,7 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
   });
 
   it('goes on answering in the background, where its timers stand still', async () => {
-    const server = await node({ listen, discover: false });
+    const server = await node(forPages);
     const page = await pages.page();
     const id = await join(page, server);
     await page.evaluate(async () => {
@@ -201,7 +202,7 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
   });
 
   it('is the same node when it is loaded again, and another one in a second tab', async () => {
-    const server = await node({ listen, discover: false });
+    const server = await node(forPages);
     const browser = await pages.browser();
     const page = await pages.page(browser);
     const first = await join(page, server);
@@ -212,7 +213,7 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
   });
 
   it('asks the browser to keep its data directory, and shows the answer', async () => {
-    const server = await node({ listen, discover: false });
+    const server = await node(forPages);
     const answerIn = async (page: Page) => {
       await join(page, server, { dataDir: 'kept' });
       await page.waitForFunction(() => mesh.status().persistence !== 'asked');
@@ -229,7 +230,7 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
   });
 
   it('does not wait while the user is asked to keep its data, and does not ask without a data directory', async () => {
-    const server = await node({ listen, discover: false });
+    const server = await node(forPages);
     const page = await pages.page();
     await page.evaluate(`globalThis.prompts = [];
       navigator.storage.persist = () => new Promise((answer) => prompts.push(answer)); undefined`);
@@ -243,7 +244,7 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
   });
 
   it('works alone in hybrid mode, keeps what it decided, and sends the rest when it finds the mesh', async () => {
-    const server = await node({ listen, discover: false });
+    const server = await node(forPages);
     const bootstrap = [addressFor(server).replace(/\/p2p\/.*/, '')];
     const sales: unknown[] = [];
     await server.registry.register('office', (sale) => void sales.push(sale));
@@ -261,14 +262,14 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
     await join(second, server, { mode: 'hybrid', bootstrap });
     expect(await second.evaluate(() => mesh.coordination.counter('sold', { scope: 'zone' }).add(1))).toBe(4);
     const port = Number(/tcp\/(\d+)/.exec(bootstrap[0] as string)?.[1]);
-    const back = await node({ listen: [`/ip4/127.0.0.1/tcp/${port}/ws`], discover: false });
+    const back = await node({ ...forPages, listen: [`/ip4/127.0.0.1/tcp/${port}/ws`] });
     await back.registry.register('office', (sale) => void sales.push(sale));
     await pollUntil(() => sales.length > 0);
     expect(sales).toEqual([{ sold: 3 }]);
   });
 
   it('keeps the rows and large values of its zone past a checkpoint', async () => {
-    const server = await node({ listen, discover: false });
+    const server = await node(forPages);
     const browser = await pages.browser();
     const text = Array.from({ length: 100_000 }, (_, index) => index).join();
     const first = await pages.page(browser);
@@ -289,7 +290,7 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
   });
 
   it('opens its database again when the browser has closed it, unless the data is gone', async () => {
-    const server = await node({ listen, discover: false });
+    const server = await node(forPages);
     const page = await pages.page();
     await page.evaluate(`{
       const { transaction } = IDBDatabase.prototype;
@@ -323,14 +324,14 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
 
   it('joins with the network key only', async () => {
     const networkKey = 'ab'.repeat(32);
-    const server = await node({ listen, discover: false, networkKey });
+    const server = await node({ ...forPages, networkKey });
     const page = await pages.page();
     await expect(join(page, server)).rejects.toThrow('network key');
     expect(await join(page, server, { networkKey })).toMatch(/^12D3/);
   });
 
   it('draws with others, and votes with them', async () => {
-    const server = await node({ listen, discover: false, coordination: decides });
+    const server = await node({ ...forPages, coordination: decides });
     const [one, other] = [await pages.example(addressFor(server)), await pages.example(addressFor(server))];
     for (const page of [one, other]) await page.getByText('Wave').waitFor();
     const sheet = one.locator('#sheet');
@@ -347,7 +348,7 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
   });
 
   it('asks another page for the drawing when the first one has just been closed', async () => {
-    const server = await node({ listen, discover: false });
+    const server = await node(forPages);
     const asked = Promise.withResolvers<void>();
     const closed = (): never => {
       asked.resolve();

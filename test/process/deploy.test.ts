@@ -45,6 +45,9 @@ class Ports {
   }
 }
 
+const secret = { QUORATE_DASHBOARD_TOKEN: 'cd'.repeat(16) };
+const asOperator = { headers: { authorization: `Bearer ${secret.QUORATE_DASHBOARD_TOKEN}` } };
+
 interface Host {
   readonly name: string;
   /** After `quorate`. */
@@ -54,7 +57,7 @@ interface Host {
 
 async function start(ports: Ports, { name, args, env }: Host): Promise<QuorateProcess> {
   const told = await Promise.all(args.map((arg) => ports.translate(arg, name)));
-  const own = { QUORATE_STATE_DIR: join(folder, name, 'data'), QUORATE_NETWORK_KEY: networkKey, ...env };
+  const own = { QUORATE_STATE_DIR: join(folder, name, 'data'), QUORATE_NETWORK_KEY: networkKey, ...secret, ...env };
   const started = new QuorateProcess([...told, '--json'], join(folder, name, 'run'), own);
   processes.push(started);
   return started;
@@ -127,7 +130,7 @@ test('Kubernetes starts nodes that answer their probes, and are ready once a maj
     start(ports, { name: `${pod}.quorate`, args: args.map((arg: string) => arg.replace('$(POD)', pod)) });
   const first = await startPod('quorate-0');
   expect(await first.json({ event: 'ready' })).toMatchObject({ name: 'quorate-0' });
-  const alone = await fetch(`http://127.0.0.1:${await ports.of('quorate-0.quorate:9464')}/readyz?verbose`);
+  const alone = await fetch(`http://127.0.0.1:${await ports.of('quorate-0.quorate:9464')}/readyz?verbose`, asOperator);
   expect([alone.status, await alone.text()]).toEqual([503, expect.stringContaining('when 2 of its 3 hosts')]);
   const second = await startPod('quorate-1');
   for (const { httpGet } of [startupProbe, livenessProbe, readinessProbe]) {
@@ -150,7 +153,7 @@ test('a node is not ready while its agents load, and can be stopped meanwhile', 
   const node = await start(ports, { name: 'slow', args: ['up', '--health', '0.0.0.0:9464', '--load', file] });
   await node.json({ event: 'loading' });
   await isWell(ports, 'slow:9464', '/livez');
-  const answer = await fetch(`http://127.0.0.1:${await ports.of('slow:9464')}/readyz?verbose`);
+  const answer = await fetch(`http://127.0.0.1:${await ports.of('slow:9464')}/readyz?verbose`, asOperator);
   expect([answer.status, await answer.text()]).toEqual([503, expect.stringContaining('--load')]);
   await stop(node);
 });
@@ -172,10 +175,11 @@ test('a node with a command is ready once that has connected, and stops after it
   writeFileSync(file, application);
   const node = new QuorateProcess(['up', '--json', '--health', `${port}`, '--', process.execPath, file], folder, {
     QUORATE_STATE_DIR: join(folder, 'data'),
+    ...secret,
   });
   processes.push(node);
   const { pid } = await node.json({ event: 'application' });
-  const readiness = async () => (await fetch(`http://127.0.0.1:${port}/readyz?verbose`)).text();
+  const readiness = async () => (await fetch(`http://127.0.0.1:${port}/readyz?verbose`, asOperator)).text();
   expect(await readiness()).toContain('is not connected to this node');
   process.kill(Number(pid), 'SIGUSR2');
   await expect.poll(readiness, { timeout: 60_000 }).toBe('ready\n');

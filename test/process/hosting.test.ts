@@ -45,6 +45,8 @@ async function service({ env, hasVolume, signal, stopSeconds }: Platform) {
     const own = {
       PORT: `${port}`,
       QUORATE_RELEASE: release,
+      // The folders that play the volume and the bucket are on this machine's root.
+      QUORATE_THROWAWAY: 'true',
       QUORATE_STATE_DIR: join(root, hasVolume ? 'data' : release),
     };
     const program = join(import.meta.dirname, 'hosted-process.ts');

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -33,14 +34,29 @@ def command() -> list[str]:
         raise InvalidArgumentError(str(missing), {"reason": "nodejs"}) from None
 
 
+def _ask(question: str) -> str:
+    """Return the answer of src/cli/for-python.ts."""
+    env = os.environ | {"_QUORATE_PYTHON_ASKS": question}
+    read = subprocess.run(command(), env=env, stdin=subprocess.DEVNULL, capture_output=True, encoding="utf-8")
+    if read.returncode != 0:
+        raise InvalidArgumentError(in_python(read.stderr.strip()))
+    return read.stdout
+
+
+def in_python(message: str) -> str:
+    """Write the advice to name the mesh as an argument of `connect`."""
+    return re.sub(r"(?<=[Aa]dd )(?:--mesh |mesh: ')([\w.-]*\w)'?", r'mesh="\1"', message)
+
+
+def check_project() -> None:
+    """Raise if the unnamed mesh that runs on this machine belongs to another project."""
+    _ask("project")
+
+
 def load_project(name: str) -> str:
     """Set the variables that the environment lacks from the project's files, and return the name of its mesh."""
     if any(path.is_file() for path in Path().glob(".env*")):
-        env = os.environ | {"_QUORATE_PRINT_VARIABLES": "1"}
-        read = subprocess.run(command(), env=env, stdin=subprocess.DEVNULL, capture_output=True, encoding="utf-8")
-        if read.returncode != 0:
-            raise InvalidArgumentError(read.stderr.strip())
-        for variable, value in json.loads(read.stdout).items():
+        for variable, value in json.loads(_ask("variables")).items():
             os.environ.setdefault(variable, value)
     return os.environ.get("MESH", "").strip() or name
 

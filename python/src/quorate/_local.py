@@ -15,6 +15,7 @@ from typing import NamedTuple
 from websockets.asyncio.client import ClientConnection
 from websockets.exceptions import InvalidHandshake
 
+from ._command import check_project
 from ._dialing import open_socket
 from ._starting import Starter
 from .errors import InvalidArgumentError, NotDeliveredError
@@ -25,6 +26,8 @@ if sys.platform == "win32":
 _GREETING_SECONDS = 5
 _STRAGGLER_SECONDS = 0.25  # Once a node of the wanted mesh has greeted, one that hangs gets only this long.
 _START_SECONDS = 8  # Within the time of one attempt to connect. The next attempt waits for the same node.
+# As `problemWithPath` in src/base/checks/arguments.ts.
+_OF_SHELL = re.compile(r"^[~'\"`\u2018\u201c]|['\"`\u2019\u201d]$|\$[{(]|^\$\w+|(?<=[\\/])\$[A-Z_]{2,}|^%\w+%")
 
 
 class _Node(NamedTuple):
@@ -42,14 +45,16 @@ class LocalNodes:
         # Where a program keeps its data must not depend on which other mesh happens to run.
         self._own = (mesh or "default") if start else None
         self._mesh = self._own or mesh
+        self._name = mesh
         self._is_project = is_project
+        self._may_be_foreign = mesh is None
         self.first_attempts = 4 if start else 3
 
     async def dial(self, token: str | None) -> ClientConnection:
         # The command of `quorate up -- COMMAND` lives and ends with that node.
         if self._own is None or self._own == os.environ.get("_QUORATE_PARENT_MESH"):
             return await self._join(token)
-        starter = Starter(self._own, _control_directory(), is_project=self._is_project)
+        starter = Starter(self._name, _control_directory(), is_project=self._is_project)
         deadline = monotonic() + _START_SECONDS
         while monotonic() < deadline:
             try:
@@ -59,6 +64,14 @@ class LocalNodes:
                 await asyncio.sleep(0.05)
             else:
                 starter.repeat_warnings()
+                # A node that this process has started has checked that itself.
+                if self._may_be_foreign and not starter.has_started:
+                    try:
+                        await asyncio.to_thread(check_project)
+                    except BaseException:
+                        opened.transport.abort()
+                        raise
+                self._may_be_foreign = False
                 return opened
         text = f"The node on this machine was started, but does not answer yet. See {starter.log}."
         raise NotDeliveredError(text, {"reason": "offline"})
@@ -110,6 +123,11 @@ def _places() -> list[Path]:
     """Return where src/control/directory.ts puts sockets, in its order."""
     env = os.environ
     if chosen := env.get("QUORATE_RUNTIME_DIR"):
+        if found := _OF_SHELL.search(chosen.strip()):
+            raise InvalidArgumentError(
+                f"QUORATE_RUNTIME_DIR contains {found[0]}, which only a shell understands. "
+                "Write the whole path, without quotes or variables."
+            )
         return [Path(chosen)]
     if sys.platform == "win32":
         return [Path(env.get("LOCALAPPDATA") or Path.home() / "AppData/Local", "quorate-run")]

@@ -14,7 +14,7 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import IO, Any
 
-from ._command import command
+from ._command import command, in_python
 from .errors import InvalidArgumentError, NotDeliveredError
 
 _IDLE = "30s"  # Longer than the reload of an application.
@@ -53,20 +53,25 @@ def is_locked(path: Path) -> bool:
 
 
 class Starter:
-    def __init__(self, mesh: str, directory: Path, *, is_project: bool = False) -> None:
-        self.log = directory / f"{mesh}.log"
-        self._pid_file = directory / f"{mesh}.pid"
+    def __init__(self, mesh: str | None, directory: Path, *, is_project: bool = False) -> None:
+        self.log = directory / f"{mesh or 'default'}.log"
+        self._pid_file = directory / f"{mesh or 'default'}.pid"
         # The node of a test must not take the project's data directory, peers or archive.
         is_tested = "_QUORATE_TESTED" in os.environ
-        self._name = f"--project={mesh}" if is_project and not is_tested else f"--mesh={mesh}"
+        flag = "--project" if is_project and not is_tested else "--mesh"
+        self._name = [] if mesh is None else [f"{flag}={mesh}"]
         self._process: subprocess.Popen[bytes] | None = None
+
+    @property
+    def has_started(self) -> bool:
+        return self._process is not None
 
     def ensure(self) -> None:
         """Start the node unless one lives. Raises if the one from an earlier call has ended."""
         if self._process is None:
             self._start()
         elif (code := self._process.returncode) is not None:
-            said = self.log.read_text("utf-8", "replace")[-2000:].strip()
+            said = in_python(self.log.read_text("utf-8", "replace")[-2000:].strip())
             text = f"The node ended with code {code} while it was starting. See {self.log}:\n{said}"
             raise NotDeliveredError(text, {"reason": "offline"})
 
@@ -82,7 +87,7 @@ class Starter:
         if is_locked(self._pid_file):
             return
         # Without the lock, since this takes a while, and a process that forks meanwhile would keep it.
-        words = [*command(), "up", self._name, "--until-idle", _IDLE, "--no-agent-events"]
+        words = [*command(), "up", *self._name, "--until-idle", _IDLE, "--no-agent-events"]
         if not (lock := open_locked(self._pid_file)):
             return
         with lock:

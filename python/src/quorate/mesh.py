@@ -168,6 +168,7 @@ def connect(
             ignored if there is an address. All processes share the node, which has the environment of the first. It
             keeps its data under `QUORATE_STATE_DIR`, and its log in `QUORATE_RUNTIME_DIR`, as `MESH.log`. It stops 30 s
             after its last client has left. After an upgrade, wait that long, or end the process in `MESH.pid` there.
+            Without a name, the mesh belongs to the first project that uses it, and another project is refused.
         wait: Whether opening waits for a node that is not there yet, however long. Otherwise it fails in a moment.
         fail_fast: Give up a silent node within five seconds, if another answers. By default, calls that cannot be
             repeated wait for it for about 30 s, since it may only be busy. So does the whole connection, while it

@@ -146,6 +146,24 @@ export function checkOptions<const Entries extends v.ObjectEntries>(
   throw invalid(`The ${kind}${typeof name === 'string' ? ` '${name}'` : ''} cannot be made`, fields);
 }
 
+/**
+ * Finds what only a shell would have expanded or removed. Such a path is refused and not expanded, because data may
+ * already be in a folder of that very name.
+ */
+export function problemWithPath(path: string): string | undefined {
+  const [found] = /^[~'"`‘“]|['"`’”]$|\$[{(]|^\$\w+|(?<=[\\/])\$[A-Z_]{2,}|^%\w+%/.exec(path.trim()) ?? [];
+  return (
+    found && `contains ${found}, which only a shell understands. Write the whole path, without quotes or variables`
+  );
+}
+
+/** Returns the path. Throws `INVALID_ARGUMENT` if it needs a shell. `name` is its setting, option or flag. */
+export function checkPath(name: string, path: string): string {
+  const problem = problemWithPath(String(path));
+  if (problem !== undefined) throw invalid(`The path ${path} cannot be used`, { [name]: problem });
+  return path;
+}
+
 /** Creates the `INVALID_OPTIONS` error for the options of a mesh, with one problem per line. */
 export function wrongOptions(fields: Problems): QuorateError {
   const list = Object.entries(fields).map(([path, problem]) => `  ${path}: ${problem}`);

@@ -26,6 +26,10 @@ export const mcp = command({
         '--owner cannot be used with --http, where each session owns its claims.',
       );
     }
+    if (http !== undefined && !terminal.isTty && process.env['QUORATE_MCP_SECRET'] === undefined) {
+      const message = 'A random secret is printed only to a terminal, so that no log has it. Set QUORATE_MCP_SECRET.';
+      throw new QuorateError('INVALID_ARGUMENT', message);
+    }
     // Imported lazily, so that other commands start faster.
     const [{ serveTools, sessionOf }, { Checkout, realPath }] = await Promise.all([
       import('../../integrations/mcp/serve.ts'),

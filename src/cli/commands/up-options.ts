@@ -21,6 +21,7 @@ import { linkGrant } from '../../features/links/control/grants.ts';
 import type { Logger, MeshOptions } from '../../index.ts';
 import { projectSettings } from '../../integrations/process/project.ts';
 import { anyListenAddress, listenAddress } from '../../integrations/web/mounts.ts';
+import { findProject } from '../../storage/project.ts';
 import { addresses } from '../addresses.ts';
 import { encryptionKeyFile, keyIn } from '../encryption-key.ts';
 import { isStandardInput } from '../input.ts';
@@ -60,7 +61,7 @@ export const input = {
   site: option('--site <name>', 'with an enrolment key: the name of this site (or in QUORATE_SITE)', text),
   offer: option(
     '--offer <file>',
-    "what the hub may do at this site, as JSON (default: use its home's agents)",
+    "what the hub may do at this site, as JSON (default: use its home's agents; with --partner, nothing)",
     linkGrant,
   ),
   neighbours: option(
@@ -108,6 +109,7 @@ export const input = {
     `pre-shared key, from 'quorate keygen --network' (or in ${networkKeyVariable})`,
     text,
   ),
+  networkKey: option('--no-network-key', 'let anybody who reaches this node join the mesh', flag),
   allow: option('--allow <ids>', 'only these node ids may be members: id,id,…', names),
   validators: option('--validators <ids>', "the first validators of a new mesh: id,id,… ('self' is this node)", names),
   f: option(
@@ -241,6 +243,12 @@ export function withProject(options: Options): Options {
   return { ...Object.fromEntries(lists), ...others, ...given(options) } as Options;
 }
 
+/** Outside a project, a node without code of its own is only a tool. It joins the unnamed mesh of whichever project. */
+export function withMesh(options: Options): Options {
+  const hasCode = (options.load ?? options.program ?? options.untilIdle) !== undefined;
+  return hasCode || findProject() !== undefined ? options : { mesh: 'default', ...options };
+}
+
 /** Returns how long the command after `--` has for its stop. It does the work, so it gets all that the node can spare. */
 export function commandStopMs({ stopWithin = Number.POSITIVE_INFINITY, program }: Options): number {
   return program === undefined ? 0 : Math.min(longestCommandStopMs, stopWithin - (1_000 * leastStopSeconds) / 2);
@@ -290,7 +298,8 @@ export function meshOptions(options: Options, logger: Logger, piped: string): Me
   const chosen = { mesh, name, zone, home, replicate, dataDir, listen, announce: announced, relay, bootstrap, allow };
   const discover = options.ephemeral ? false : undefined;
   const { networkKeyFile: keyFile } = options;
-  const networkKey = isStandardInput(keyFile) ? networkKeyIn(piped, 'standard input') : readNetworkKey(keyFile);
+  const readKey = () => (isStandardInput(keyFile) ? networkKeyIn(piped, 'standard input') : readNetworkKey(keyFile));
+  const networkKey = options.networkKey === false ? false : readKey();
   const archive = given({
     url: options.archive,
     homeUrl: options.homeArchive,

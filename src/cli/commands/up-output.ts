@@ -7,7 +7,7 @@ import { readable } from '../../control/shell/readable.ts';
 import type { Terminal } from '../../control/shell/terminal.ts';
 import { paint, plural } from '../../control/text.ts';
 import type { Logger, Mesh } from '../../index.ts';
-import type { MountServer } from '../../integrations/web/mounts.ts';
+import { forOutput, type MountServer } from '../../integrations/web/mounts.ts';
 import type { CommandContext } from '../command.ts';
 import type { Options } from './up-options.ts';
 
@@ -63,7 +63,8 @@ export function announce(
   { terminal, json }: Pick<CommandContext, 'terminal' | 'json'>,
 ): void {
   const { mesh: meshName, name, zone, addresses, version, dataDir, discoverable, coordination, links } = mesh.status();
-  const hasNetworkKey = options.networkKeyFile !== undefined || Boolean(process.env[networkKeyVariable]);
+  const isOpen = options.networkKey === false;
+  const hasNetworkKey = !isOpen && Boolean(options.networkKeyFile ?? process.env[networkKeyVariable]);
   const joining = joinLine({
     ...options,
     mesh: meshName,
@@ -72,6 +73,7 @@ export function announce(
     networkKeyFile: options.networkKeyFile,
     load: options.load ?? [],
     hasNetworkKey,
+    isOpen,
   });
   const isSite = links?.site !== undefined;
   const join = joining && isSite ? asSite(joining, options) : joining;
@@ -89,7 +91,7 @@ export function announce(
       join,
       control,
       web: web.map(({ address }) => address),
-      dashboard: web.find(({ page }) => page !== undefined)?.page,
+      dashboard: web.find(({ page }) => page !== undefined)?.page?.replace(/#.*/, ''),
       http: http?.url,
       httpTokenIn: http?.tokenIn,
     };
@@ -108,7 +110,11 @@ export function announce(
   for (const address of addresses) row('address', address);
   if (isSite) row('link', `the site ${links.site}; 'quorate links' shows whether it reaches its hub`);
   for (const address of links?.addresses ?? []) row('links at', address);
-  for (const { address, page, path } of web) row(page === undefined ? 'web' : 'page', page ?? `${address}${path}`);
+  for (const { address, page, path } of web)
+    row(
+      page === undefined ? 'web' : 'page',
+      page === undefined ? `${address}${path}` : forOutput(page, terminal.isTty),
+    );
   if (http !== undefined) row('api', `${http.url} (its token is in ${http.tokenIn})`);
   const command = invocation();
   if (join !== undefined) terminal.out(`\nTo join from another terminal:\n\n  ${paint.cyan(join)}\n`);
@@ -118,7 +124,7 @@ export function announce(
   }
   if (links === undefined && addresses.every(isLoopback)) {
     const listen = paint.cyan('--listen 0.0.0.0:4700');
-    terminal.out(`\nOther machines reach this node only if you start it with ${listen}.\n`);
+    terminal.out(`\nOther machines reach this node only if you start it with ${listen} and a network key.\n`);
   }
   terminal.out('\nCtrl-C stops the node.\n\n');
 }

@@ -20,7 +20,7 @@ import { type CommandContext, command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { checkOneReader, isStandardInput, readText } from '../input.ts';
 import { type Loaded, loadAll } from '../load.ts';
-import { commandStopMs, input, meshOptions, type Options, withProject } from './up-options.ts';
+import { commandStopMs, input, meshOptions, type Options, withMesh, withProject } from './up-options.ts';
 import { announce, followEvents, loggerOf, reporter, reportMoves } from './up-output.ts';
 
 /** If startup takes longer than this, the command prints what it is waiting for. */
@@ -39,8 +39,8 @@ export const up = command({
   name: 'up',
   help: `
 --health and --metrics listen on loopback unless you name a host. Both serve
-/livez and /readyz, and /readyz?verbose says why a node is not ready. It is not
-ready until the modules of --load have finished. Address these ports by IP
+/livez and /readyz, and /readyz?verbose names the checks that fail. A node is
+not ready until the modules of --load have finished. Address these ports by IP
 address, 'localhost' or the host in the flag. Clients other than browsers and
 Node's fetch can also use a private network name.
 
@@ -48,7 +48,8 @@ A command after --, such as a Python server, starts after the node and stops
 before it. The node is ready only while the command is connected to it, and
 exits when the command does.
 
-Set QUORATE_DASHBOARD_TOKEN to give all dashboards the same token.
+'quorate dashboard' prints the dashboard's link. Set QUORATE_DASHBOARD_TOKEN to
+give all dashboards the same token.
 
 If you pipe the output into a program that exits, the node leaves the mesh and
 exits with 1.
@@ -71,6 +72,9 @@ Nodes on one machine find each other by themselves. Try it in three terminals:
   check({ program, mcp, control, untilIdle, http, httpTokenFile, httpAdmin, httpOrigins, httpHeartbeat, ...rest }) {
     if (rest.announceLinks !== undefined && rest.acceptLinks === undefined) {
       throw new QuorateError('INVALID_ARGUMENT', '--announce-links needs a port: add --accept-links 0.0.0.0:4710.');
+    }
+    if (rest.networkKey === false && rest.networkKeyFile !== undefined) {
+      throw new QuorateError('INVALID_ARGUMENT', '--no-network-key contradicts --network-key-file: leave one out.');
     }
     if (rest.partner && rest.hybrid) {
       throw new QuorateError('INVALID_ARGUMENT', '--partner and --hybrid are different modes: leave one out.');
@@ -106,7 +110,7 @@ async function pipedSecret({ networkKeyFile, httpTokenFile }: Options, shell: Sh
 }
 
 async function run(typed: Options, context: CommandContext): Promise<number> {
-  const options = withProject(typed);
+  const options = withMesh(withProject(typed));
   const modules = await loadAll(options.load);
   const piped = await pipedSecret(options, context);
   for (;;) {
@@ -152,7 +156,10 @@ async function runNode(
     const control =
       options.control === false
         ? undefined
-        : await serveControlAndClients(mesh, given({ bootstrap: settings.bootstrap }));
+        : await serveControlAndClients(
+            mesh,
+            given({ bootstrap: settings.bootstrap, dashboard: web.find(({ page }) => page)?.page }),
+          );
     let tools: ToolServer | undefined;
     try {
       // The tools need the control socket, so they start after it.

@@ -66,6 +66,8 @@ export interface JoinFacts extends MeshFacts, StorageFacts {
   /** Modules with agents and state machines. */
   readonly load?: readonly string[];
   readonly hasNetworkKey: boolean;
+  /** The node was started with `--no-network-key`. */
+  readonly isOpen?: boolean;
 }
 
 /** Returns the join command, or undefined if the node has no direct address. */
@@ -78,6 +80,7 @@ export function joinLine(facts: JoinFacts, command = invocation()): string | und
   const words = upWords(facts, command);
   if (reached !== undefined || !facts.discoverable) words.push('--bootstrap', address);
   if (facts.networkKeyFile !== undefined) words.push('--network-key-file', quote(facts.networkKeyFile));
+  if (facts.isOpen === true) words.push('--no-network-key');
   words.push(...storageWords(facts));
   if (facts.load !== undefined && facts.load.length > 0) words.push('--load', ...facts.load.map(quote));
   const secret = facts.hasNetworkKey && facts.networkKeyFile === undefined ? 'QUORATE_NETWORK_KEY=… ' : '';

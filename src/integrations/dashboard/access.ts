@@ -22,7 +22,7 @@ export async function checkAccess(
   if (authorize === undefined) {
     return {
       refusal:
-        'Open the address that was printed at the start: it ends in #token=…. If you have set a token, put that there. Otherwise use the latest address, since a restart may change it.',
+        "Open the dashboard's link, which ends in #token=…. 'quorate dashboard' prints it. A restart may change it.",
     };
   }
   if (!isFromOwnPage(request.headers, origin)) {

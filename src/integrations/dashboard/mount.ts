@@ -10,34 +10,26 @@ import { DashboardHandler, type HandlerSettings } from './handler.ts';
 
 const variable = 'QUORATE_DASHBOARD_TOKEN';
 
-export interface DashboardToken {
-  readonly secret: string;
-  /** What stands for the token in the printed link. An operator knows a token that they have set, so no log gets it. */
-  readonly shown: string;
-}
-
 /** Returns the token of the environment, or else one that all holders of `networkKey` share, or else a random one. */
-export function dashboardToken(networkKey?: string): DashboardToken {
+export function dashboardToken(networkKey?: string): string {
   const chosen = process.env[variable];
   if (chosen) {
     const [issue] = v.safeParse(entries.token.wrapped, chosen).issues ?? [];
-    if (issue === undefined) return { secret: chosen, shown: `$${variable}` };
+    if (issue === undefined) return chosen;
     throw new QuorateError('INVALID_ARGUMENT', `${variable} ${issue.message}. Make one with: openssl rand -hex 16`);
   }
-  const secret =
-    networkKey === undefined
-      ? newToken()
-      : createHmac('sha256', Buffer.from(networkKey, 'hex')).update('quorate dashboard').digest('base64url');
-  return { secret, shown: secret };
+  if (networkKey === undefined) return newToken();
+  // Logs still hold the tokens that were derived with the label 'quorate dashboard'.
+  return createHmac('sha256', Buffer.from(networkKey, 'hex')).update('quorate dashboard token').digest('base64url');
 }
 
 export function dashboardMount(
   at: ListenAddress,
   mesh: Mesh,
   settings: Pick<HandlerSettings, 'changes' | 'started'>,
-  { secret, shown }: DashboardToken = dashboardToken(),
+  token = dashboardToken(),
 ): Mount {
-  const handler = new DashboardHandler(mesh, { ...settings, token: secret, path: '' });
+  const handler = new DashboardHandler(mesh, { ...settings, token, path: '' });
   mesh.on('stopped', () => handler.close());
-  return { at, page: `/#token=${shown}`, routes: { '/': handler } };
+  return { at, token, routes: { '/': handler } };
 }

@@ -24,7 +24,7 @@ import {
  *
  * @example
  * const dashboard = await serveDashboard(mesh, { server: app.listen(8080) });
- * console.log(dashboard.url);
+ * await serveControl(mesh, { dashboard: dashboard.url }); // `quorate dashboard` now prints the link
  */
 export async function serveDashboard<Custom, Services>(
   given: Mesh<Custom, Services>,

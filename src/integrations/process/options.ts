@@ -15,7 +15,8 @@ export interface RunMeshOptions<Custom = Record<string, Value>, Services = Recor
   readonly monitoring?: string | number | undefined;
   /**
    * Pass `false` for no dashboard, or `{ changes: true }` to let it approve, retry, pause and cancel. Its token is
-   * `QUORATE_DASHBOARD_TOKEN`. Without that, nodes with the same `networkKey` share a token, which is printed.
+   * `QUORATE_DASHBOARD_TOKEN`. Without that, nodes with the same `networkKey` share a token. `quorate dashboard`
+   * prints the link.
    */
   readonly dashboard?: false | { readonly changes?: boolean | undefined } | undefined;
   /**
@@ -40,7 +41,7 @@ export interface ServedAddresses {
   readonly server: string | undefined;
   /** The origin of the health routes and the metrics. */
   readonly monitoring: string;
-  /** The link to the dashboard. It has the token, unless you have set `QUORATE_DASHBOARD_TOKEN`. */
+  /** The link to the dashboard. It has the token, so keep it out of logs. */
   readonly dashboard: string | undefined;
 }
 

@@ -1,9 +1,10 @@
 /** The settings of a project: how its processes join their mesh. */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { problemWithPath } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { hostingPlatformOf, leastStopSeconds } from '../../base/hosting.ts';
-import { networkKeyVariable, readNetworkKey } from '../../control/shell/network-key.ts';
+import { readNetworkKey } from '../../control/shell/network-key.ts';
 import type { MeshOptions } from '../../index.ts';
 import { type EnvFile, loadEnvFiles } from './env-files.ts';
 
@@ -34,7 +35,7 @@ function wrong(name: string, problem: string): QuorateError {
  * | variable | option |
  * | --- | --- |
  * | `MESH`, `DATA_DIR` | `mesh`, `dataDir` |
- * | `LISTEN`, `ANNOUNCE`, `BOOTSTRAP` | the lists of those names, with spaces or commas. `LISTEN` needs a network key |
+ * | `LISTEN`, `ANNOUNCE`, `BOOTSTRAP` | the lists of those names, with spaces or commas |
  * | `QUORATE_NETWORK_KEY` | `networkKey` |
  * | `QUORATE_RELEASE` | `release`, by default `dev` |
  * | `TAKE_OVER` | `archive.takeOver`, for the archive in `QUORATE_ARCHIVE` |
@@ -47,9 +48,9 @@ export function projectSettings(name: string): MeshOptions {
   loadProjectFiles();
   const networkKey = readNetworkKey(undefined);
   const listen = listIn('LISTEN');
-  if (listen.length > 0 && networkKey === undefined)
-    throw wrong('LISTEN', `needs ${networkKeyVariable}, or anybody could join. Run 'quorate keygen --network'`);
   const dataDir = read('DATA_DIR');
+  const problem = problemWithPath(dataDir);
+  if (problem !== undefined) throw wrong('DATA_DIR', problem);
   const stopWithinMs = stopMs();
   return {
     mode: 'cluster',

@@ -7,12 +7,13 @@ import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
 import { given } from '../../control/operation.ts';
 import { serveControl } from '../../control/server.ts';
+import { readNetworkKey } from '../../control/shell/network-key.ts';
 import type { Mesh, MeshOptions } from '../../index.ts';
 import { serveControlAndClients } from '../clients/control.ts';
 import { dashboardMount, dashboardToken } from '../dashboard/mount.ts';
 import { stopping, withReason } from '../web/health.ts';
 import { metricsHandler } from '../web/metrics.ts';
-import { type Mount, type MountServer, serveMounts } from '../web/mounts.ts';
+import { forOutput, type Mount, type MountServer, serveMounts } from '../web/mounts.ts';
 import { originOf } from '../web/server.ts';
 import { serveApplication } from './application-server.ts';
 import { Lifetime } from './lifetime.ts';
@@ -30,7 +31,7 @@ const starting = unready(
 
 /**
  * Runs a node and your application until SIGTERM or Ctrl-C, and then stops both cleanly. It takes the options of
- * `createMesh`. One private port serves `/livez`, `/readyz`, `/metrics` and the dashboard, and the `quorate` command
+ * `createMesh`, but `mode` is `'cluster'` by default. One private port serves `/livez`, `/readyz`, `/metrics` and the dashboard, and the `quorate` command
  * and Python programs of this machine can reach the node. The node is not ready until `start` has returned.
  *
  * If `start` returns an HTTP server, that one also answers `/livez` and `/readyz`, and serves `quorate/client`.
@@ -47,7 +48,7 @@ const starting = unready(
  * then stops your application, takes the mesh back, and calls `start` again with the new node.
  *
  * @example
- * await runMesh({ mode: 'cluster', mesh: 'my-app', release: 'v42' }, (mesh) => {
+ * await runMesh({ mesh: 'my-app', release: 'v42' }, (mesh) => {
  *   mesh.agents.host(judge);
  *   return app.listen(3000);
  * });
@@ -122,7 +123,10 @@ async function run(
 
   try {
     [monitoring] = (await serveMounts({ health }, [mount])) as [MountServer];
-    await (own.clients === false ? serveControl : serveControlAndClients)(mesh, given({ bootstrap: ofMesh.bootstrap }));
+    await (own.clients === false ? serveControl : serveControlAndClients)(
+      mesh,
+      given({ bootstrap: ofMesh.bootstrap, dashboard: monitoring.page }),
+    );
     signal.throwIfAborted();
     await untilAborted(startAll(), signal);
     reason = undefined;
@@ -149,7 +153,7 @@ async function startNode(
   options: MeshOptions,
   signal: AbortSignal,
 ): Promise<{ mesh: Mesh; mount: Mount }> {
-  const token = dashboard ? dashboardToken(options.networkKey) : undefined;
+  const token = dashboard ? dashboardToken((options.networkKey ?? readNetworkKey(undefined)) || undefined) : undefined;
   const metrics = options.telemetry === undefined ? metricsHandler() : undefined;
   const { createMesh } = await import('../../index.ts');
   const mesh = await createMesh({ ...options, ...(metrics && { telemetry: metrics.telemetry }), signal });
@@ -161,7 +165,9 @@ async function startNode(
 
 function print({ server, monitoring, dashboard }: ServedAddresses): void {
   const lines = [
-    dashboard === undefined ? `Health: ${monitoring}/readyz` : `Dashboard: ${dashboard}`,
+    dashboard === undefined
+      ? `Health: ${monitoring}/readyz`
+      : `Dashboard: ${forOutput(dashboard, process.stdout.isTTY)}`,
     server === undefined ? `Process ${process.pid} has started.` : `Open ${server}/ (process ${process.pid})`,
   ];
   process.stdout.write(`${lines.join('\n')}\n`);

@@ -46,7 +46,10 @@ export type ProcessSettings = v.InferOutput<v.ObjectSchema<typeof known, undefin
 
 /** Validates the options of the process, and leaves the others to `createMesh`. */
 export function splitOptions(options: RunMeshOptions): { own: ProcessSettings; ofMesh: MeshOptions } {
-  const { monitoring, dashboard, clients, graceMs, stopWithinMs, signal, onStarted, ...ofMesh } = options;
+  const { monitoring, dashboard, clients, graceMs, stopWithinMs, signal, onStarted, ...rest } = options;
+  // A link implies a mode of its own.
+  const isSite = Boolean(rest.link ?? process.env['QUORATE_LINK']);
+  const ofMesh: MeshOptions = isSite ? rest : { ...rest, mode: rest.mode ?? 'cluster' };
   const given = { monitoring, dashboard, clients, graceMs, stopWithinMs, signal, onStarted };
   const own = checkOptions('runMesh', known, given);
   // A mistake must show before the node joins. The server that `keepAliveMs` needs comes later.

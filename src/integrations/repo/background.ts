@@ -235,7 +235,7 @@ export class Background {
 
   /** Spawns the process in its own session, so that it outlives the terminal. */
   #spawn({ port, secret }: ProcessRecord, joining: JoinSettings): ChildProcess {
-    const own = ['up', '--data-dir', join(this.folder, nodeFolder), '--mcp', String(port)];
+    const own = ['up', '--mesh', mesh, '--data-dir', join(this.folder, nodeFolder), '--mcp', String(port)];
     const log = openSync(join(this.folder, logName), 'w', 0o600);
     const program = [...process.execArgv, process.argv[1] as string];
     const child = spawn(process.execPath, [...program, ...own, ...optionsOf(joining)], {

@@ -1,13 +1,18 @@
 /** `/livez` and `/readyz`. */
 import { type Finding, type NodeHealth, unready } from '../../base/reporting/finding.ts';
+import { hasToken } from './requests.ts';
 import type { WebOptions } from './server.ts';
 
-/** With `?verbose`, a response also lists the findings and their advice. */
-export function healthRoutes(health: () => NodeHealth): WebOptions['routes'] {
+/** With `?verbose`, a response also names the checks that have findings. Their text quotes users' data, so it needs `token`. */
+export function healthRoutes(health: () => NodeHealth, token?: string): WebOptions['routes'] {
   const answer = (word: 'alive' | 'ready', request: Request): Response => {
     const { [word]: isWell, findings } = health();
     const isVerbose = new URL(request.url).searchParams.has('verbose');
-    const lines = [isWell ? word : `not ${word}`, ...(isVerbose ? findings.map(describe) : [])];
+    const isTrusted = token !== undefined && hasToken(request.headers.get('authorization'), token);
+    const lines = [
+      isWell ? word : `not ${word}`,
+      ...new Set(isVerbose ? findings.map(isTrusted ? describe : nameOf) : []),
+    ];
     return new Response(`${lines.join('\n')}\n`, { status: isWell ? 200 : 503 });
   };
   return {
@@ -23,8 +28,10 @@ export function withReason(health: NodeHealth, reason: Finding | undefined): Nod
   return reason === undefined ? health : { ...health, ready: false, findings: [reason, ...health.findings] };
 }
 
-function describe({ check, found, advice, since, unready }: Finding): string {
-  const sign = unready === true ? '✗' : '!';
+const nameOf = ({ check, unready }: Finding): string => `${unready === true ? '✗' : '!'} ${check}`;
+
+function describe(finding: Finding): string {
+  const { found, advice, since } = finding;
   const began = since === undefined ? '' : ` (since ${new Date(since).toISOString()})`;
-  return `${sign} ${check}: ${found}${began}\n  → ${advice}`;
+  return `${nameOf(finding)}: ${found}${began}\n  → ${advice}`;
 }

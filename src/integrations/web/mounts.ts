@@ -4,6 +4,7 @@
  */
 
 import * as v from 'valibot';
+import { isProduction } from '../../base/hosting.ts';
 import type { Kind } from '../../control/field.ts';
 import type { Mesh } from '../../index.ts';
 import { healthRoutes } from './health.ts';
@@ -43,19 +44,25 @@ export const anyListenAddress: Kind<ListenAddress> = {
 /** The routes that one flag enables. A route that is not public checks its own token. */
 export interface Mount extends Pick<WebOptions, 'routes' | 'maxConnections' | 'sockets'> {
   readonly at: ListenAddress;
-  /** The path of the page to open in a browser. */
-  readonly page?: string;
+  /** The token of its dashboard, which also opens the findings of the health routes. */
+  readonly token?: string;
   /** The path of the HTTP API, and the file or variable that has its token. */
   readonly api?: { readonly path: string; readonly tokenIn: string };
 }
 
 export interface MountServer extends WebServer {
   readonly api: Mount['api'] | undefined;
-  /** The address of the page that it serves, if it serves one. */
+  /** The link to its dashboard, if it serves one. It has the token, so print it with `forOutput`. */
   readonly page: string | undefined;
   /** The path to show the user for monitoring tools. */
   readonly path: '/metrics' | '/readyz';
 }
+
+/** Returns a dashboard's link as it may be printed: with its token only if no log can get it. */
+export const forOutput = (link: string, isTty: boolean): string =>
+  isTty && !isProduction(process.env)
+    ? link
+    : `${link.replace(/#.*/, '')} ('quorate dashboard' prints the link with its token)`;
 
 /** Starts one server for each distinct address. */
 export async function serveMounts(
@@ -67,16 +74,16 @@ export async function serveMounts(
   const servers: MountServer[] = [];
   try {
     for (const together of places.values()) {
+      const token = together.find((mount) => mount.token !== undefined)?.token;
       const routes = Object.assign(
-        healthRoutes(() => mesh.health()),
+        healthRoutes(() => mesh.health(), token ?? process.env['QUORATE_DASHBOARD_TOKEN']),
         ...together.map((mount) => mount.routes),
       );
       const [{ at }] = together as [Mount];
-      const page = together.find((mount) => mount.page !== undefined)?.page;
       const { api, maxConnections, sockets } = together.find((mount) => mount.api !== undefined) ?? {};
       const server = await serveWeb({ ...at, routes, maxConnections, sockets, keepAliveMs });
       const path = '/metrics' in routes ? '/metrics' : '/readyz';
-      servers.push({ ...server, api, path, page: page && `${server.address}${page}` });
+      servers.push({ ...server, api, path, page: token && `${server.address}/#token=${encodeURIComponent(token)}` });
     }
     return servers;
   } catch (error) {

@@ -10,7 +10,7 @@ import { stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
 import { homesInWords } from '../../base/absent-homes.ts';
-import { checkCall, oneOf } from '../../base/checks/arguments.ts';
+import { checkCall, checkPath, oneOf } from '../../base/checks/arguments.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
@@ -104,6 +104,7 @@ const backupArguments = v.object({
  */
 export async function backupDataDir(dataDir: string, file: string, options: BackupOptions = {}): Promise<void> {
   const { onLoss = refuseLoss } = checkCall('backupDataDir', backupArguments, options);
+  checkPath('file', file);
   const keys = readEncryptionKeys(options.encryptionKey);
   const cold = new Map<string, number>();
   let homes: string[] = [];

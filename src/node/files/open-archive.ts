@@ -47,6 +47,16 @@ export async function openArchive(
   };
 }
 
+/** Reports whether the archive has data of the group with this name. Throws `ARCHIVE_UNAVAILABLE`. */
+export async function isArchived({ url }: { url: string }, name: string, signal?: AbortSignal): Promise<boolean> {
+  const { HeadObject } = await import('../../protocols/store/archive/head.ts');
+  const { openArchiveStores } = await import('../../storage/objects/open.ts');
+  using stores = await openArchiveStores(url, undefined);
+  const { head, object } = await new HeadObject(stores.root, name).read(signal);
+  // A damaged head may have named any data.
+  return head?.terms.some(({ isStored }) => isStored) ?? object !== undefined;
+}
+
 /** Resolves when no node has held the lease of the mesh for a while. Rejects with the reason of the signal. */
 export async function untilAbandoned(
   { archive, mesh }: ArchiveOptions,

@@ -9,9 +9,7 @@ export interface Ephemeral {
   readonly place: string;
 }
 
-export interface VolumeFacts {
-  readonly self: string;
-  readonly groups: readonly (Pick<OrderingStatus, 'validators'> | undefined)[];
+export interface Volumes {
   readonly data: Ephemeral;
   readonly archive: ResolvedOptions['archive'];
   /** Set if the archive is a folder that does not last either. */
@@ -20,8 +18,11 @@ export interface VolumeFacts {
 
 const mount = 'Mount a lasting volume there';
 
-export function ofVolume({ self, groups, data, archive, ofArchive }: VolumeFacts): Finding[] {
-  if (!groups.some((group) => group?.validators.length === 1 && group.validators[0] === self)) return [];
+export const isSoleValidator = (self: string, group: Pick<OrderingStatus, 'validators'> | undefined): boolean =>
+  group?.validators.length === 1 && group.validators[0] === self;
+
+/** Returns what a sole validator on these volumes would lose. */
+export function ofVolume({ data, archive, ofArchive }: Volumes): Finding[] {
   const where = `${data.path} is ${data.place}`;
   if (archive === undefined) {
     const advice = `${mount}, or keep the data in an archive with takeOver (docs/operations/containers.md).`;

@@ -11,6 +11,7 @@
  * - `running/`: one file per node, with its address and data directory. The node runs while that directory is locked.
  * - `stopping/`: an empty file of the same name for each of those that has begun to stop.
  * - `seat`: the path of the validator's directory.
+ * - `project`: the project to which an unnamed mesh belongs (`owning-project.ts`).
  * - `machines`: the state machines that a process must define to run the validator.
  * - `seat.copy`, `machines.copy`: their checksums (`migrate/verbatim-files.ts`).
  * - `kept/`: locked by a process that runs the validator for a node that has ended.
@@ -34,6 +35,7 @@ import { chooseRoot, joinedIn } from '../../migrate/joined-folder.ts';
 import { readWithCopy, replaceWithCopy } from '../../migrate/verbatim-files.ts';
 import { idOf } from '../../protocols/store/group/definition.ts';
 import { type DataDirLock, hasOwner, isHeld, lockDataDir } from '../../storage/data-dir.ts';
+import type { Project } from '../../storage/project.ts';
 import { ifThere, makeDirectory, replaceWhole, unusable } from '../../storage/whole-file.ts';
 import { ofWholeMesh } from '../files/group-directories.ts';
 import { enrol, groupIdIn, groupIn, hasIdentity, hasLog, nodesIn, validatorDirIn } from '../files/stored-nodes.ts';
@@ -41,6 +43,7 @@ import { groupMemory } from '../files/validator-files.ts';
 import { type FolderNames, foldersOf, zonesIn } from './folders.ts';
 import { homesIn, homesSeatedIn, placeOfSeat, seatFolder, suits } from './home-seats.ts';
 import { followMoves } from './moves.ts';
+import { recordProject, refuseOtherProject } from './owning-project.ts';
 import { chooseSet, type Newcomer, setsOf } from './sets.ts';
 import { tellWhereabouts } from './whereabouts.ts';
 
@@ -107,6 +110,10 @@ export interface NeighbourhoodOptions extends FolderNames {
   readonly mayDecideHome?: boolean;
   /** Whether this node has no bootstrap list and no peer discovery. */
   readonly isAlone: boolean;
+  /** This process's project, if it has not named the mesh. */
+  readonly project?: Project | undefined;
+  /** May refuse the validator's directory if no other node runs here. Nothing names that directory yet. */
+  readonly checkFirst?: ((validatorDir: string) => Promise<void>) | undefined;
   /** Names of the state machines that this process defines. */
   readonly machines: readonly string[];
   readonly signal: AbortSignal | undefined;
@@ -121,7 +128,7 @@ export async function holdsIdentity(state: string, names: FolderNames): Promise<
 
 /** Throws `DATA_DIR_UNUSABLE` and `DATA_DIR_LOCKED`, and rejects with the reason of the signal. */
 export async function openNeighbourhood(state: string, options: NeighbourhoodOptions): Promise<Neighbourhood> {
-  const { mesh, zone, dataDir, dialsOut, isAlone, mayDecide, machines, signal, logger } = options;
+  const { mesh, zone, dataDir, dialsOut, isAlone, mayDecide, machines, project, signal, logger } = options;
   const { whole, folder } = await foldersOf(state, { mesh, zone }, { creates: true });
   const starting = await lockWhenFree(join(folder, 'starting'), signal, (holder) =>
     logger.warn(
@@ -133,9 +140,12 @@ export async function openNeighbourhood(state: string, options: NeighbourhoodOpt
     const given = dataDir === undefined ? undefined : resolve(dataDir);
     // A node that dials other machines and names its validators may be of another mesh than the local nodes.
     const isApart = dialsOut && !mayDecide;
-    const beside = isApart || options.isLinked ? [] : await neighboursBeside(whole, folder);
+    const beside = isApart || options.isLinked ? [] : await neighboursBeside(whole, folder, project);
     const mayFound = mayDecide && isAlone && beside.length === 0;
     const { first, root, otherDir } = await placeOf(folder, { state, dataDir: given, mayFound });
+    // Whoever names the validator's own directory means that data.
+    const isNamed = given !== undefined && given === (await validatorDirIn(root));
+    if (project !== undefined && !isNamed) await refuseOtherProject(root, project);
     const running = join(root, 'running');
     await makeDirectory(running);
     const neighbours = await neighboursIn(running, { tidies: true });
@@ -153,6 +163,9 @@ export async function openNeighbourhood(state: string, options: NeighbourhoodOpt
     const wanted = { home: options.home, seats: [homeDir, mayValidate ? validatorDir : undefined] };
     const own = given === undefined ? await takeDirectory(root, wanted, signal) : await takeBack(root, given, signal);
     lock = own.lock;
+    const isFirst = neighbours.length === 0 && (zone !== undefined || beside.length === 0);
+    if (isFirst) await options.checkFirst?.((mayDecide && validatorDir) || own.path);
+    if (project !== undefined) await recordProject(root, project);
     await enrol(root, given, validatorDir === undefined);
     if (validatorDir === undefined && mayDecide && neighbours.length === 0) {
       await rm(needed, { force: true });
@@ -258,6 +271,14 @@ async function placeOf(
   const other = hasParted ? first : running.find((one) => one !== root);
   const otherDir = other && (await validatorDirIn(other));
   return { first, root, otherDir: otherDir && (await hasIdentity(otherDir)) ? otherDir : undefined };
+}
+
+/** Throws `INVALID_OPTIONS` if the unnamed mesh that runs here is another project's. For a client that has joined it. */
+export async function claimRunningMesh(state: string, project: Project): Promise<void> {
+  const [root] = await runningSets((await foldersOf(state, { mesh: 'default' })).folder);
+  if (root === undefined) return;
+  await refuseOtherProject(root, project);
+  await recordProject(root, project);
 }
 
 async function runningSets(first: string): Promise<string[]> {
@@ -401,15 +422,17 @@ async function adoptRecovery(root: string, dataDir: string, home?: string): Prom
 }
 
 /** Returns the mesh's nodes on this machine that are outside the directory `own`. */
-async function neighboursBeside(whole: string, own: string): Promise<Neighbour[]> {
+async function neighboursBeside(whole: string, own: string, project: Project | undefined): Promise<Neighbour[]> {
   const parts = [whole, ...(await zonesIn(whole))].filter((part) => part !== own);
   const found: Neighbour[] = [];
   for (const first of parts.flatMap((part) => [part, joinedIn(part)])) {
     if (found.length >= maxNeighbours) break;
     // A node that dialled two sets would connect them.
     const [root] = await runningSets(first);
-    if (root !== undefined)
-      found.push(...(await neighboursIn(join(root, 'running'))).filter(({ isLinked }) => !isLinked));
+    if (root === undefined) continue;
+    const members = (await neighboursIn(join(root, 'running'))).filter(({ isLinked }) => !isLinked);
+    if (project !== undefined && members.length > 0) await refuseOtherProject(root, project);
+    found.push(...members);
   }
   return found;
 }

@@ -3,6 +3,7 @@
 import { dirname, join } from 'node:path';
 import { wrongOptions } from '../../base/checks/arguments.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { mustKeepData } from '../../base/hosting.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { validatorNameAt } from '../../base/identity/node-name.ts';
 import { directOnes } from '../../base/identity/relayed-address.ts';
@@ -20,12 +21,14 @@ import { readDirectoryKey } from '../../storage/encryption/directory-key.ts';
 import { type EncryptionKeys, readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { isSyncForbidden } from '../../storage/file-system.ts';
 import { loadOrCreateIdentity } from '../../storage/key-file.ts';
+import { projectOfProcess } from '../../storage/project.ts';
 import { lacksStateDirectory, stateDirectory, stateDirectoryIn } from '../../storage/state-directory.ts';
 import { unusable } from '../../storage/whole-file.ts';
 import { assemble } from '../assemble.ts';
-import { checkAddresses } from '../check-addresses.ts';
+import { checkAddresses, refuseOpenMesh } from '../check-addresses.ts';
 import { keepFormerGroups } from '../files/former-groups.ts';
 import { leaveFormerMesh } from '../files/former-member.ts';
+import { markLinked } from '../files/linked-mark.ts';
 import { ensureNodeKey } from '../files/node-key.ts';
 import { type Opening, openDataDir } from '../files/open-data-dir.ts';
 import { adviceOnGroup, copyGroup, groupMemory, memoryFile } from '../files/validator-files.ts';
@@ -34,8 +37,9 @@ import type { Assembly, MeshParts } from '../parts.ts';
 import type { ResolvedOptions } from '../resolved-options.ts';
 import { isRootless } from '../rootless.ts';
 import { defaultSeatsOfRoot } from '../seat-options.ts';
-import { watchEphemeralData } from './ephemeral-data.ts';
+import { mayFoundBesideArchive, requireLastingData, watchEphemeralData } from './ephemeral-data.ts';
 import {
+  claimRunningMesh,
   holdsIdentity,
   type Neighbourhood,
   type NeighbourhoodOptions,
@@ -60,6 +64,8 @@ async function assembleCluster<Custom>(
 ): Promise<MeshParts<Custom>> {
   const host = await realHost(assembly, async (dataDir) => {
     const cipher = await openDataDir(dataDir, keys, assembly.options);
+    const unsent = async () => (await import('../backup/unsent-work.ts')).unsentInDirectory(dataDir, cipher);
+    await markLinked(dataDir, isRootless(assembly.options), unsent);
     if (isRootless(assembly.options)) await leaveFormerMesh(dataDir);
     await addChecksums(dataDir, cipher !== undefined);
     await keepFormerGroups(dataDir, assembly.options);
@@ -91,6 +97,7 @@ export async function assembleOnMachine<Custom>(
 ): Promise<MeshParts<Custom>> {
   const { options, lifecycle } = assembly;
   checkAddresses(options);
+  refuseOpenMesh(options);
   if (isRootless(options))
     lifecycle.add('spare memory', releaseMemoryWhenIdle(assembly.clock, ChunkWriter.endIdleThreads));
   const keys = readEncryptionKeys(options.encryptionKey);
@@ -110,6 +117,10 @@ export async function assembleOnMachine<Custom>(
     ? zoneValidators !== undefined
     : validators !== undefined || group !== undefined || options.allow !== undefined;
   if (found === 'now' && (!looksAround || isHybrid || isTold)) throw cannotFound();
+  const isSole = !isSecondNode(assembly) && (await untilAborted(wouldBeSole(options), options.signal));
+  // Without a neighbourhood, a node validates only if its mode or its options say so.
+  const validatesApart = isHybrid || validators !== undefined || takeOver !== undefined;
+  if (!looksAround && isSole && validatesApart) await requireLastingData(options.dataDir, options);
   if (!looksAround && takeOver !== undefined) {
     if (options.dataDir === undefined)
       throw wrongOptions({ dataDir: 'is needed for archive.takeOver, but need not last' });
@@ -128,6 +139,8 @@ export async function assembleOnMachine<Custom>(
     isAlone,
     mayDecide: !isTold,
     isLinked: isRootless(options),
+    project: options.isUnnamed ? projectOfProcess() : undefined,
+    checkFirst: isSole ? (dataDir) => requireLastingData(dataDir, options) : undefined,
   });
   // Do not fall back to an in-memory validator: it could grant again what another process has already granted.
   if (here === undefined) return assembleApart(assembly, keys);
@@ -175,6 +188,22 @@ export async function assembleOnMachine<Custom>(
   }
   if (seats.some((seat) => seat !== undefined && seat !== held)) lifecycle.add('standing by', () => here.stopping());
   return parts;
+}
+
+/** Reports whether a production node will decide alone, as far as its options tell. Its list may name only itself. */
+async function wouldBeSole({
+  bootstrap,
+  listen,
+  libp2p,
+  coordination,
+}: Omit<ResolvedOptions, 'metadata'>): Promise<boolean> {
+  const { validators = [], zoneValidators = [], group, found } = coordination;
+  if (!mustKeepData(process.env) || group !== undefined || Math.max(validators.length, zoneValidators.length) > 1)
+    return false;
+  if (found === 'now') return true;
+  const ports = listen.map((address) => port.exec(address)?.[0]);
+  const isSelf = async (address: string) => ports.includes(port.exec(address)?.[0]) && isOfThisMachine(address);
+  return libp2p.peerDiscovery.length === 0 && (await Promise.all(bootstrap.map(isSelf))).every(Boolean);
 }
 
 /** Runs one of this machine's validators as a second node, whenever no other process runs it. */
@@ -227,7 +256,7 @@ function standBy<Custom>(
 async function openUsable<Custom>(
   state: string,
   { mesh, mode, zone, home, dataDir, bootstrap, coordination, signal, logger }: ResolvedOptions<Custom>,
-  role: Pick<NeighbourhoodOptions, 'dialsOut' | 'isAlone' | 'mayDecide' | 'isLinked'>,
+  role: Pick<NeighbourhoodOptions, 'dialsOut' | 'isAlone' | 'mayDecide' | 'isLinked' | 'project' | 'checkFirst'>,
 ): Promise<Neighbourhood | undefined> {
   const machines = coordination.machines.map(({ name }) => name);
   const place = mode === 'hybrid' ? { zone } : { home, mayDecideHome: coordination.zoneValidators === undefined };
@@ -298,9 +327,10 @@ const foundedAlready =
  */
 async function prepareFounding<Custom>(
   { validatorDir, dataDir, neighbourDialsOut, isDecidedBeside }: Neighbourhood,
-  { mesh, bootstrap, libp2p, coordination, logger }: ResolvedOptions<Custom>,
+  options: ResolvedOptions<Custom>,
   dialsOut: boolean,
 ): Promise<NodeId | undefined> {
+  const { mesh, bootstrap, libp2p, coordination, logger } = options;
   if (validatorDir === undefined) return undefined;
   const [ofValidator, own] = [groupMemory(validatorDir), groupMemory(dataDir)];
   const [known, remembered] = [await ofValidator.load(), await own.load()];
@@ -315,7 +345,8 @@ async function prepareFounding<Custom>(
   }
   if (!isNow && (isDecidedBeside || (neighbourDialsOut && !dialsOut))) return undefined;
   const founder = await ensureNodeKey(validatorDir);
-  if (!isNow && bootstrap.length + libp2p.peerDiscovery.length > 0) return founder;
+  if (!isNow && bootstrap.length + libp2p.peerDiscovery.length > 0)
+    return (await mayFoundBesideArchive(options)) ? founder : undefined;
   await ofValidator.save(encodeDefinition(defineGroup(mesh, [founder], 0)));
   return undefined;
 }
@@ -368,6 +399,12 @@ function inCluster(
   const validators = second.coordination.validators?.map((id) => (id === 'self' ? first : id));
   const coordination = { ...second.coordination, validators, zoneValidators: undefined };
   return { home, ...(isOfRoot ? deciding({ roles: [], coordination }) : { roles: [], coordination }) };
+}
+
+/** Throws `INVALID_OPTIONS` if the unnamed mesh that runs on this machine is not this process's to use. */
+export async function checkProject(): Promise<void> {
+  const state = stateDirectory(undefined);
+  if (state !== undefined) await claimRunningMesh(state, projectOfProcess());
 }
 
 export { checkAddresses };

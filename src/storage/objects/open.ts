@@ -2,6 +2,7 @@
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { attempt } from '../../base/catching.ts';
+import { checkPath } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type Clock, realClock } from '../../base/runtime/clock.ts';
 import type { EncryptionKeys } from '../encryption/keys.ts';
@@ -66,7 +67,7 @@ async function storeAt(url: string): Promise<ObjectStore> {
     return new Store(bucket, folders.map((name) => `${name}/`).join(''));
   }
   const path = /^file:|^[a-z][\w+.-]+:\//i.test(url) ? attempt(() => fileURLToPath(url), TypeError, URIError) : url;
-  if (path) return new FolderStore(resolve(path));
+  if (path) return new FolderStore(resolve(checkPath('archive', path)));
   // The URL is not quoted, because it may hold a password.
   throw new QuorateError(
     'INVALID_ARGUMENT',

@@ -68,7 +68,7 @@ it.each([
   ['set MESH=shop', /Line 1 of .* does not set MESH/],
   ['A=1\n$env:MESH = "shop"', /Line 2 of .* does not set MESH/],
   ['QUORATE_ARCHIVE: s3://backups/shop', /does not set QUORATE_ARCHIVE/],
-  ['LISTEN=0.0.0.0:4700', /LISTEN needs QUORATE_NETWORK_KEY/],
+  ['DATA_DIR=~/data', /DATA_DIR contains ~/],
   ['TAKE_OVER=ture', /TAKE_OVER must be true or false, but is 'ture'/],
   ['TAKE_OVER=true', /TAKE_OVER needs QUORATE_ARCHIVE/],
   ['STOP_SECONDS=5', /STOP_SECONDS must be a whole number from 10/],

@@ -6,6 +6,7 @@ import { connect } from '../../../src/client.ts';
 import { type RunMeshOptions, runMesh, type ServedAddresses, type StartApplication } from '../../../src/http.ts';
 import { defineAgent, type Mesh } from '../../../src/index.ts';
 import { dashboardToken } from '../../../src/integrations/dashboard/mount.ts';
+import { splitOptions } from '../../../src/integrations/process/settings.ts';
 import { freePort } from '../../ports.ts';
 
 afterEach(() => vi.unstubAllEnvs());
@@ -13,7 +14,7 @@ afterEach(() => vi.unstubAllEnvs());
 function running(options: RunMeshOptions, start: StartApplication) {
   const stopper = new AbortController();
   const started = Promise.withResolvers<ServedAddresses>();
-  const ended = runMesh({ signal: stopper.signal, onStarted: started.resolve, ...options }, start);
+  const ended = runMesh({ mode: 'local', signal: stopper.signal, onStarted: started.resolve, ...options }, start);
   const settled = Promise.allSettled([ended]);
   onTestFinished(async () => {
     stopper.abort();
@@ -22,8 +23,8 @@ function running(options: RunMeshOptions, start: StartApplication) {
   return { started: started.promise, ended, stop: () => stopper.abort() };
 }
 
-const answerOf = async (url: string): Promise<[number, string]> => {
-  const response = await fetch(url);
+const answerOf = async (url: string, token?: string): Promise<[number, string]> => {
+  const response = await fetch(url, { headers: token ? { authorization: `Bearer ${token}` } : {} });
   return [response.status, await response.text()];
 };
 const listening = (answer: Parameters<typeof createServer>[1] = (_, response) => response.end('mine')) =>
@@ -38,7 +39,7 @@ it('is alive at once, and ready only when the application has started', async ()
   await inside.promise;
   const at = `http://127.0.0.1:${monitoring}`;
   expect(await answerOf(`${at}/livez`)).toEqual([200, 'alive\n']);
-  expect(await answerOf(`${at}/readyz?verbose`)).toEqual([503, expect.stringContaining('still starting')]);
+  expect(await answerOf(`${at}/readyz?verbose`)).toEqual([503, expect.stringContaining('✗ starting')]);
   loaded.resolve();
   expect(await started).toMatchObject({ monitoring: at, server: undefined });
   expect(await answerOf(`${at}/readyz`)).toEqual([200, 'ready\n']);
@@ -54,8 +55,10 @@ it("adds health routes and clients to the application's server, and nothing priv
     vi.spyOn(mesh, 'health').mockReturnValue({ alive: true, ready: true, findings });
     return listening();
   });
-  const { server = '', monitoring } = await started;
-  expect(await answerOf(`${monitoring}/readyz?verbose`)).toEqual([200, expect.stringContaining('a secret')]);
+  const { server = '', monitoring, dashboard } = await started;
+  const verbose = `${monitoring}/readyz?verbose`;
+  for (const bearer of [undefined, token]) expect(await answerOf(verbose, bearer)).toEqual([200, 'ready\n! runs\n']);
+  expect(await answerOf(verbose, dashboard?.split('#token=')[1])).toEqual([200, expect.stringContaining('a secret')]);
   expect(await answerOf(`${server}/readyz?verbose`)).toEqual([200, 'ready\n']);
   for (const path of ['/metrics', '/quorate/', '/constructor'])
     expect(await answerOf(server + path)).toEqual([200, 'mine']);
@@ -84,7 +87,7 @@ it('turns unready at a stop, and leaves the mesh only after open requests and re
   const request = answerOf(`${server}/`);
   await asked!.promise;
   stop();
-  expect(await answerOf(`${monitoring}/readyz?verbose`)).toEqual([503, expect.stringContaining('is stopping')]);
+  expect(await answerOf(`${monitoring}/readyz?verbose`)).toEqual([503, expect.stringContaining('✗ stopping')]);
   await expect(fetch(`${server}/readyz`)).rejects.toThrow('fetch failed');
   work!.resolve();
   await expect.poll(() => seen).toEqual(['work 1']);
@@ -164,11 +167,11 @@ it.each([
   await expect(runMesh(options as RunMeshOptions, () => undefined)).rejects.toThrow(message);
 });
 
-it('admits the token of the environment to the dashboard, and does not show it', async () => {
+it('admits the token of the environment to the dashboard', async () => {
   const secret = 'the-token-of-all-replicas';
   vi.stubEnv('QUORATE_DASHBOARD_TOKEN', secret);
   const { dashboard, monitoring } = await running({}, () => undefined).started;
-  expect(dashboard).toBe(`${monitoring}/#token=$QUORATE_DASHBOARD_TOKEN`);
+  expect(dashboard).toBe(`${monitoring}/#token=${secret}`);
   const ask = async (token: string) => {
     const request = { method: 'POST', headers: { authorization: `Bearer ${token}` }, body: '{"operation":"members"}' };
     const response = await fetch(`${monitoring}/ask`, request);
@@ -180,10 +183,17 @@ it('admits the token of the environment to the dashboard, and does not show it',
   await expect(runMesh({}, () => undefined)).rejects.toThrow('QUORATE_DASHBOARD_TOKEN must be a secret');
 });
 
+it('keeps its data on disk, unless the options or a link choose another mode', () => {
+  const modeOf = (options: RunMeshOptions) => splitOptions(options).ofMesh.mode;
+  expect([modeOf({}), modeOf({ mode: 'local' }), modeOf({ link: 'a line' })]).toEqual(['cluster', 'local', undefined]);
+  vi.stubEnv('QUORATE_LINK', 'a line');
+  expect([modeOf({}), modeOf({ link: false })]).toEqual([undefined, 'cluster']);
+});
+
 it('gives the holders of a network key one token, which is not the key', () => {
-  const [one, again, other] = ['ab', 'AB', 'cd'].map((pair) => dashboardToken(pair.repeat(32)).secret);
+  const [one, again, other] = ['ab', 'AB', 'cd'].map((pair) => dashboardToken(pair.repeat(32)));
   expect(again).toBe(one);
-  expect(new Set([one, other, 'ab'.repeat(32), dashboardToken().secret, dashboardToken().secret]).size).toBe(5);
+  expect(new Set([one, other, 'ab'.repeat(32), dashboardToken(), dashboardToken()]).size).toBe(5);
 });
 
 it('serves neither a dashboard nor metrics that were turned off', async () => {

@@ -1,11 +1,11 @@
 /** What a node serves over HTTP: how it is, on every port. */
 import { createServer } from 'node:http';
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import type { NodeHealth } from '../../../src/admin.ts';
 import { unready } from '../../../src/base/reporting/finding.ts';
 import { serveClients } from '../../../src/http.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
-import { listenAddress, type Mount, serveMounts } from '../../../src/integrations/web/mounts.ts';
+import { forOutput, listenAddress, type Mount, serveMounts } from '../../../src/integrations/web/mounts.ts';
 import type { WebServer } from '../../../src/integrations/web/server.ts';
 
 let servers: readonly WebServer[] = [];
@@ -29,16 +29,27 @@ it('says that a node is alive and ready, until it stops', async () => {
   expect(await ask(`${address}/readyz?verbose`)).toBe('200 ready\n');
   await mesh.stop();
   expect(await ask(`${address}/livez`)).toBe('503 not alive\n');
-  expect(await ask(`${address}/readyz?verbose`)).toMatch(/^503 not ready\n✗ stopping: this node is stopped/);
+  expect(await ask(`${address}/readyz?verbose`)).toBe('503 not ready\n✗ stopping\n');
 });
 
-it('says why it is not ready, and what to do', async () => {
+it('says why it is not ready, and what to do, only to the holder of its token', async () => {
   const finding = { ...unready('disk', 'the disk is full', 'Free some room.'), since: 0 };
   const health = (): NodeHealth => ({ alive: true, ready: false, findings: [finding] });
-  const [address] = await serve({ health }, { at: { port: 0 }, routes: {} });
+  const [address] = await serve({ health }, { at: { port: 0 }, routes: {}, token: 'sesame' });
+  expect(await ask(`${address}/readyz?verbose`)).toBe('503 not ready\n✗ disk\n');
   expect(await ask(`${address}/readyz`)).toBe('503 not ready\n');
-  const all = '503 not ready\n✗ disk: the disk is full (since 1970-01-01T00:00:00.000Z)\n  → Free some room.\n';
-  expect(await ask(`${address}/readyz?verbose`)).toBe(all);
+  const all = 'not ready\n✗ disk: the disk is full (since 1970-01-01T00:00:00.000Z)\n  → Free some room.\n';
+  const headers = { authorization: 'Bearer sesame' };
+  expect(await (await fetch(`${address}/readyz?verbose`, { headers })).text()).toBe(all);
+});
+
+it("prints a dashboard's token only to a terminal, and never in production", () => {
+  const link = 'http://127.0.0.1:9464/#token=sesame';
+  expect(forOutput(link, true)).toBe(link);
+  expect(forOutput(link, false)).toMatch(/^http:\/\/127.0.0.1:9464\/ \('quorate dashboard'/);
+  vi.stubEnv('NODE_ENV', 'production');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  expect(forOutput(link, true)).not.toContain('sesame');
 });
 
 it('has one server for each address', async () => {

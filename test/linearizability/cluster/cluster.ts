@@ -251,7 +251,8 @@ export class Cluster {
     const bootstrap = this.#validators.flatMap(({ address }) => address ?? []);
     const place = this.#places.get(name) ?? this.#places.size;
     this.#places.set(name, place);
-    const onHost = this.#hosts === undefined ? {} : { listen: [`/ip4/0.0.0.0/tcp/${port}`] };
+    const onHost =
+      this.#hosts === undefined ? {} : { listen: [`/ip4/0.0.0.0/tcp/${port}`], networkKey: false as const };
     const log = join(this.#directory, `${name}.log`);
     const worker: WorkerProcess = await WorkerProcess.start(
       name,
