@@ -10,7 +10,8 @@ RUN python3 -m venv /app/.venv && /app/.venv/bin/pip install --no-cache-dir -r r
 RUN install -d -o 1000 -g 1000 -m 700 /data
 USER 1000
 ARG RELEASE=dev
-ENV QUORATE_RELEASE=$RELEASE QUORATE_STATE_DIR=/data NODE_ENV=production PYTHONUNBUFFERED=1 PATH=/app/.venv/bin:$PATH
+ENV QUORATE_RELEASE=$RELEASE QUORATE_STATE_DIR=/data
+ENV NODE_ENV=production HTTP_HOST=0.0.0.0 PYTHONUNBUFFERED=1 PATH=/app/.venv/bin:$PATH
 # As process 1, the program would ignore a SIGTERM that comes while it loads.
 ENTRYPOINT ["tini", "-s", "--"]
 CMD ["sh", "start.sh"]

@@ -7,15 +7,25 @@ from contextlib import asynccontextmanager
 from typing import Annotated
 
 from chat import Chat, Question
-from fastapi import FastAPI, Path
+from fastapi import Depends, FastAPI, Path
 from fastapi.responses import FileResponse
+from login import check_login, user_of
 
 import quorate
 
 mesh = quorate.connect(project="my-app", start=True)  # Reads .env, and starts this machine's node or joins it.
 mesh.host(Chat)
+check_login()
 
-ChatId = Annotated[str, Path(pattern=r"^[A-Za-z0-9-]{1,64}$")]
+
+async def own_chat(
+    name: Annotated[str, Path(pattern=r"^[A-Za-z0-9-]{1,64}$")], user: Annotated[str, Depends(user_of)]
+) -> str:
+    """Return the key of a chat. It begins with its user, so nobody reaches another's."""
+    return f"{user}/{name}"
+
+
+ChatKey = Annotated[str, Depends(own_chat)]
 
 
 @asynccontextmanager
@@ -32,14 +42,14 @@ def page() -> FileResponse:
     return FileResponse(pathlib.Path(__file__).with_name("index.html"))
 
 
-@app.get("/chats/{chat}")
-async def history(chat: ChatId) -> list[dict[str, str]]:
+@app.get("/chats/{name}")
+async def history(chat: ChatKey) -> list[dict[str, str]]:
     turns = await mesh.agents.get(Chat, chat).turns()
     return [{"id": turn.question.id, "text": turn.question.text, "answer": turn.answer} for turn in turns]
 
 
-@app.post("/chats/{chat}")
-async def ask(chat: ChatId, question: Question) -> AsyncIterator[dict[str, str]]:
+@app.post("/chats/{name}")
+async def ask(chat: ChatKey, question: Question) -> AsyncIterator[dict[str, str]]:
     """Stream the answer as lines of JSON. Sending the same question again reads the same answer."""
     try:
         run = await mesh.agents.get(Chat, chat).ask.options(idempotency_key=question.id).start(question)

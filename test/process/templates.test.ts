@@ -10,6 +10,7 @@ import { pipeline } from 'node:stream';
 import { promisify } from 'node:util';
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { checkLogin } from '../../templates/chat/login.ts';
 import { story } from '../../templates/chat/scripted-model.ts';
 import { cli } from '../programs.ts';
 import { chromiumProgram, startBrowser } from './pages.ts';
@@ -54,9 +55,11 @@ async function start(cwd: string) {
   return { pid: child.pid, port: Number(/^Open .*:(\d+)\//m.exec(out)?.[1]), out: () => out, end };
 }
 
-/** Asks the dashboard whose link a process has printed for the members, with the link's token and without. Its port also has health and metrics. */
-async function expectDashboard(out: string): Promise<void> {
-  const [, page = '', token] = /Dashboard: (\S+)#token=(\S+)/.exec(out) ?? [];
+/** Asks a process's dashboard for the members, with the link's token and without. Its port also has health and metrics. */
+async function expectDashboard({ pid, out }: { pid: number | undefined; out(): string }): Promise<void> {
+  const [page = '', token = ''] = (await quorate('dashboard', '--node', `${pid}`)).trim().split('#token=');
+  expect(out()).toContain(`Dashboard: ${page}`);
+  expect(out()).not.toContain(token);
   const ask = (headers = {}) => fetch(`${page}ask`, { method: 'POST', headers, body: '{"operation":"members"}' });
   expect(await (await fetch(`${page}main.js`)).text()).toContain('This page is locked.');
   expect(await (await ask({ authorization: `Bearer ${token}` })).text()).toMatch(
@@ -94,9 +97,16 @@ it('chat: passes its tests, can be backed up, and stops on SIGTERM', async () =>
   expect((await fetch(`http://127.0.0.1:${server.port}/token`)).status).toBe(401);
   expect((await fetch(`http://127.0.0.1:${server.port}/token?user=ada`)).status).toBe(200);
   expect((await fetch(`http://127.0.0.1:${server.port}/livez`)).status).toBe(200);
-  await expectDashboard(server.out());
+  await expectDashboard(server);
   expect(await quorate('backup', 'chat.backup', '--node', 'my-chat-s-1')).toContain('Backed up');
   expect(await server.end('SIGTERM')).toBe(0);
+});
+
+it('chat: its stand-in login refuses wherever strangers could reach it', () => {
+  for (const settings of [{ NODE_ENV: 'production' }, { HTTP_HOST: '0.0.0.0' }]) {
+    expect(() => checkLogin(settings)).toThrow('STAND_IN_LOGIN=true');
+    expect(() => checkLogin({ ...settings, STAND_IN_LOGIN: 'true' })).not.toThrow();
+  }
 });
 
 it('worker: passes its test, uses the key in .env, and stops on SIGTERM', { tags: ['large'] }, async () => {
@@ -107,7 +117,7 @@ it('worker: passes its test, uses the key in .env, and stops on SIGTERM', { tags
   const worker = await start(folder);
   await quorate('tasks', 'add', 'summaries', 'A text.', '--node', 'worker');
   await expect.poll(worker.out).toContain('Bearer sesame');
-  await expectDashboard(worker.out());
+  await expectDashboard(worker);
   expect(await worker.end('SIGTERM')).toBe(0);
 });
 
@@ -121,7 +131,7 @@ it('team: passes its tests, reviews a file with the key in .env beside another p
   expect(printed).toMatch(
     /won the job, and wrote.*\n {2}Bearer sesame\n.*There is no winner: every answer is spoiled/s,
   );
-  await expectDashboard(node.out());
+  await expectDashboard(node);
   expect(await node.end('SIGTERM')).toBe(0);
 });
 

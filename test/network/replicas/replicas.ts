@@ -53,7 +53,7 @@ export async function replicasOf(template: string, readDeployment: (read: (file:
       hostname: names[at]!.split('.')[0]!,
       hosts: hostsFile,
       volume: join(home, `volume-${at}`),
-      env: { ...env, ...secrets },
+      env: { ...env, ...secrets, STAND_IN_LOGIN: 'true' },
     });
     containers[at] = container;
     const isOver = async () => container.exitCode !== null || (await curl(at, readiness))[0] === 200;
