@@ -1,6 +1,7 @@
-/** The replicas of a kind are one tool for an LLM. */
+/** Which agents of a kind an LLM gets as tools. Its replicas are one tool. */
 import { expect, it } from 'vitest';
-import type { AgentContext, AgentTool, Mesh } from '../../src/index.ts';
+import * as z from 'zod';
+import { type AgentContext, type AgentTool, type Criteria, defineAgent, type Mesh } from '../../src/index.ts';
 import { simulateMesh } from '../../src/testing.ts';
 import { node } from './mesh-nodes.ts';
 import { pollUntil } from './poll.ts';
@@ -16,7 +17,7 @@ it.each([{ count: 3 }, { perZone: 3 }])('only the replicas of %o share a tool', 
   await mesh.call('search-7', {}, { method: 'find' });
   await mesh.agents.get<{ find(): string }>('search', 'ada').find();
   await pollUntil(() => mesh.registry.count() === 5);
-  const tools = mesh.registry.tools();
+  const tools = mesh.registry.tools({ kind: 'search' });
   expect(tools.map(({ name }) => name).sort()).toEqual(['search-7_find', 'search_ada_find', 'search_find']);
   const { agent, method } = tools.find(({ name }) => name === 'search_find') as AgentTool;
   const reached = new Set<string>();
@@ -41,4 +42,31 @@ it.each([{ count: 3 }, { onEveryNode: true }])('a tool of %o does not wait for a
   const left = web.registry.query({ node: hosts[2].id }).map(({ id }) => id);
   const call = () => web.call(agent, {}, { method, resolve: { strategy: 'roundRobin' } });
   for (let n = 0; n < 3; n++) expect(left).toContain(await call());
+});
+
+it('offers a durable agent only to criteria that name it, and never its serverOnly or undescribed methods', async () => {
+  const mesh = await node({ mode: 'local' });
+  const input = z.object({ amount: z.number() });
+  const pay = (_: unknown, { amount }: { amount: number }) => amount;
+  const wallets = mesh.agents.host(
+    defineAgent({
+      name: 'wallet',
+      capabilities: ['pay'],
+      actions: { spend: pay, topUp: pay, close: pay },
+      serverOnly: ['topUp'],
+      methods: { spend: { input }, topUp: { input } },
+    }),
+  );
+  for (const user of ['ada', 'bob']) await wallets.get(user).spend({ amount: 1 });
+  await mesh.registry.register('zeta', { find: () => [] }, { methods, capabilities: ['pay'] });
+  const namesOf = (criteria?: Criteria, limit = 10) =>
+    mesh.registry.tools(criteria, { limit, orderBy: 'id' }).map(({ name }) => name);
+  for (const criteria of [undefined, {}, { capabilities: 'pay' }, { id: { neq: 'x' } }, { kind: { neq: 'x' } }])
+    expect(namesOf(criteria).join(), JSON.stringify(criteria)).not.toContain('wallet');
+  expect(namesOf({ capabilities: 'pay' }, 1)).toEqual(['zeta_find']);
+  expect(namesOf({ id: ['wallet/ada', 'zeta'] })).toEqual(['wallet_ada_spend', 'zeta_find']);
+  expect(namesOf({ kind: 'wallet' })).toEqual(['wallet_ada_spend', 'wallet_bob_spend']);
+  await expect(wallets.get('ada').topUp({ amount: 'all' } as never)).rejects.toMatchObject({
+    data: { reason: 'invalid-message' },
+  });
 });

@@ -84,7 +84,7 @@ export interface AgentRecord<Custom = Record<string, Value>> {
   readonly description: string | undefined;
   /** The schema of the message, if the handler is a single function. */
   readonly inputSchema: JsonSchema | undefined;
-  /** The methods that the agent describes. */
+  /** The methods that the agent describes, except those in `serverOnly`. */
   readonly methods: { readonly [method: string]: Omit<MethodMetadata, 'input'> };
   readonly capabilities: readonly string[];
   readonly kind: string | undefined;
@@ -192,6 +192,9 @@ export function kindOfId(id: AgentId): string {
   const slash = id.indexOf('/');
   return slash < 0 || slash === id.length - 1 ? '' : id.slice(0, slash);
 }
+
+/** Returns whether an agent has the id `KIND/KEY`, as all durable ones do. The key usually names a user or a case. */
+export const hasKey = ({ id = '', kind }: Partial<Pick<AgentRecord, 'id' | 'kind'>>): boolean => kindOfId(id) === kind;
 
 /** Throws `INVALID_ARGUMENT` unless an agent can have this id. */
 export function checkAgentId(id: unknown): void {

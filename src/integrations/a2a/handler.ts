@@ -5,7 +5,10 @@ import { isQuorateError, messageOf } from '../../base/errors.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import { fairnessOf } from '../../control/access/fairness.ts';
 import { isInternal } from '../../control/internal-names.ts';
+import { compileCriteria } from '../../crdt/registry/criteria.ts';
+import { hasKey } from '../../crdt/registry/record.ts';
 import type { Criteria, Mesh, Principal } from '../../index.ts';
+import { namesAgents } from '../../protocols/registry/tools.ts';
 import { problemForClients, problemResponse } from '../http/problems.ts';
 import { HeapShare } from '../web/heap-share.ts';
 import { authenticate, readJsonText } from '../web/requests.ts';
@@ -116,7 +119,7 @@ class A2aServer {
       over.abort();
       return response;
     };
-    const found = await this.#find(id);
+    const found = await this.#find(id, client);
     const known = found ?? { id, record: undefined };
     const agent = client ? grantedTo(client, known, method) : known;
     if (found === undefined || (client && isInternal(id)))
@@ -156,12 +159,14 @@ class A2aServer {
     return { signal: ended.signal, onBytes: place.take };
   }
 
-  async #find(id: string): Promise<ServedAgent | undefined> {
+  async #find(id: string, client: Principal | undefined): Promise<ServedAgent | undefined> {
     const { agents = id === '' ? [] : [id] } = this.#settings;
     const { registry } = this.#mesh;
     if (isIds(agents)) return agents.includes(id) ? { id, record: await registry.find(targetOf(id)) } : undefined;
     const record = registry.lookup(id) && registry.query({ id, ...agents }).find((found) => found.id === id);
-    return record && { id, record };
+    if (record === undefined) return undefined;
+    const isNamed = !hasKey(record) || client !== undefined || namesAgents(compileCriteria(agents));
+    return isNamed ? { id, record } : undefined;
   }
 }
 

@@ -8,6 +8,7 @@ export interface A2aOptions {
   /**
    * The agents to serve: ids, or the criteria of `registry.query`. Default: none, or without `token` all that are
    * granted. `KIND@*` is any replica of a kind. An agent that criteria select is served only while it is registered.
+   * Criteria select a durable agent only if they name its `id` or `kind`, or if the caller's grant covers it.
    */
   readonly agents?: readonly string[] | Criteria;
   /**

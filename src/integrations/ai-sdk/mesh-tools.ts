@@ -21,8 +21,9 @@ export class MeshToolSet {
 }
 
 /**
- * Returns the agents that match `criteria` now, by default all, as tools. Each method whose input is an object is one
- * tool. The agent checks the input, and the model reads its reply or its error.
+ * Returns the agents that match `criteria` now as tools. Each described method whose input is an object is one tool.
+ * The agent checks the input, and the model reads its reply or its error. Durable agents are included only if the
+ * criteria name their `id` or `kind`.
  *
  * @remarks
  * In a durable loop, each call has its step's idempotency key, and the tools stay those that the loop began with. A

@@ -3,7 +3,8 @@ import type { Criteria, Mesh } from '../../index.ts';
 import { agentTools, type MeshToolsOptions } from '../agent-tools.ts';
 
 /**
- * Returns the agents that match `criteria` now as LangChain tools. A reply reaches the model as text.
+ * Returns the agents that match `criteria` now as LangChain tools. A reply reaches the model as text. Durable
+ * agents are included only if the criteria name their `id` or `kind`.
  *
  * @example
  * const tools = meshTools(mesh, { capabilities: 'search' });

@@ -18,9 +18,9 @@ interface Origin {
 const originOf = (given: Tool): Origin | undefined => Reflect.get(given, origin);
 
 /**
- * Returns the agents that match `criteria` now, by default all, as tools. Each method whose input is an object is one
- * tool. The agent checks the input, and the model reads its reply or its error. If no agent matches, the list has one
- * disabled tool, which no model sees.
+ * Returns the agents that match `criteria` now as tools. Each described method whose input is an object is one tool.
+ * The agent checks the input, and the model reads its reply or its error. Durable agents are included only if the
+ * criteria name their `id` or `kind`. If no agent matches, the list has one disabled tool, which no model sees.
  *
  * @example
  * new Agent({ name: 'Editor', tools: meshTools(mesh, { capabilities: 'research' }) });

@@ -84,7 +84,7 @@ export class GrantedSessions {
       const connect = async (): Promise<ControlClient> => confined(this.#links.get(key)?.node ?? node, token);
       const session =
         this.#closed.get(key) ??
-        new CodingSession({ agent: client.subject, owner: crypto.randomUUID(), queue }, connect);
+        new CodingSession({ agent: client.subject, owner: crypto.randomUUID(), queue, hasGrant: true }, connect);
       const idle = setTimeout(() => (session.isAsking ? idle.refresh() : over.abort()), this.#idleMs).unref();
       const link: Link = { ...client, session, node, over, idle, requests: new Set() };
       this.#links.set(key, link);

@@ -40,11 +40,18 @@ export interface HeldClaim {
   release(): Promise<void>;
 }
 
+interface SessionOptions extends Pick<CodingSession, 'owner' | 'agent'> {
+  readonly queue?: string | undefined;
+  readonly hasGrant?: boolean;
+}
+
 export class CodingSession {
   /** Claims with the same owner never conflict. */
   readonly owner: string;
   /** The name that other agents see. */
   readonly agent: string;
+  /** Whether a grant says which agents the session may use. */
+  readonly hasGrant: boolean;
   /** The checkout that the session works in. Without one, its paths are used as claim names unchanged. */
   checkout: Checkout | undefined;
   #queue: string | undefined;
@@ -60,10 +67,8 @@ export class CodingSession {
   #lost: string[] = [];
   #asking = 0;
 
-  constructor(
-    { owner, agent, queue }: Pick<CodingSession, 'owner' | 'agent'> & { readonly queue?: string | undefined },
-    connect: () => Promise<ControlClient>,
-  ) {
+  constructor({ owner, agent, queue, hasGrant = false }: SessionOptions, connect: () => Promise<ControlClient>) {
+    this.hasGrant = hasGrant;
     this.owner = owner;
     this.agent = agent;
     this.#queue = queue;

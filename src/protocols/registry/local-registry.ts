@@ -29,7 +29,7 @@ import type {
 } from './registry.ts';
 import { select } from './select.ts';
 import { Strategies } from './strategies.ts';
-import { type AgentTool, type Replicas, toolsOf } from './tools.ts';
+import { type AgentTool, namesAgents, type Replicas, toolsOf, withoutKey } from './tools.ts';
 import type { Unlisted } from './unlisted.ts';
 import { WatchCursor } from './watch.ts';
 import type { Applied, WritesDependencies } from './writes.ts';
@@ -283,8 +283,11 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
   replicasOf: Replicas['of'] = () => [];
 
   tools(criteria?: Criteria, options?: QueryOptions): AgentTool[] {
-    const records = this.query(criteria, options);
-    const fields = this.#tests(criteria, options?.scope).map(({ path }) => path[0]);
+    this.#assertRunning();
+    refuseUnknown('tools', options, queryNames);
+    const tests = this.#tests(criteria, options?.scope);
+    const records = select(this.view, namesAgents(tests) ? tests : [...tests, withoutKey], options);
+    const fields = tests.map(({ path }) => path[0]);
     if (fields.includes('id')) return toolsOf(records);
     const areAlike = !fields.some((field) => field === 'node' || field === 'zone' || field === 'version');
     return toolsOf(records, { of: this.replicasOf, areAlike });

@@ -27,6 +27,9 @@ const ofMessages = v.object({
   methods: v.optional(v.record(v.string(), method, 'must be an object')),
 });
 
+/** Under this key, the metadata of a kind's agent lists the methods that are validated, but left out of its record. */
+export const unpublished: unique symbol = Symbol('unpublished');
+
 /** Options for Zod and Valibot. They leave types that JSON Schema cannot express, such as dates, unconstrained. */
 export const libraryOptions = { unrepresentable: 'any', errorMode: 'ignore' };
 
@@ -64,8 +67,10 @@ export function splitMetadata(
       if (typeof handler !== 'object' || findMethod(handler, name) !== undefined) continue;
       problems.set(`methods.${name}`, `is not a method of the handler${didYouMean(name, methodNames(handler))}`);
     }
+    const hidden: readonly string[] = Reflect.get(metadata, unpublished) ?? [];
+    const published = entries.filter(([name]) => !hidden.includes(name));
     record['methods'] = Object.fromEntries(
-      entries.map(([name, given]) => {
+      published.map(([name, given]) => {
         const { description } = given;
         return [name, { description, inputSchema: jsonSchemaOf(given, `methods.${name}.input`, problems) }];
       }),

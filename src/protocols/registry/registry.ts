@@ -161,6 +161,9 @@ export interface Registry<Custom = Record<string, Value>> {
    * `onEveryNode`) share their tools, unless the criteria name an `id`. Throws like `query`.
    *
    * @remarks
+   * An agent with a key (`KIND/KEY`), such as a durable one, is included only if the criteria name its `id` or its
+   * `kind`, and only while it is awake. A method in `serverOnly` is never included.
+   *
    * A shared tool has the `agent` `KIND@*`, and a call, cast or stream to that id reaches any healthy replica. If you
    * select by `node`, `zone` or `version`, the tool names the first matching replica instead.
    *

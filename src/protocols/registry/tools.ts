@@ -1,7 +1,8 @@
 /** Presents agents as tools for an LLM: functions with a name, a description and a JSON Schema. */
 import { hash } from 'node:crypto';
 import type { AgentId } from '../../base/value.ts';
-import { type AgentRecord, anyReplicaOf, type JsonSchema } from '../../crdt/registry/record.ts';
+import type { Test } from '../../crdt/registry/criteria.ts';
+import { type AgentRecord, anyReplicaOf, hasKey, type JsonSchema } from '../../crdt/registry/record.ts';
 
 /** A method of an agent, in the form that LLM APIs and the Model Context Protocol accept. */
 export interface AgentTool {
@@ -26,6 +27,19 @@ export interface Replicas {
   /** False if the caller has chosen among them, so that a call must go to one of the given records. */
   readonly areAlike: boolean;
 }
+
+/** Whether criteria name agents by `id` or `kind`. Only those may give a model a durable agent, as that is somebody's. */
+export const namesAgents = (tests: readonly Test[]): boolean =>
+  tests.some(({ index }) => index === 'id' || index === 'kind');
+
+export const withoutKey: Test = {
+  path: ['id'],
+  op: 'neq',
+  value: '',
+  index: undefined,
+  keys: [],
+  holds: (record) => !hasKey(record),
+};
 
 /** Returns the tools of these agents. It omits methods whose input is not an object, because LLMs send only objects. */
 export function toolsOf(records: readonly AgentRecord<unknown>[], replicas?: Replicas): AgentTool[] {

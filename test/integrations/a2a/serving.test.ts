@@ -251,7 +251,8 @@ describe('the handler', () => {
     });
     await mesh.registry.register('hidden', () => 'secret');
     await mesh.registry.register('team/bob', () => 'hi', { capabilities: ['public'] });
-    expect((await post('../hidden/message:send', hello)).status).toBe(404);
+    await mesh.registry.register('wallet/bob', () => 'secret', { kind: 'wallet', capabilities: ['public'] });
+    for (const id of ['hidden', 'wallet%2Fbob']) expect((await post(`../${id}/message:send`, hello)).status).toBe(404);
     expect((await a2aHandler(mesh, { token })(new Request(`${url}.well-known/agent-card.json`))).status).toBe(404);
     const { id } = await client.send('hi');
     const bob = await clientOf(new URL('../team%2Fbob/', url).href, 'JSONRPC', answer);

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import * as z from 'zod';
 import { type ControlServer, serveControl } from '../../../src/admin.ts';
 import { connectControl } from '../../../src/control/client.ts';
-import { createMesh, type Mesh } from '../../../src/index.ts';
+import { createMesh, defineAgent, type Mesh } from '../../../src/index.ts';
 import { mcpServer } from '../../../src/integrations/mcp/server.ts';
 import { CodingSession } from '../../../src/integrations/sessions/session.ts';
 
@@ -194,6 +194,20 @@ it('find agents, and say what they take', async () => {
   expect(await ada.use('find_agents', { capability: 'paint' })).toBe('No agent can do that. Others can: review.');
   const call = { agent: 'bo', method: 'review', message: { diff: '+' } };
   expect(await ada.use('call_agent', call)).toBe('fine');
+});
+
+it("reach neither a user's durable agent nor a method that is not described", async () => {
+  const ada = await sessionOf('ada');
+  const actions = { spend: () => 'spent' };
+  const wallet = defineAgent({ name: 'wallet', capabilities: ['pay'], actions, methods: { spend: {} } });
+  await mesh.agents.host(wallet).get('bob').spend();
+  await mesh.registry.register('bo', { review: () => 'fine', wipe: () => 'wiped' }, { methods: { review: {} } });
+  expect(await ada.use('find_agents')).not.toContain('wallet');
+  expect(await ada.use('find_agents', { capability: 'pay' })).toBe('No agent can do that. Do it yourself.');
+  const call = (agent: string, method: string) => ada.use('call_agent', { agent, method, message: {} });
+  for (const id of ['wallet/bob', 'wallet/new', 'wallet@*']) expect(await call(id, 'spend')).toContain('needs a token');
+  expect(await ada.use('decide_together', { proposal: 'go', voters: ['wallet/bob'] })).toContain('needs a token');
+  expect(await call('bo', 'wipe')).toContain('does not describe');
 });
 
 it('cancel at the node what the host cancels', async () => {

@@ -20,6 +20,7 @@ import { ifHandlerThrows } from '../../../protocols/messaging/invocation.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import type { AgentHandler } from '../../../protocols/messaging/messaging.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
+import { unpublished } from '../../../protocols/registry/method-metadata.ts';
 import type { LostEvent, Registration } from '../../../protocols/registry/registry.ts';
 import type { Listing } from '../../../protocols/registry/writes.ts';
 import type { Agents } from '../../api/agents.ts';
@@ -28,6 +29,9 @@ import type { HostedKind, KindConfig } from '../kinds/kind-options.ts';
 import type { StateStore } from '../states/state-store.ts';
 import { type CallRunner, HandOver } from './hand-over.ts';
 import { Memory } from './memory.ts';
+
+export const serverOnlyOf = ({ sleep }: KindConfig): readonly string[] =>
+  ('serverOnly' in sleep ? (sleep.serverOnly as readonly string[] | undefined) : undefined) ?? [];
 
 export interface InstanceParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly registry: Pick<LocalRegistry, 'host'>;
@@ -199,7 +203,11 @@ export class AgentInstance {
     const { clock, registry } = this.#parts;
     const { claim, needsLease, listing } = this.#owner;
     const { startTimeoutMs } = this.kind.config;
-    const metadata = (): object => ({ ...this.kind.config.metadata, ...this.#custom() });
+    // Models and A2A cards get the methods of a record, on any node.
+    const metadata = (): object => {
+      const { config } = this.kind;
+      return { ...config.metadata, ...this.#custom(), [unpublished]: serverOnlyOf(config) };
+    };
     const { signal } = this.#abort;
     let made: Promise<AgentHandler> | undefined;
     const make = (token: number | undefined): Promise<AgentHandler> => (made ??= this.#make(token));

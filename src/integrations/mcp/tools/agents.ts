@@ -8,7 +8,9 @@ import { untagged } from '../../../control/json-form.ts';
 import { wantsPlainJson } from '../../../control/plain-json.ts';
 import { typeOf } from '../../../control/schema-text.ts';
 import { few } from '../../../control/text.ts';
+import { hasKey, kindOfReplicas } from '../../../crdt/registry/record.ts';
 import type { AgentRecord } from '../../../index.ts';
+import type { CodingSession } from '../../sessions/session.ts';
 import { longestWaitSeconds, tool } from '../../sessions/tool.ts';
 
 /** Some models reject tools that have a parameter of unrestricted type. */
@@ -26,9 +28,7 @@ export const agents = {
     isReadOnly: true,
     async run(session, { capability }, signal) {
       const find = async (criteria: Readonly<Record<string, string>>): Promise<readonly AgentRecord[]> =>
-        (await session.list<AgentRecord>('agents', { criteria, limit: maxFound }, signal)).filter(
-          ({ id }) => !isInternal(id),
-        );
+        (await offeredTo(session, criteria, signal)).slice(0, maxFound);
       const found = await find(capability === undefined ? {} : { capabilities: capability });
       const lines = found.map((agent) => `\n${agent.id}: ${aboutOf(agent)}`);
       if (found.length > 0) return `Call one with call_agent:${lines.join('')}`;
@@ -50,6 +50,7 @@ export const agents = {
         ...named,
       };
       refuseInternal(call);
+      await demandOffered(session, agent, method, signal);
       return plainValue(await session.ask('call', call, signal));
     },
   }),
@@ -60,11 +61,40 @@ export const agents = {
       const participants = voters.map((voter) => [voter, 1] as const);
       const asked = { proposal, participants, deadlineMs: longestWaitMs };
       refuseInternal(asked);
+      for (const voter of voters) await demandOffered(session, voter, undefined, signal);
       const decision = (await session.ask('propose', asked, signal)) as { readonly accepted: boolean };
       return decision.accepted ? 'Accepted: go ahead.' : 'Not accepted: change the proposal.';
     },
   }),
 };
+
+/** Returns the agents that a model may use. A durable one is somebody's, so only a grant opens it. */
+async function offeredTo(
+  session: CodingSession,
+  where: Readonly<Record<string, string>>,
+  signal: AbortSignal,
+): Promise<readonly AgentRecord[]> {
+  const found = await session.list<AgentRecord>('agents list', { where }, signal);
+  return found.filter((record) => !isInternal(record.id) && (session.hasGrant || !hasKey(record)));
+}
+
+/** Without a grant, the node would let the model call any method of any id that it writes. */
+async function demandOffered(
+  session: CodingSession,
+  id: string,
+  method: string | undefined,
+  signal: AbortSignal,
+): Promise<void> {
+  if (session.hasGrant) return;
+  const kind = kindOfReplicas(id);
+  const [record] = await offeredTo(session, kind === undefined ? { id } : { kind }, signal);
+  if (record !== undefined && (!method || Object.hasOwn(record.methods, method))) return;
+  const text =
+    record === undefined
+      ? `'${id}' is not among the agents of find_agents. A durable agent needs a token whose grant names it.`
+      : `'${id}' does not describe the method '${method}'. Use one that find_agents shows, or add it to the agent's 'methods'.`;
+  throw new QuorateError('NOT_PERMITTED', text, { reason: 'not-granted' });
+}
 
 /** The request was parsed before it came here, so an integer of this size may have lost digits. */
 function refuseRounded(json: unknown, depth = 0): void {
