@@ -1,4 +1,5 @@
 /** Reads the card of a remote agent, and makes a client and the agent's metadata from it. */
+import { hash } from 'node:crypto';
 import { A2A_PROTOCOL_VERSION, A2A_VERSION_HEADER, AGENT_CARD_PATH, AgentCard } from '@a2a-js/sdk';
 import {
   type Client,
@@ -59,24 +60,20 @@ export async function clientFor(link: Link, card: AgentCard): Promise<Client> {
 }
 
 export interface Described {
-  readonly id: string;
   readonly description: string;
-  readonly capabilities: readonly string[];
   readonly version?: string;
   /** The skills, for a model to read. */
   readonly skills: string;
 }
 
-/** Fits what the card says to the limits of the registry. */
+/** Returns the default id of the agent at an address. It is a hash, because the address may hold a secret. */
+export const idOf = ({ href }: URL): string => `a2a-${hash('sha256', href, 'hex').slice(0, 12)}`;
+
+/** Fits what the card says to the limits of the registry. It takes no id or capability, as those would attract calls. */
 export function describe({ name, description, version, skills }: AgentCard, url: URL): Described {
-  const labels = [...skills.map(({ id }) => id), ...skills.flatMap(({ tags }) => tags)];
-  // Without `/` and `@`, a card cannot take the id of a team or a replica.
-  const words = name.toLowerCase().match(/[\p{L}\p{M}\p{N}_]+/gu) ?? [url.hostname];
   const lines = skills.map((skill) => `\n- ${skill.id}: ${cut(skill.description || skill.name, 400)}`);
   return {
-    id: cut(words.join('-'), 128),
     description: cut(description || name || url.hostname, 2_048),
-    capabilities: [...new Set(labels)].filter((label) => label !== '' && cut(label, 128) === label).slice(0, 64),
     ...(version !== '' && { version: cut(version, 128) }),
     // As JSON it takes at most twice these bytes.
     skills: cut(lines.join('').replace(/[^\P{Cc}\n]/gu, ' '), 6_000),

@@ -4,7 +4,7 @@ import { TaskState } from '@a2a-js/sdk';
 import { checkCall } from '../../base/checks/arguments.ts';
 import { messageOf, QuorateError } from '../../base/errors.ts';
 import type { AgentMetadata, CallContext, Mesh, Registration, Value } from '../../index.ts';
-import { clientFor, describe, fetchCard } from './remote-card.ts';
+import { clientFor, describe, fetchCard, idOf } from './remote-card.ts';
 import { registerArguments, sendInput, sendSchema } from './remote-checks.ts';
 import { Link, type LinkOptions } from './remote-link.ts';
 import { plain } from './remote-progress.ts';
@@ -13,9 +13,9 @@ import { partsOf } from './replies.ts';
 import type { MessageJson } from './task-state.ts';
 
 export interface RegisterA2aOptions<Custom = Record<string, Value>> extends LinkOptions {
-  /** Default: the name on the card, in lower case and with hyphens. */
+  /** Default: `a2a-` and a hash of the URL. */
   readonly id?: string | undefined;
-  /** Replaces what the card says, such as `capabilities`, and adds to it, such as `timeoutMs`. */
+  /** Such as `capabilities` and `timeoutMs`. Only the description and the version come from the card by default. */
   readonly metadata?: Omit<AgentMetadata<Custom>, 'methods' | 'input' | 'inputSchema'> | undefined;
   /** How long to keep asking for a task when the agent does not answer. Default: 30 s. */
   readonly reconnectMs?: number | undefined;
@@ -84,9 +84,9 @@ export async function registerA2a<Custom>(
     if (takesStream) return isSend ? answers(task) : chunks(task);
     return finish(task).then(() => (isSend ? answerOf(task, task.progress.result) : resultOf(task)));
   };
-  const { id, skills, ...described } = describe(card, address);
+  const { skills, ...described } = describe(card, address);
   const description = `Sends a message to this agent.${skills && ` Its skills:${skills}`}`;
-  return mesh.registry.register(options.id ?? id, handler, {
+  return mesh.registry.register(options.id ?? idOf(address), handler, {
     ...described,
     ...options.metadata,
     methods: { send: { description, input: sendInput, inputSchema: sendSchema } },

@@ -44,7 +44,7 @@ async function serve(binding: string) {
     const supportedInterfaces = card.supportedInterfaces.filter(({ protocolBinding }) => protocolBinding === binding);
     return Response.json({ ...card, supportedInterfaces });
   };
-  return { seen, url: `${server.address}/agents/clerk`, options: { token, fetch: through } };
+  return { seen, url: `${server.address}/agents/clerk`, options: { id: 'clerk', token, fetch: through } };
 }
 
 describe.each(['JSONRPC', 'HTTP+JSON'])('an agent that another mesh serves over %s', (binding) => {
@@ -58,7 +58,7 @@ describe.each(['JSONRPC', 'HTTP+JSON'])('an agent that another mesh serves over 
 
   it('has its methods, asks, and declines', async () => {
     const { mesh } = await connect();
-    expect(await mesh.call({ capabilities: 'double' }, { n: 4 }, { method: 'double' })).toEqual({ n: 8 });
+    expect(await mesh.call('clerk', { n: 4 }, { method: 'double' })).toEqual({ n: 8 });
     const { taskId, question } = await mesh.call<A2aAnswer>('clerk', { text: 'A table', skill: 'book' }, send);
     expect(question).toBe('Which day?');
     const answer = () => mesh.call('clerk', { text: 'Monday', taskId }, send);

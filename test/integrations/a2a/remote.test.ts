@@ -21,7 +21,7 @@ async function newMesh() {
 
 async function connect(agent: Agent, serverOptions = {}, options = {}) {
   const [mesh, server] = [await newMesh(), await sdkServer(agent, serverOptions)];
-  const { record } = await registerA2a(mesh, server.url, options);
+  const { record } = await registerA2a(mesh, server.url, { id, ...options });
   return { mesh, server, record };
 }
 
@@ -47,10 +47,10 @@ describe.each([
   ['that does not stream', { streaming: false }],
   ['of A2A 0.3', { legacy: true }],
 ])('a remote agent %s', (_, kind) => {
-  it('is found by its skills and tags, and is a tool', async () => {
+  it('is a tool, and gets no capability from its card', async () => {
     const { mesh, record } = await connect(echo, kind);
-    expect(record).toMatchObject({ id, version: '2.1.0', capabilities: ['plan', 'travel', 'maps'] });
-    expect(await mesh.call({ capabilities: 'maps' }, 'Oslo')).toBe('Oslo');
+    expect(record).toMatchObject({ id, version: '2.1.0', capabilities: [] });
+    expect(await mesh.call(id, 'Oslo')).toBe('Oslo');
     const [tool, other] = mesh.registry.tools();
     assert(tool);
     expect([tool.name, other]).toEqual(['travel-guide_send', undefined]);
@@ -258,7 +258,7 @@ describe('what the remote end says', () => {
     expect((await failure(mesh.call('files', 'Oslo'))).cause).toMatchObject(otherOrigin);
     expect(other.requests).toEqual([]);
 
-    await registerA2a(mesh, pointing.url, { origins: [other.url], token: 'sesame' });
+    await registerA2a(mesh, pointing.url, { id, origins: [other.url], token: 'sesame' });
     expect(await mesh.call(id, 'Oslo')).toBe('Oslo');
     expect(other.requests[0]?.headers.authorization).toBe('Bearer sesame');
   });
@@ -312,7 +312,9 @@ describe('what the remote end says', () => {
     }));
     const card = { name: 'team/Bücher@*', description: '😀'.repeat(5_000), version: 'v'.repeat(500), skills };
     const { mesh, server, record } = await connect(echo, { card });
-    expect([record.id, record.capabilities.length, record.description]).toEqual(['team-bücher', 64, '😀'.repeat(512)]);
+    expect(record.description).toBe('😀'.repeat(512));
+    const unnamed = await registerA2a(mesh, server.url);
+    expect(unnamed.record).toMatchObject({ id: expect.stringMatching(/^a2a-[\da-f]{12}$/), capabilities: [] });
     const own = await registerA2a(mesh, server.url, { id: 'own', metadata: { capabilities: ['a'], timeoutMs: 5 } });
     expect(own.record).toMatchObject({ id: 'own', capabilities: ['a'], timeoutMs: 5 });
   });
