@@ -165,8 +165,8 @@ export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action
   /** Methods that only read. They answer at once, even while an action waits. An async generator streams its reply. */
   readonly queries?: Queries & Record<Query, Method<QueryContext<State, Local>>>;
   /**
-   * Lets all queries, or those in the list, be tried again elsewhere when their host or a client's connection is lost.
-   * Such a query may run more than once. Default false: the caller gets `UNKNOWN_OUTCOME`.
+   * The queries that are tried again elsewhere when their host or a client's connection is lost, and so may run more
+   * than once. Default true: all. Leave out a query that has effects. Its caller then gets `UNKNOWN_OUTCOME`.
    *
    * @remarks
    * - It applies once every host of the kind has it, and within the timeout of the call.
@@ -223,6 +223,7 @@ export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action
    *
    * @remarks
    * - It does not run for an agent that was only queried or asked.
+   * - Nobody waits for it, so the `timeoutMs` of its steps defaults to ten minutes.
    * - A new agent may have the key by then. So take the names of resources from the state, and not from the key.
    * - It is a run of the workflow `KIND.onDelete`, without a subject, on a host of the kind. If it fails, the error is
    *   logged, and the run keeps the state for a week, for a rerun. Otherwise the run is deleted after a minute.
@@ -243,7 +244,10 @@ export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action
    * these methods, whatever the grant names.
    */
   readonly clients?: readonly NoInfer<Action | Query>[];
-  /** The methods that no client may call, even if its grant names them. A handler may call them with a `subject`. */
+  /**
+   * The methods that no client, hub or site may call, even if its grant names them. Models do not get them as tools. A
+   * handler may call them with a `subject`.
+   */
   readonly serverOnly?: readonly NoInfer<Action | Query>[];
   /**
    * The actions whose calls are open to every client with a grant of the agent, such as the turns of a shared chat.

@@ -9,7 +9,7 @@ export const isRefusalReason = (reason: string): reason is RefusalReason => Obje
 export const refusals: Readonly<Record<RefusalReason, { readonly code: ErrorCode; readonly text: string }>> = {
   'not-granted': {
     code: 'NOT_PERMITTED',
-    text: "The link may not call this action. Name it in the agent's 'methods', in the hub's grant ('quorate links grant') or in the site's offer.",
+    text: "The link may not call this action. Name it in the agent's 'methods', in the hub's grant ('quorate links grant') or in the site's 'link.offer'. An action in 'serverOnly' stays closed.",
   },
   'no-host': {
     code: 'NOT_PERMITTED',

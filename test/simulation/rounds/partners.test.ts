@@ -32,7 +32,9 @@ const carrier = defineAgent({
 
 const participants = ['carrier/acme', 'carrier/bolt'];
 const grant = { rounds: [{ prefix: '' }] };
-const acmeNode = { mode: 'cluster', home: 'acme', link: { grant } } as const;
+const methods = ['award', ...['quote', 'vote', 'terms', 'freight', 'once'].map((name) => `answers.${name}`)];
+const offer = { agents: [{ prefix: '', methods, can: ['call'] }] } as const;
+const acmeNode = { mode: 'cluster', home: 'acme', link: { grant, offer } } as const;
 const boltNode = { zone: 'bolt', link: { grant } } as const;
 
 function askerAt(hub: Mesh) {
@@ -179,7 +181,7 @@ describe('a round with partners', () => {
 
   it('holds a bid for the whole duration after an early close, also if a clock is set forward', async () => {
     const hasLeft = tapSites();
-    await using sim = await simulateMesh({ nodes: [{}, { ...acmeNode, link: { grant, offer: {} } }, boltNode] });
+    await using sim = await simulateMesh({ nodes: [{}, { ...acmeNode, link: { grant } }, boltNode] });
     const [hub, acme, bolt] = sim.nodes;
     hosting(acme);
     const run = await askerAt(hub).start('quote', { sealed: true });

@@ -5,21 +5,26 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { ignoring } from '../../../base/catching.ts';
 import { copyPayload } from '../../../base/encoding/payload-copy.ts';
-import { limitedForMs, messageOf } from '../../../base/errors.ts';
+import { isQuorateError, limitedForMs, messageOf } from '../../../base/errors.ts';
+import { peerIn } from '../../../base/links/users.ts';
 import { backoffDelay } from '../../../base/runtime/backoff.ts';
 import { pause } from '../../../base/runtime/clock.ts';
 import { Deadline } from '../../../base/runtime/waiting.ts';
-import { reviveThrown } from '../../../base/thrown.ts';
+import { NonRetryableError, reviveThrown } from '../../../base/thrown.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { AttemptEnd, CallPolicy } from '../../../protocols/messaging/call-policy.ts';
 import { defaultMessagingLimits } from '../../../protocols/messaging/limits.ts';
 import { handlerFailed, invalidMessage, unknownOutcome } from '../../../protocols/messaging/outcome.ts';
+import { parseReply, unwrap } from '../../../protocols/store/store.ts';
 import type { Flow } from '../../../work/workflows/calls.ts';
 import { failureIn } from '../../../work/workflows/failures.ts';
 import { isLargeValue } from '../../../work/workflows/journal/commands.ts';
+import { foundSchema } from '../../../work/workflows/journal/replies.ts';
 import { inputStep } from '../../../work/workflows/run/core/beginning.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
+import { serverOnlyOf } from '../../shared/instance/instance.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 
 /** A message waits this long for a limit before it lets other callers pass. Milliseconds. */
@@ -51,6 +56,7 @@ export async function admit(receiver: Receiver, execution: Execution, flow: Flow
   if (recorded !== undefined && recorded !== inputStep) return message;
   const verdict = await checkInput(receiver, message);
   if (recorded === undefined) {
+    await keepFromLinks(receiver, execution, flow);
     if (verdict.misfit !== undefined) {
       execution.refuseInput(verdict.misfit);
       return never();
@@ -64,6 +70,17 @@ export async function admit(receiver: Receiver, execution: Execution, flow: Flow
     if (verdict.misfit !== undefined) throw new Error(verdict.misfit);
     return verdict.value;
   });
+}
+
+/** A link stores a message even while its kind has no host, and so before anybody can tell that it is `serverOnly`. */
+async function keepFromLinks({ config, agent, method }: Receiver, execution: Execution, flow: Flow): Promise<void> {
+  if (!serverOnlyOf(config).includes(method) || peerIn(flow.subject) === undefined) return;
+  // An agent of this mesh may pass the subject of a link on, so only the sender tells.
+  const asked = { kind: 'journal.get', id: execution.id, details: true, links: true };
+  const answer = await execution.run.store.client.query(asked).catch(ignoring(isQuorateError));
+  if (answer === undefined) return execution.stepAside(pauseOf(execution, patienceMs)).then(never);
+  if (peerIn(parseReply(foundSchema, unwrap(answer)).head.caller) === undefined) return;
+  throw new NonRetryableError(`'${method}' of '${agent}' is in serverOnly, so no message from a link reaches it.`);
 }
 
 /** Returns whether a breaker or a limit decides about the message. It must then know the outcomes of all earlier ones. */

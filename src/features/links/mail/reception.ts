@@ -62,10 +62,10 @@ const isOfThisMesh = (homes: Homes, home: string): boolean =>
   homes.all().some(({ name }) => name === home);
 
 /** Checks a call against the grant. Soon after a start, it throws for a kind without a host, so the peer retries. */
-function refusalOf(parts: ReceptionParts, { role, grant, principal }: LinkPeer, need: Need): RefusalReason | undefined {
-  const { side, clock, startedAt, knowsMethods } = parts;
-  // A site without a root or an `offer` lets its hub call all its agents.
-  if (role === 'hub' && grant === undefined && !side.hasRoot) return undefined;
+function refusalOf(parts: ReceptionParts, { grant, principal }: LinkPeer, need: Need): RefusalReason | undefined {
+  const { clock, startedAt, knowsMethods } = parts;
+  // A device without an `offer` takes its hub's messages even before it hosts their kind. `admit` checks those later.
+  if (grant === undefined && !knowsMethods(kindAbove(need.name as string))) return undefined;
   const isGranted = principal.may(need);
   const isCertain = grant !== undefined && isGranted === principal.may({ ...need, mustBeNamed: true });
   if (isCertain || knowsMethods(kindAbove(need.name as string))) return isGranted ? undefined : 'not-granted';

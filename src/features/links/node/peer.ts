@@ -1,7 +1,8 @@
 /** The other side of a link under one key and grant. When either changes, this one ends and another takes its place. */
 
 import type { AccessGrant, ClientLimits, Need, Principal } from '../../../base/access/access.ts';
-import { allows, defaultLimits, ofAgents } from '../../../base/access/grant.ts';
+import { allows, defaultLinkLimits, ofAgents } from '../../../base/access/grant.ts';
+import { startSuffix } from '../../../base/access/owned-ids.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { subjectOfLink } from '../../../base/links/links.ts';
@@ -12,11 +13,9 @@ import { bytesOfKey } from '../wire/keys.ts';
 import type { LinkPeer, Role } from '../wire/links.ts';
 import type { SideParts } from './side.ts';
 
-const using = ['call', 'invite', 'read', 'approve', 'signal', 'cancel'] as const;
-
-/** What a site without an `offer` lets its hub do, within the site's own home. */
+/** What a device without an `offer` lets its hub do, within its own home. It has no root but the hub's, and so obeys it. */
 const defaultOffer: LinkGrant = {
-  agents: [{ prefix: '', can: [...using, 'operate'] }],
+  agents: [{ prefix: '', can: ['call', 'invite', 'read', 'approve', 'signal', 'cancel', 'operate'] }],
   limits: {
     /**
      * Requests a second from a hub to a site that has no `offer`. More get `RATE_LIMITED`.
@@ -31,8 +30,8 @@ const defaultOffer: LinkGrant = {
   },
 };
 
-/** A partner has operators of its own. */
-const defaultOfPartner: LinkGrant = { ...defaultOffer, agents: [{ prefix: '', can: using }] };
+/** A partner has a root, users and operators of its own, so it opens nothing. The hub still delivers results to it. */
+const defaultOfPartner: LinkGrant = { ...defaultOffer, agents: [] };
 
 /** Returns the offer that is in force at a site, and that it states to its hub. */
 export const offerOf = (given: LinkGrant | undefined, { hasRoot }: { readonly hasRoot: boolean }): LinkGrant =>
@@ -45,12 +44,16 @@ export const operates = (offer: LinkGrant | undefined, name?: string): boolean =
 /** Whether an offer lets the hub operate all agents. What may name any of them needs that, such as a site's findings. */
 export const operatesAll = (offer: LinkGrant | undefined): boolean => operates(offer, '');
 
+/** Returns the method that a call names, whether or not it waits for the result. */
+export const methodIn = (part: string): string =>
+  part.endsWith(startSuffix) ? part.slice(0, -startSuffix.length) : part;
+
 interface Facts {
   readonly role: Role;
   readonly name: string;
   readonly origin: string;
   readonly key: NodeId;
-  /** Undefined for `defaultOffer`, which only a hub can have. */
+  /** Undefined for `defaultOffer`, which only the hub of a device can have. */
   readonly grant: LinkGrant | undefined;
   /** For a neighbour: the site's own offer, if it has one. The hub writes a crew's grant, so that must not exceed it. */
   readonly offer?: LinkGrant | undefined;
@@ -59,7 +62,7 @@ interface Facts {
 type Parts = Pick<SideParts, 'homes' | 'definitions' | 'policies' | 'onError'>;
 
 export function limitsOf({ limits = {} }: LinkGrant = defaultOffer): ClientLimits {
-  return { ...defaultLimits, ...Object.fromEntries(Object.entries(limits).filter(([, most]) => most !== undefined)) };
+  return { ...defaultLinkLimits, ...Object.fromEntries(Object.entries(limits).filter(([, most]) => most !== undefined)) };
 }
 
 /** Returns the limits of a grant, with each lowered to one that an offer sets. */
@@ -121,7 +124,7 @@ export class Peer implements LinkPeer {
   }
 
   #may(need: Need): boolean {
-    if (this.#needsHost(need)) return false;
+    if (this.#needsHost(need) || this.#isServerOnly(need)) return false;
     if (this.grant === undefined) return this.role === 'hub' && this.#isOfferedByDefault(need);
     return allows(this.grant, need, this.#parts.definitions?.methodsOf) && this.#isOffered(need);
   }
@@ -143,7 +146,12 @@ export class Peer implements LinkPeer {
   #isOfferedByDefault(need: Need): boolean {
     const { homes } = this.#parts;
     const isOwn = need.name === undefined || homes.known(need.name) === homes.own;
-    return isOwn && allows({ ...offerOf(undefined, homes), subject: this.principal.subject }, need);
+    return isOwn && allows({ ...defaultOffer, subject: this.principal.subject }, need);
+  }
+
+  /** No grant or offer lets a peer call such a method. */
+  #isServerOnly({ verb, name = '', part = '' }: Need): boolean {
+    return verb === 'call' && this.#parts.definitions?.methodsOf(name)?.serverOnly.includes(methodIn(part)) === true;
   }
 
   /** Any member can invite a site, so a link must not borrow the rights that this node has as one of a kind's `hosts`. */

@@ -30,7 +30,7 @@ export interface LinkPeer {
   readonly publicKey: Uint8Array;
   /** The kinds that a site says it hosts in its home. A hub names none. */
   readonly kinds: readonly string[];
-  /** The grant behind `principal`. Undefined only for the hub of a site that has no `offer`. */
+  /** The grant behind `principal`. Undefined only for the hub of a device that has no `offer`. */
   readonly grant: AccessGrant | undefined;
   /** What the peer may do here. */
   readonly principal: Principal;

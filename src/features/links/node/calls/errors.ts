@@ -62,7 +62,9 @@ export function errorFromPeer(peer: string, sent: unknown, target: Target): Quor
     return handlerFailed(agent, `${method}`, cause);
   const lacksHost = isQuorateError(error) && error.data['hosts'] === 0;
   const why = lacksHost ? 'No node hosts its kind. Check the id, or start a host there.' : message;
-  const text = `For '${agent ?? id}', ${peerInWords(peer)} answers: ${why}`;
+  const isUnoffered = peer !== hubName && isQuorateError(error) && error.data['reason'] === 'not-granted';
+  const hint = isUnoffered ? " A site opens its agents in 'link.offer', and never a method in 'serverOnly'." : '';
+  const text = `For '${agent ?? id}', ${peerInWords(peer)} answers: ${why}${hint}`;
   const about = { link: peer, ...(agent === undefined ? { id } : { agent }) };
   if (!isQuorateError(error)) return new QuorateError('UNKNOWN_OUTCOME', text, about);
   // Code on this side would take `STOPPED` for the end of its own mesh.

@@ -4,7 +4,7 @@ import type { Definitions } from '../../../../agents/durable/definition/callers.
 import type { AgentListings } from '../../../../agents/durable/linked-agents.ts';
 import type { Need, Principal } from '../../../../base/access/access.ts';
 import { isMethodOpen } from '../../../../base/access/grant.ts';
-import { isMessageId, startSuffix } from '../../../../base/access/owned-ids.ts';
+import { isMessageId } from '../../../../base/access/owned-ids.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import type { RunForPeer } from '../../../../base/links/operations.ts';
 import { peerIn, subjectFrom, userIn } from '../../../../base/links/users.ts';
@@ -17,6 +17,7 @@ import { answersPrefix } from '../../../../work/workflows/journal/rows/asked.ts'
 import { farName } from '../../mail/far-groups.ts';
 import type { LinkContext, LinkPeer, Links } from '../../wire/links.ts';
 import { readableIn } from '../../wire/readable.ts';
+import { methodIn } from '../peer.ts';
 import { errorForPeer } from './errors.ts';
 import { isAllAcross, listPage } from './listing.ts';
 import { emptyPage, type Listed, mergedPages, type Page, prefixWithin, type Range, type SentPage } from './pages.ts';
@@ -78,10 +79,8 @@ export function clientOf(
   { user, isForClient }: Pick<Asked, 'user' | 'isForClient'>,
 ): Principal {
   // The peer has checked its client's grant, but only this side knows which methods a kind opens to clients.
-  const isClosed = ({ verb, name = '', part = '' }: Need): boolean => {
-    const method = part.endsWith(startSuffix) ? part.slice(0, -startSuffix.length) : part;
-    return verb === 'call' && isForClient === true && !isMethodOpen('call', method, definitions.methodsOf(name));
-  };
+  const isClosed = ({ verb, name = '', part = '' }: Need): boolean =>
+    verb === 'call' && isForClient === true && !isMethodOpen('call', methodIn(part), definitions.methodsOf(name));
   return {
     ...peer.principal,
     subject: subjectFrom(peer.name, user),

@@ -1,5 +1,5 @@
 /**
- * Erasures, exports and bans across links. A site that has left its offer at the default shares its users with the hub.
+ * Erasures, exports and bans across links. A device that has no `offer` shares its users with the hub.
  * Any other peer has users of its own, so a notice reaches only what its sender has brought there.
  * So a site that shares its users passes the hub's erasures on to its neighbours, as if they were its own.
  */
@@ -121,9 +121,9 @@ function mayBeAnswer({ name }: SubjectItem): boolean {
 }
 
 export function serveUsers({ links }: Peers, notices: Notices, parts: UsersParts): void {
-  const { access, homes } = parts;
+  const { access } = parts;
   const isShared = ({ role, grant }: LinkPeer, user: string): boolean =>
-    role === 'hub' && grant === undefined && !homes.hasRoot && linkIn(links, user) === undefined;
+    role === 'hub' && grant === undefined && linkIn(links, user) === undefined;
   const replyOf = ({ erased, kept }: Erasure): ReplyOf<typeof endUser> => ({
     erased,
     kept: kept.slice(0, maxKept),
@@ -131,7 +131,7 @@ export function serveUsers({ links }: Peers, notices: Notices, parts: UsersParts
   });
   /** The peer has chosen the user's name, so no agent counts as named after it. */
   const eraseFrom = async (peer: string, user: string, signal: AbortSignal): Promise<ReplyOf<typeof endUser>> => {
-    const reply = replyOf(await eraseBrought(parts, subjectFrom(peer, user), { signal }));
+    const reply = replyOf(await eraseBrought(parts, subjectFrom(peer, user), { signal, kinds: [] }));
     const isShown = ({ type, name }: (typeof reply.kept)[number]): boolean =>
       (type === 'agent' || type === 'run') &&
       links.peer(peer)?.principal.may({ verb: 'read', resource: `${type}s`, name }) === true;

@@ -264,7 +264,9 @@ export class SiteSide implements Side {
 
   /** Applies the stored link. The hub's open requests go on, because the offer cannot change in one process. */
   #onStored(): void {
-    const { name, offer } = this.#link;
+    const { name, offer: given } = this.#link;
+    const { homes } = this.#parts;
+    const offer = homes.hasRoot ? offerOf(given, homes) : given;
     const enrolment = this.#stored.row?.enrolment;
     const facts = enrolment && { name: hubName, origin: enrolment.origin, key: enrolment.hubKey, grant: offer };
     this.#peer = facts && new Peer({ role: 'hub', ...facts }, this.#parts);
