@@ -9,7 +9,7 @@ export function element(tag: string, textContent: string, color = ''): HTMLEleme
   return made;
 }
 
-export function showDemo(ownText: () => string): void {
+export function showDemo(): { compareWith(ownText: () => string): void } {
   let demo: Demo | undefined;
   get('cable').onclick = () => fetch(demo?.isCut ? 'heal' : 'cut', { method: 'POST' });
   get('kill').onclick = () => fetch('kill', { method: 'POST' });
@@ -23,12 +23,13 @@ export function showDemo(ownText: () => string): void {
 
   // A copy that is one letter behind for a moment does not count as different.
   const sameAt = new Map<string, number>();
-  setInterval(() => {
+  function compare(ownText: () => string): void {
     for (const [name, text] of Object.entries(demo?.texts ?? {})) {
       if (text === ownText()) sameAt.set(name, Date.now());
       const isSame = Date.now() - (sameAt.get(name) ?? 0) < 500;
       get(`${name}-state`).textContent = isSame ? 'Same as yours' : 'Differs from yours';
       get(`${name}-state`).className = isSame ? 'good' : 'bad';
     }
-  }, 50);
+  }
+  return { compareWith: (ownText) => void setInterval(compare, 50, ownText) };
 }

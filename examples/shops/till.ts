@@ -4,9 +4,13 @@ import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { build } from 'esbuild';
-import { createMesh, isQuorateError } from 'quorate';
+import { type AccessGrant, createMesh, isQuorateError } from 'quorate';
 import { serveClients } from 'quorate/http';
-import { pricesIn, tillIn } from './agents.ts';
+import { tillIn } from './agents.ts';
+
+// A STAND-IN FOR YOUR LOGIN: whoever opens the page is the cashier. Put yours in front of /token, and delete this check.
+if (process.env['NODE_ENV'] === 'production' && process.env['STAND_IN_LOGIN'] !== 'true')
+  throw new Error('This till signs in anybody. Add your login to till.ts, or set STAND_IN_LOGIN=true for a demo.');
 
 const [name, port = '8001'] = process.argv.slice(2);
 // The key is in QUORATE_LINK. At this level, the log tells of each neighbour and uplink that comes or goes.
@@ -15,16 +19,20 @@ mesh.documents.keep({ prefix: 'stock' }); // Only what a site keeps crosses to t
 mesh.agents.host(tillIn(mesh, await mesh.documents.open('stock')));
 
 const site = mesh.links.site;
-const cashier = { subject: 'cashier', agents: [`till/${site}`], documents: ['stock'] };
-const prices = () => Array.fromAsync(pricesIn(mesh).entries(), ({ key, value }) => [key, value]);
+const cashier: AccessGrant = {
+  subject: 'cashier',
+  agents: [`till/${site}`],
+  maps: ['prices'],
+  documents: [{ name: 'stock', can: ['read', 'write'] }],
+};
 
 const here = (file: string) => join(import.meta.dirname, file);
 const bundle = () => build({ entryPoints: [here('page.ts')], bundle: true, format: 'esm', write: false });
 const routes: Record<string, () => Promise<[type: string, content: string | undefined]>> = {
   'GET /': async () => ['text/html', await readFile(here('index.html'), 'utf8')],
   'GET /page.js': async () => ['text/javascript', (await bundle()).outputFiles[0]?.text],
-  'GET /till.json': async () => ['application/json', JSON.stringify({ site, prices: await prices() })],
-  // Put your login in front of this. The till signs its own tokens, so it needs no link to grant one.
+  'GET /till.json': async () => ['application/json', JSON.stringify({ site })],
+  // The till signs its own tokens, so it needs no link to grant one.
   'POST /token': async () => ['text/plain', await mesh.access.grant(cashier)],
 };
 

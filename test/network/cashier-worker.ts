@@ -11,11 +11,13 @@ export interface Shown {
 }
 
 process.on('message', async ({ item }: { readonly item?: string }) => {
-  const { site, prices } = (await (await fetch(`http://${address}/till.json`)).json()) as { site: string; prices: [] };
+  const { site } = (await (await fetch(`http://${address}/till.json`)).json()) as { site: string };
   using client = connect(`ws://${address}`, { token: () => fetch(`http://${address}/token`, { method: 'POST' }) });
-  if (item !== undefined) await client.agents.get<Till>('till', site).sell(item);
+  const entries = await Array.fromAsync(client.map<number>('prices').entries());
+  const prices = Object.fromEntries(entries.map(({ key, value }) => [key, value]));
+  if (item !== undefined) await client.agents.get<Till>('till', site).sell({ item, price: prices[item] as number });
   const stock = await openDocument(client, 'stock');
-  process.send?.({ prices: Object.fromEntries(prices), teaInStock: stock.getCounter('Tea').value } satisfies Shown);
+  process.send?.({ prices, teaInStock: stock.getCounter('Tea').value } satisfies Shown);
 });
 process.on('disconnect', () => process.exit());
 process.send?.('started');

@@ -74,14 +74,8 @@ it.skipIf(reason !== undefined)(
         .poll(() => page.locator('#stock span').allTextContents(), patiently)
         .toEqual([`${cake} Cake in stock`, `${coffee} Coffee in stock`, `${tea} Tea in stock`]);
 
-    async function offers(page: Page, ...items: string[]): Promise<void> {
-      const look = async (): Promise<string[]> => {
-        await page.reload();
-        await page.getByRole('button').first().waitFor();
-        return page.locator('#items button').allTextContents();
-      };
-      await expect.poll(look, patiently).toEqual(items);
-    }
+    const offers = (page: Page, ...items: string[]) =>
+      expect.poll(() => page.locator('#items button').allTextContents(), patiently).toEqual(items);
 
     await start(office, 'office.ts');
     const grant = join(example, 'grant.json');
@@ -114,17 +108,29 @@ it.skipIf(reason !== undefined)(
 
     till.kill('SIGKILL');
     await once(till, 'exit');
+    await page.getByRole('button', { name: 'Receive 10' }).nth(1).click();
+    const unsaved = page.getByText('A delivery is not saved yet');
+    await unsaved.waitFor();
+    const asking = page.waitForEvent('dialog');
+    await page.evaluate('void setTimeout(() => location.reload())');
+    expect((await asking).type()).toBe('beforeunload');
+    await (await asking).dismiss();
     await start(first, 'till.ts', key, 'north.1');
+    await unsaved.waitFor({ state: 'detached' });
+    await page.reload();
     await offers(page, 'Cake €5', 'Coffee €4', 'Tea €6');
     await sell(page, 'Tea');
     await shows(page, 4, 1);
-    await hasInStock(page, 19, 19, 18);
+    await hasInStock(page, 19, 29, 18);
     expect(counted).toEqual({ 'north.1': '1 sold for €3', 'north.2': '1 sold for €5' });
 
     await hosts.mend([first], [office, second]);
     await shows(page, 4, 4);
-    await Promise.all([page, other].map((one) => hasInStock(one, 28, 19, 18)));
+    await Promise.all([page, other].map((one) => hasInStock(one, 28, 29, 18)));
     await expect.poll(() => counted, patiently).toEqual({ 'north.1': '4 sold for €18', 'north.2': '1 sold for €5' });
     await offers(page, 'Cake €5', 'Coffee €4', 'Tea €9');
+    await quorate('map', 'set', 'prices', 'Cake', '4,50');
+    await offers(page, 'Cake has no valid price', 'Coffee €4', 'Tea €9');
+    expect(await page.getByRole('button', { name: 'Cake' }).isDisabled()).toBe(true);
   },
 );

@@ -115,6 +115,18 @@ it.skipIf(chromiumProgram === undefined)(
     expect(doneIn(merged).slice(-doneIn(apart.worker).length)).toEqual(doneIn(apart.worker));
     await expect.poll(() => names('#people li'), patiently).toEqual(['Ada', 'Bob', 'Planner', 'Worker']);
     await expect.poll(() => names('.cm-ySelectionInfo'), patiently).toEqual(['Bob', 'Planner', 'Worker']);
+
+    // A page that is opened during a cut heals it with its own button.
+    await page.getByRole('button', { name: 'Cut the connection' }).click();
+    await state('Offline');
+    const late = await context.newPage();
+    await late.goto(`${url}?name=Anne-Marie O’Neill`);
+    await late.locator('#state', { hasText: 'Offline' }).waitFor();
+    await late.getByRole('button', { name: 'Heal the connection' }).click();
+    await late.locator('.cm-line', { hasText: 'Launch plan for May' }).waitFor();
+    await late.locator('#people li', { hasText: 'Anne-Marie O’Neill' }).waitFor();
+    await expect.poll(() => names('#people li'), patiently).toContain('Bob');
+
     await other.close();
     await expect.poll(() => names('#people li'), patiently).not.toContain('Bob');
     expect(errors).toEqual([]);

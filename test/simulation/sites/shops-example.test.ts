@@ -14,10 +14,12 @@ const sim = await simulateMesh({ nodes: [{ acceptLinks: true }], crews: { north:
 const [office] = sim.nodes;
 office.agents.host(ledger);
 await pricesIn(office).set('Tea', 3);
+await pricesIn(office).set('Cake', '4,50');
 const stock = await office.documents.open('stock', { durable: true });
 stock.getCounter('Tea').add(20);
 const invitation = await office.links.enrolment.createKey('north', { grant, crew: 'north', maxSites: 3 });
 const add = (zone) => sim.add({ zone, link: { invitation, neighbours: true } });
+const tea = { item: 'Tea', price: 3 };
 const left = (copy) => copy.getCounter('Tea').value;
 async function start(mesh) {
   mesh.documents.keep({ prefix: 'stock' });
@@ -27,16 +29,19 @@ async function start(mesh) {
 (await add('north.kitchen')).agents.host(kitchen);
 const [first, second] = [await start(await add('north.1')), await start(await add('north.2'))];
 await sim.advance(5_000);
-await first.till.sell('Tea');
+await first.till.sell(tea);
 await sim.advance(5_000);
 console.log('counted', (await first.mesh.agents.inspect(first.till.id)).state.counted, left(second.copy), left(stock));
+
+for (const sale of [{ item: 'Tea', price: 2 }, { item: 'Cake', price: '4,50' }])
+  await first.till.sell(sale).catch(({ cause }) => console.log(cause.message, first.copy.getCounter(sale.item).value));
 
 const { agents } = first.mesh;
 const misuses = {
   'books for another': () => agents.get(ledger, 'north.2').count(1),
   'watches another': () => Array.fromAsync(agents.watch('ledger/north.2')),
   'inspects another': () => agents.inspect('ledger/north.2'),
-  'sells at another': () => agents.get('till', 'north.2').sell('Tea'),
+  'sells at another': () => agents.get('till', 'north.2').sell(tea),
   'sets a price': () => pricesIn(first.mesh).set('Tea', 0),
 };
 for (const [what, misuse] of Object.entries(misuses)) console.log(what, await misuse().catch(({ code }) => code));
@@ -47,11 +52,11 @@ sim.partition([first.mesh]);
 const saved = first.copy.saved;
 await new Promise((resolve) => {
   first.copy.saved = () => saved().then(() => new Promise(() => resolve()));
-  first.till.sell('Tea').catch(() => {});
+  first.till.sell(tea).catch(() => {});
 });
 await sim.crash(first.mesh);
 const again = await start(await sim.restart(first.mesh));
-await again.till.sell('Tea');
+await again.till.sell(tea);
 console.log('alone', (await again.mesh.agents.inspect(again.till.id)).state.sold, left(again.copy), left(second.copy));
 stock.getCounter('Tea').add(10);
 sim.heal();
@@ -75,6 +80,8 @@ it('runs the agents of examples/shops in a crew, keeps each till to its own ledg
   expect([one, other].sort()).toEqual(['Order 1: Tea', 'north.1: 1 sold for €3']);
   expect(later).toEqual([
     'counted 1 19 19',
+    'Tea costs €3 now. Nothing was sold. 19',
+    'Cake has no valid price. The office must set a number, such as 4.5. 0',
     'books for another NOT_PERMITTED',
     'watches another NOT_PERMITTED',
     'inspects another NOT_PERMITTED',
