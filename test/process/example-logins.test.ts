@@ -1,42 +1,43 @@
 /** The stand-in logins of the examples let anybody be anybody, so they refuse in production. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import { afterEach, expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { execArgv } from '../programs.ts';
 
-const pathOf = (file: string): string => join(import.meta.dirname, '../../examples', file);
+const cwd = join(import.meta.dirname, '../../examples');
 
-vi.mock('next/headers', () => ({ cookies: async () => new Map([['user', { value: 'Ada' }]]) }));
-afterEach(() => {
-  vi.unstubAllEnvs();
-  vi.resetModules();
-});
-
-async function editorsUser(name = 'Ada'): Promise<string> {
-  const { tokenFor } = await import(pathOf('editor/login.ts'));
-  const access = { grant: ({ subject }: { subject: string }) => subject };
-  return tokenFor({ url: `/token?${new URLSearchParams({ name })}` }, access);
+function run(program: string, env: NodeJS.ProcessEnv = {}): string {
+  const words = [...execArgv, '--input-type=module', '-e', program];
+  const { stdout, stderr } = spawnSync(process.execPath, words, { cwd, env: { ...process.env, ...env } });
+  return `${stdout}${stderr}`.trim();
 }
-const chatsUser = async (): Promise<string> => (await import(pathOf('next-chat/lib/users.ts'))).currentUser();
 
-it.each([editorsUser, chatsUser])('%o signs nobody in under production, except for a demo', async (user) => {
-  vi.stubEnv('NODE_ENV', 'production');
-  await expect(user()).rejects.toThrow('STAND_IN_LOGIN=true');
-  vi.resetModules();
-  vi.stubEnv('STAND_IN_LOGIN', 'true');
-  expect(await user()).toBe('Ada');
+const editorsUsers = (...names: string[]): string => `
+  const { tokenFor } = await import('./editor/login.ts');
+  for (const name of ${JSON.stringify(names)})
+    console.log(await tokenFor({ url: '/token?' + new URLSearchParams({ name }) }, { grant: ({ subject }) => subject }));`;
+
+// Next.js is not installed here.
+const chatsUser = `
+  import { registerHooks } from 'node:module';
+  const url = "data:text/javascript,export const cookies = () => new Map([['user', { value: 'Ada' }]]);";
+  registerHooks({ resolve: (name, context, next) => (name === 'next/headers' ? { url, shortCircuit: true } : next(name, context)) });
+  console.log(await (await import('./next-chat/lib/users.ts')).currentUser());`;
+
+it.each([
+  ['editor', editorsUsers('Ada')],
+  ['next-chat', chatsUser],
+])('%s signs nobody in under production, except for a demo', (_, program) => {
+  expect(run(program, { NODE_ENV: 'production' })).toMatch(/^Error: .*STAND_IN_LOGIN=true/m);
+  expect(run(program, { NODE_ENV: 'production', STAND_IN_LOGIN: 'true' })).toBe('Ada');
 });
 
 it('a till does not start in production', () => {
-  const env = { ...process.env, NODE_ENV: 'production' };
-  const { status, stderr } = spawnSync(process.execPath, [...execArgv, pathOf('shops/till.ts')], { env });
-  expect([status, `${stderr}`]).toEqual([1, expect.stringContaining('STAND_IN_LOGIN=true')]);
+  expect(run("await import('./shops/till.ts');", { NODE_ENV: 'production' })).toMatch(/^Error: .*STAND_IN_LOGIN=true/m);
 });
 
-it.each([
-  ['Anne-Marie O’Neill, Jr.', 'Anne-Marie O’Neill, Jr.'],
-  ['अनिता', 'अनिता'],
-  ['link:hub', 'link hub'],
-  ['🥪'.repeat(50), '🥪'.repeat(40)],
-  [' ', 'Guest'],
-])('the editor takes the name %s', async (name, subject) => expect(await editorsUser(name)).toBe(subject));
+it('the editor takes any name', () => {
+  const names = ['Anne-Marie O’Neill, Jr.', 'अनिता'];
+  const taken = run(editorsUsers(...names, 'link:hub', '🥪'.repeat(50), ' '));
+  expect(taken.split('\n')).toEqual([...names, 'link hub', '🥪'.repeat(40), 'Guest']);
+});

@@ -62,7 +62,10 @@ interface Facts {
 type Parts = Pick<SideParts, 'homes' | 'definitions' | 'policies' | 'onError'>;
 
 export function limitsOf({ limits = {} }: LinkGrant = defaultOffer): ClientLimits {
-  return { ...defaultLinkLimits, ...Object.fromEntries(Object.entries(limits).filter(([, most]) => most !== undefined)) };
+  return {
+    ...defaultLinkLimits,
+    ...Object.fromEntries(Object.entries(limits).filter(([, most]) => most !== undefined)),
+  };
 }
 
 /** Returns the limits of a grant, with each lowered to one that an offer sets. */
