@@ -64,7 +64,7 @@ export interface Finding {
    * `senders` names the action whose waiting messages take most room, and `flood` the links that are held back.
    *
    * Validators have `messages` while a one-way message has failed, and was neither run again nor deleted. They have
-   * `topics` for a day after a subscriber has missed items. A host has `refusals` while validators or another home have
+   * `topics` while a reader holds items back, or has just missed some. A host has `refusals` while validators or another home have
    * been refusing one of its runs for a minute.
    *
    * The checks of work never affect readiness. Validators have `alarms` (an alarm fails) and `runs` (a run has been

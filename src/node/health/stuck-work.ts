@@ -198,10 +198,20 @@ function ofOwedMessages(
   );
 }
 
-function ofGap({ agent, topic }: Gap): Finding {
+function ofGap(gap: Gap): Finding {
+  const { topic } = gap;
+  if ('reader' in gap || gap.until === undefined) {
+    const [who, remedy] =
+      'reader' in gap
+        ? [`reader '${gap.reader}'`, `run 'quorate streams delete ${asWord(topic)} --reader ${asWord(gap.reader)}'`]
+        : [`agent '${gap.agent}'`, 'unsubscribe or delete the agent'];
+    const found = `the topic '${topic}' keeps items beyond its retention, because ${who} has not read them`;
+    return warn('topics', printable(found), printable(`They fill the storage. Let it read on, or ${remedy}.`));
+  }
+  const { agent } = gap;
   const found = printable(`agent '${agent}' has missed items of the topic '${topic}'`);
   const advice =
-    "They were removed within the last day, before it got them. 'quorate streams subscriptions' shows who is behind. Raise the topic's keepMs or keepBytes, or the storage quota.";
+    "They were removed within the last day, before it got them. 'quorate streams subscriptions' shows who is behind. Raise the topic's keepMs or keepBytes.";
   return warn('topics', found, advice);
 }
 

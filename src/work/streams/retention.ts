@@ -1,8 +1,20 @@
 /** What time does to a stream. Each has at most one deadline, for whatever happens to it next. */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { type RowContext, type RowDeadline, type RowReader, shareOf } from '../../protocols/store/declare.ts';
+import { workRules } from '../rules.ts';
 import { stampOf, unlimited } from './commands.ts';
-import { batches, bytesIn, type Changes, errorOf, type Head, heads, itemsIn, payerOf, positions } from './store.ts';
+import {
+  batches,
+  bytesIn,
+  type Changes,
+  errorOf,
+  type Head,
+  heads,
+  itemsIn,
+  payerOf,
+  positions,
+  unread,
+} from './store.ts';
 import { lacking, noteRemoval } from './subscribers.ts';
 import { stateOfWork } from './work-state.ts';
 
@@ -10,13 +22,15 @@ export const streamKeepMs = 86_400_000;
 export const topicKeepMs = 7 * 86_400_000;
 /** Even when space is short, live readers get this long. */
 export const leastKeepMs = 60_000;
-/** How often a topic looks whether its subscribers still lack an item that is overdue. */
+/** How often a topic looks whether its readers still lack an item that is overdue. */
 const recheckMs = 86_400_000;
 /** The most rows that one deadline removes. */
 const maxRemoved = 200;
 
 /** The keys of deadlines. A number is the key of a deleted stream that still has rows. */
 export const streamPrefix = 's';
+
+type Holder = { readonly agent: string } | { readonly reader: string };
 
 const nobody = { node: '' as NodeId, name: '' };
 
@@ -34,12 +48,6 @@ function isOver(since: number, head: Head, time: number, isShort: boolean): bool
   return due !== undefined && (due[0] <= time || (isShort && due[1] === 'spare'));
 }
 
-/** The default retention of a topic waits for its subscribers, except when space is short. */
-const isAwaited = (rows: RowReader, name: string, head: Head, position: number): boolean =>
-  head.keepMs === undefined && lacking(rows, name, [head.key, position]) !== undefined;
-
-type Holder = { readonly agent: string } | { readonly reader: string };
-
 /** Returns a subscriber or a named reader for which the default retention of a topic keeps its oldest batch. */
 export function awaitedBy(rows: RowReader, name: string, head: Head, withReaders = true): Holder | undefined {
   const [, position] = (head.keepMs === undefined && rows.first(batches, [head.key])?.[0]) || [];
@@ -50,6 +58,9 @@ export function awaitedBy(rows: RowReader, name: string, head: Head, withReaders
   const [key] = rows.range(positions, [head.key]).find(([, [read]]) => read < position) ?? [];
   return key && { reader: key[1] };
 }
+
+const isAwaited = ({ rows, follows }: RowContext, name: string, head: Head): boolean =>
+  awaitedBy(rows, name, head, follows(workRules.keptUnread)) !== undefined;
 
 const isTooLarge = ({ bytes, keepBytes = unlimited }: Head, oldestBytes: number): boolean =>
   bytes - oldestBytes >= keepBytes;
@@ -74,15 +85,16 @@ function review(changes: Changes, name: string, head: Head): void {
   else if (graceEndOf(head) <= time) changes.mark(name, head, ['abandoned', errorOf(rows, head)]);
 }
 
-function dueOf({ rows, time }: RowContext, name: string, head: Head): Head['due'] {
+function dueOf(context: RowContext, name: string, head: Head): Head['due'] {
+  const { rows, time } = context;
   const { state, changedAt, bytes, keepBytes = unlimited } = head;
   const oldest = state === 'topic' || bytes >= keepBytes ? rows.first(batches, [head.key])?.[1] : undefined;
   if (oldest !== undefined && isTooLarge(head, bytesIn(oldest))) return [time, 'retention'];
   if (state === 'open') return undefined;
   if (state === 'topic') {
     if (oldest === undefined) return undefined;
-    const [since, entries] = oldest;
-    const isHeld = isOver(since, head, time, false) && isAwaited(rows, name, head, head.removed + entries.length);
+    const [since] = oldest;
+    const isHeld = isOver(since, head, time, false) && isAwaited(context, name, head);
     return isHeld ? [time - (time % recheckMs) + recheckMs, 'spare'] : retentionFrom(since, head, time);
   }
   if (state === 'interrupted') return [head.work === undefined ? graceEndOf(head) : nextCheckOf(head, time), 'timer'];
@@ -90,9 +102,8 @@ function dueOf({ rows, time }: RowContext, name: string, head: Head): Head['due'
 }
 
 /** Writes a head, and moves its deadline. */
-export function save(context: RowContext, name: string, head: Head): void {
+export function save(context: RowContext, name: string, head: Head, due = dueOf(context, name, head)): void {
   const payer = payerOf(head.owner, name, shareOf(head.subject, 'output', name));
-  const due = dueOf(context, name, head);
   if (due?.[0] !== head.due?.[0] || due?.[1] !== head.due?.[1]) {
     cancel(context, name, head);
     if (due !== undefined) context.schedule({ at: due[0], kind: due[1], key: streamPrefix + name }, payer);
@@ -118,11 +129,14 @@ export function onDue(changes: Changes, name: string, { at }: RowDeadline): void
     return;
   }
   if (state === 'interrupted') review(changes, name, head);
+  const keepsUnread = context.follows(workRules.keptUnread);
+  let isHeld = false;
   for (const [key, batch] of rows.range(batches, [head.key]).take(maxRemoved)) {
     const bytes = bytesIn(batch);
     const isOld = state === 'topic' && isOver(batch[0], head, time, isShort);
-    const mayGo = isOld && (isShort || !isAwaited(rows, name, head, key[1]));
-    if (!mayGo && !isTooLarge(head, bytes)) break;
+    const mustGo = isTooLarge(head, bytes);
+    isHeld = isOld && !mustGo && (keepsUnread || !isShort) && isAwaited(context, name, head);
+    if (isHeld || (!isOld && !mustGo)) break;
     rows.delete(batches, key);
     head.removed = key[1];
     const stamp = stampOf(batch);
@@ -133,7 +147,10 @@ export function onDue(changes: Changes, name: string, { at }: RowDeadline): void
     if (isShort) break;
   }
   if (head.removed > removed) noteRemoval(context, name, [head.key, head.removed]);
-  save(context, name, head);
+  if (keepsUnread && isHeld) rows.put(unread, [name], true, payerOf(head.owner, name));
+  else if (keepsUnread) rows.delete(unread, [name]);
+  // While space is short, a spare deadline would come again at once.
+  save(context, name, head, isHeld && isShort ? [time + leastKeepMs, 'retention'] : undefined);
 }
 
 /** Deletes a stream, and up to `count` of its rows. The others follow at a deadline. */
@@ -144,6 +161,7 @@ export function remove(changes: Changes, name: string, head: Head, count: number
   cancel(context, name, head);
   noteRemoval(context, name, [head.key, head.last]);
   context.rows.delete(heads, [name]);
+  if (context.follows(workRules.keptUnread)) context.rows.delete(unread, [name]);
   sweep(context, head.key, count);
 }
 

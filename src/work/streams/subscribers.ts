@@ -32,7 +32,7 @@ type Place = readonly [
 export const subscribers = table<SubscriberKey, Subscriber>('streams.subscriber');
 /** With this index, neither an append nor the retention visits more subscribers than the one that is furthest behind. */
 const places = table<Place>('streams.place');
-export const gaps = table<[topic: string], Gap>('streams.gap');
+export const gaps = table<[topic: string], Gap & { readonly until: number }>('streams.gap');
 
 /** The keys of deadlines begin with these letters. */
 export const answerPrefix = 'a';

@@ -124,7 +124,7 @@ export const mayBeIdle: Reasons = {
   ),
   'Only while work is refused, lags, or lacks a worker or a participant': tables(
     ...['journal.free', 'journal.doubt', 'schedules.stalled', 'schedules.failed', 'streams.gap', 'states.withdrawn'],
-    ...['channels.aside', 'channels.asideByAction', 'channels.asideCount', 'proposals.gone'],
+    ...['channels.aside', 'channels.asideByAction', 'channels.asideCount', 'proposals.gone', 'streams.unread'],
   ),
   'Only while the calls of users wait for each other. A property test checks that no row is left':
     tables('journal.lane'),

@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { allStreamsTopic, type Page, topicOf, writerLeaseMs } from '../../../src/work/streams/commands.ts';
 import { producerKeepMs } from '../../../src/work/streams/producers.ts';
 import { leastKeepMs, streamKeepMs, topicKeepMs } from '../../../src/work/streams/retention.ts';
@@ -103,6 +103,51 @@ test('a position is fenced by its token, and a stream has a limited number of th
   expect(range(101).map((at) => advance(String(at), 5))).toEqual([...Array(100).fill(true), 'readers']);
   rig.send({ kind: 'streams.deleteReader', name: 't', reader: '0' });
   expect(advance('100', 5)).toBe(true);
+});
+
+describe('a topic with a named reader', () => {
+  const large = items('x'.repeat(30_000));
+  function withReader(rig: Rig, terms = {}) {
+    const [id] = rig.do('append', { name: 't', items: items(1), ...terms }) as [string];
+    rig.do('append', { name: 't', items: items(2) });
+    const advance = (position: number) => rig.do('advance', { name: 't', id, reader: 'billing', token: 1, position });
+    advance(1);
+    return advance;
+  }
+
+  test.each(['reads on', 'is deleted'])('keeps what that has not read, and names it, until it %s', (how) => {
+    const rig = new Rig();
+    const advance = withReader(rig);
+    rig.pass(topicKeepMs - 1_000);
+    expect(rig.ask({ kind: 'streams.gap' })).toBeUndefined();
+    rig.pass(10 * topicKeepMs);
+    expect([rig.info('t')?.items, rig.ask({ kind: 'streams.gap' })]).toEqual([1, { topic: 't', reader: 'billing' }]);
+    if (how === 'reads on') advance(2);
+    else rig.send({ kind: 'streams.deleteReader', name: 't', reader: 'billing' });
+    rig.pass(0);
+    expect([rig.info('t')?.items, rig.ask({ kind: 'streams.gap' })]).toEqual([0, undefined]);
+  });
+
+  test('refuses new items rather than drop unread ones', () => {
+    const rig = new Rig(1 << 20);
+    withReader(rig);
+    let kept = 1;
+    for (; rig.do('append', { name: 't', items: large }) !== 'LIMIT_EXCEEDED'; kept++) rig.pass(leastKeepMs);
+    expect([rig.info('t')?.items, rig.ask({ kind: 'streams.gap' })]).toEqual([kept, { topic: 't', reader: 'billing' }]);
+    rig.send({ kind: 'streams.deleteReader', name: 't', reader: 'billing' });
+    rig.pass(leastKeepMs);
+    expect(rig.machine.storedBytes).toBeLessThan(0.75 * (1 << 20));
+  });
+
+  test.each([
+    ['with keepMs', undefined, { keepMs: topicKeepMs }],
+    ['in format 11', 11, {}],
+  ])('does not wait %s', (_, format, terms) => {
+    const rig = new Rig(undefined, format);
+    withReader(rig, terms);
+    rig.pass(topicKeepMs + 1_000);
+    expect([rig.info('t')?.items, rig.ask({ kind: 'streams.gap' })]).toEqual([0, undefined]);
+  });
 });
 
 test('a read of many streams answers for as many as fit, and a long stream is deleted in parts', () => {

@@ -50,8 +50,8 @@ class Group extends Journals {
     return answer[0];
   }
 
-  publish(items: readonly number[], encode: (item: number) => Uint8Array = encodeValue): void {
-    const parts = [{ name: topic, items: items.map((item) => encode(item)) }];
+  publish(items: readonly number[], encode: (item: number) => Uint8Array = encodeValue, terms = {}): void {
+    const parts = [{ name: topic, items: items.map((item) => encode(item)), ...terms }];
     this.do({ kind: 'streams.append', epoch: 1, number: ++this.#commands, awaited: [], parts });
     this.items.push(...items);
   }
@@ -221,14 +221,26 @@ it('a backlog of 100,000 items stays in the topic, for as long as a subscriber l
   expect(office.ask({ kind: 'streams.gap' })).toBeUndefined();
 });
 
-it('an absent subscriber cannot fill the storage, and its gap is shown for a day', () => {
+it('an absent subscriber loses nothing when space is short, and is named', () => {
+  const office = new Group(2 ** 20);
+  office.receive('', [askOf(1)]);
+  for (const item of upTo(28)) office.publish([item], () => encodeValue(new Uint8Array(30_000)));
+  office.catchUp(600_000);
+  // The first item is on its way to the subscriber.
+  expect(office.ask({ kind: 'streams.info', name: topic })).toMatchObject({ items: 27 });
+  expect(office.ask({ kind: 'streams.gap' })).toEqual({ topic, agent: 'reader/1' });
+});
+
+it('with keepBytes, an absent subscriber cannot fill the storage, and its gap is shown for a day', () => {
   const office = new Group(2 ** 20);
   office.receive('', [askOf(1)]);
   for (const item of upTo(60)) {
     office.catchUp(day / 2);
-    office.publish([item], () => encodeValue(new Uint8Array(30_000)));
+    office.publish([item], () => encodeValue(new Uint8Array(30_000)), { keepBytes: 500_000 });
   }
   expect(office.ask({ kind: 'streams.gap' })).toMatchObject({ topic, agent: 'reader/1' });
+  office.receive('', [{ kind: 'leave', topic, agent: 'reader/1', token: 1 }]);
+  expect(office.ask({ kind: 'streams.gap' })).toHaveProperty('until');
   office.catchUp();
   office.catchUp(day);
   expect(office.ask({ kind: 'streams.gap' })).toBeUndefined();
