@@ -165,9 +165,11 @@ it('each is one command, and an erased user uses nothing', async () => {
   await quorate('unban ada');
   expect((await (await as('ada')).call('buy')).status).toBe(200);
 
-  await chats.get('eve').say('from the server');
-  expect(await quorate('erase eve')).toMatch(/^0 0 items erased\nKEPT.*\nagent +chat\/eve /);
-  expect(await quorate('erase eve --kinds chat')).toBe('0 1 item erased\n');
+  for (const key of ['eve', '42']) await chats.get(key).say('from the server');
+  expect(await quorate('erase eve --kinds order')).toMatch(/^0 0 items erased\nKEPT.*\nagent +chat\/eve /);
+  expect(await quorate('erase eve')).toBe('0 1 item erased\n');
+  expect(await quorate('erase 42')).toMatch(/^0 0 items erased\nKEPT.*\nagent +chat\/42 /);
+  expect(await quorate('erase 42 --kinds chat')).toBe('0 1 item erased\n');
 });
 
 it('nobody pays for the state that another user has grown, and the saves of plain methods count', async () => {

@@ -41,9 +41,9 @@ class Permissions(TypedDict, total=False):
     documents: Permitted[DataVerb]
     locks: Permitted[Literal["hold", "read", "manage"]]
     rate_limits: Permitted[Literal["use", "read", "manage"]]
-    rounds: Permitted[Literal["answer", "read", "manage"]]
-    votes: Permitted[Literal["vote", "read", "manage"]]
-    auctions: Permitted[Literal["bid", "read", "manage"]]
+    rounds: Permitted[Literal["answer", "read", "audit", "manage"]]
+    votes: Permitted[Literal["vote", "read", "audit", "manage"]]
+    auctions: Permitted[Literal["bid", "read", "audit", "manage"]]
     barriers: Permitted[Literal["arrive", "read", "manage"]]
 
 
@@ -183,7 +183,7 @@ class Access:
     async def erase(self, subject: str, *, kinds: Sequence[str] = (), without: Sequence[str] = ()) -> Erasure:
         """Revoke a subject's tokens, and delete all that is that user's alone. It can be repeated.
 
-        In `kinds`, name those whose agents `KIND/SUBJECT` only your server calls.
+        If the subject is a number, name in `kinds` those whose agents `KIND/SUBJECT` only your server calls.
         """
         return record(Erasure, await self._requests.ask("access/erase", _data_of(subject, kinds, without)))
 

@@ -17,8 +17,9 @@ export interface SubjectOptions {
 
 export interface SubjectDataOptions extends SubjectOptions {
   /**
-   * Further kinds whose agents `KIND/SUBJECT` and `KIND/SUBJECT/…` belong to the user. Name those that only your server
-   * calls, or that a release before 0.3.0 has stored. The name alone is not enough: `order/42` is not user 42's.
+   * The kinds whose agents `KIND/SUBJECT` and `KIND/SUBJECT/…` belong to the user, besides those in which the user has
+   * called such an agent. One in which another user has stored anything is kept in any case.
+   * Default: all kinds. For a subject of digits only it is none, because `order/42` is not user 42's.
    */
   readonly kinds?: readonly string[] | undefined;
 }

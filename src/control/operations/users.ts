@@ -18,10 +18,14 @@ import { paint, plural, table } from '../text.ts';
 import { lacking, without } from './listing.ts';
 
 const subject = argument('<subject>', 'the id of the user', text);
-const kinds = option('--kinds <names>', "further kinds whose agents KIND/SUBJECT are the user's: a,b", {
-  schema: v.array(v.string(), 'must be names of kinds'),
-  parse: (typed) => `${typed}`.split(',').map((name) => name.trim()),
-});
+const kinds = option(
+  '--kinds <names>',
+  "kinds whose agents KIND/SUBJECT are the user's: a,b (default: all, unless the subject is a number)",
+  {
+    schema: v.array(v.string(), 'must be names of kinds'),
+    parse: (typed) => `${typed}`.split(',').map((name) => name.trim()),
+  },
+);
 
 const reasons = { shared: 'it may have the data of others', open: 'it is still in use; erase again later' };
 const notErased =

@@ -76,20 +76,17 @@ export class Inventory {
   readonly subject: string;
   /** What is named after this one is the subject's own. It differs for a user's work that has come over a link. */
   readonly user: string;
-  readonly #kinds: readonly string[];
+  /** Undefined stands for all kinds. */
+  readonly #kinds: readonly string[] | undefined;
 
-  constructor(
-    parts: SubjectParts,
-    home: Home,
-    subject: string,
-    { signal, kinds = [], user = subject }: InventoryOptions,
-  ) {
+  constructor(parts: SubjectParts, home: Home, subject: string, { signal, kinds, user = subject }: InventoryOptions) {
     this.parts = parts;
     this.home = home;
     this.options = signal ? { signal } : {};
     this.subject = subject;
     this.user = user;
-    this.#kinds = kinds;
+    // A number is as likely to be that of an order as of a user.
+    this.#kinds = kinds ?? (/^\d+$/.test(user) ? [] : undefined);
   }
 
   /** Resolves with the inventories of the subject's aliases (`aliasesOf`), and then this one. */
@@ -111,12 +108,13 @@ export class Inventory {
   /** Yields the agents that the subject has used, and those that are named after it. */
   async *agents(): AsyncGenerator<Found, void> {
     const used = await Array.fromAsync(this.things('agent'), ([id]) => id);
-    const ownKinds = new Set([...this.#kinds, ...used.filter((id) => this.isNamesake(id)).map(kindOf)]);
+    const ownKinds = this.#kinds && new Set([...this.#kinds, ...used.filter((id) => this.isNamesake(id)).map(kindOf)]);
     // The used ones come last. If an erasure is cut off, they still tell its repeat the kinds.
     const unused = new Set(await Array.fromAsync(this.#namesakes(used))).difference(new Set(used));
     for (const name of [...unused, ...used]) {
       const item = { type: 'agent', name } as const;
-      const belongings = this.isNamesake(name) && ownKinds.has(kindOf(name)) && (await this.#belongingsOf(name));
+      const isNamed = this.isNamesake(name) && (ownKinds?.has(kindOf(name)) ?? true);
+      const belongings = isNamed && (await this.#belongingsOf(name));
       const isOwn = belongings && !(await this.isShared(item, ...belongings));
       yield isOwn ? { item, isOwn, belongings } : { item, isOwn: false };
     }
