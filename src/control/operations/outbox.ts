@@ -1,4 +1,5 @@
 /** Lists the entries that a node has stored until it can send them. */
+import { forEver } from '../../work/outbox/outbox.ts';
 import { flag, option } from '../field.ts';
 import { operation } from '../operation.ts';
 import { ago, paint, table, until } from '../text.ts';
@@ -17,7 +18,13 @@ export const outbox = operation({
   },
   text({ kept, failed, applied, entries }, _, { all }) {
     const rows = entries.map(({ to, state, keptAt, keptUntil, error = '' }) => {
-      return [to, state, ago(keptAt, Date.now()), state === 'kept' ? until(keptUntil) : '', error];
+      return [
+        to,
+        state,
+        ago(keptAt, Date.now()),
+        state === 'kept' && keptUntil < forEver ? until(keptUntil) : '',
+        error,
+      ];
     });
     const lately =
       failed + applied === 0 ? '' : `; lately ${applied} applied, ${failed} failed${all ? '' : ' (--all)'}`;

@@ -36,7 +36,7 @@ import {
   type OutboxLinks,
 } from './delivery.ts';
 import { DeliveryNotes } from './delivery-notes.ts';
-import type { Kept, Outbox, OutboxEntry, OutboxOptions, Undelivered } from './outbox.ts';
+import { forEver, type Kept, type Outbox, type OutboxEntry, type OutboxOptions, type Undelivered } from './outbox.ts';
 import { OutboxStore, outboxOf, type StoredMessage } from './outbox-store.ts';
 
 export interface OutboxParts extends Omit<DeliveryParts, 'across'> {
@@ -52,7 +52,6 @@ export interface OutboxParts extends Omit<DeliveryParts, 'across'> {
   readonly onUndelivered: (lost: Undelivered) => void;
 }
 
-const day = 86_400_000;
 /**
  * A message expires only after this process has tried it for this long, or for its `keepMs` if that is shorter. A
  * device's clock may be years behind until it has a link. Milliseconds.
@@ -88,7 +87,7 @@ interface Sending extends Attempts {
 }
 
 const keeping = {
-  keepMs: v.optional(numberFrom(1, maxKeepMs), 7 * day),
+  keepMs: v.optional(numberFrom(1, maxKeepMs)),
   ...signalArguments.entries,
 };
 const finishArguments = v.object({
@@ -224,12 +223,16 @@ export class MeshOutbox implements Outbox {
     await this.#kept.stop(removeMs);
   }
 
-  async #keep(item: Omit<Item, 'until' | 'keepMs'>, keepMs: number, signal: AbortSignal | undefined): Promise<Kept> {
+  async #keep(
+    item: Omit<Item, 'until' | 'keepMs'>,
+    keepMs: number | undefined,
+    signal: AbortSignal | undefined,
+  ): Promise<Kept> {
     signal?.throwIfAborted();
     const link = this.#delivery.linkOf(item);
     if (link !== undefined) throw notAcross(link, item.to);
-    const until = this.#parts.store.clock.wallNow() + keepMs;
-    const key = await untilAborted(this.#kept.add({ ...item, until, keepMs }), signal);
+    const until = keepMs === undefined ? forEver : this.#parts.store.clock.wallNow() + keepMs;
+    const key = await untilAborted(this.#kept.add({ ...item, until, keepMs: keepMs ?? maxKeepMs }), signal);
     const {
       applied: { promise },
     } = (this.#open.get(key) ?? this.#ended.get(key)) as Sending;

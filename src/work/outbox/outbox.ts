@@ -15,7 +15,7 @@ import type { NewTask, Task } from '../../protocols/coordination/primitives/task
  * reported by the event `undelivered`. Messages from one node to one receiver keep their order, and an unreachable
  * receiver does not delay the others. `quorate outbox` lists what is waiting.
  *
- * Between durable agents, use an action's `send` instead: it commits with the state, runs once, and never expires.
+ * Between durable agents, use an action's `send` instead: it commits with the state, and runs once.
  *
  * @remarks
  * When a handler ends, its node stores a receipt, by which it recognises a repeated message. A handler can still run
@@ -65,7 +65,7 @@ export interface Outbox {
 export interface OutboxOptions {
   /**
    * How long to keep the entry, in milliseconds, up to 30 days. After that it is dropped, and the event `undelivered`
-   * reports it. Default: 7 days.
+   * reports it. Default: until it is delivered.
    *
    * A clock may be wrong after a restart, so the node then tries each entry for this long again, up to an hour.
    */
@@ -91,8 +91,12 @@ export interface OutboxEntry {
   readonly error: string | undefined;
   /** Milliseconds since 1970. */
   readonly keptAt: number;
+  /** Without `keepMs`, the latest time that a `Date` can hold. */
   readonly keptUntil: number;
 }
+
+/** The `keptUntil` of an entry that never expires. */
+export const forEver = 8.64e15;
 
 /**
  * Reports an entry that expired, was refused, or whose handler threw.

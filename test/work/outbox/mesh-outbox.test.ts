@@ -1,8 +1,9 @@
 import { expect, it, vi } from 'vitest';
-import { createMesh } from '../../../src/index.ts';
+import { createMesh, type Mesh } from '../../../src/index.ts';
 import { OrderedTasks } from '../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
 import { TasksReducer } from '../../../src/protocols/coordination/primitives/tasks/reducer.ts';
 import { LocalEntries } from '../../../src/protocols/sharing/local-entries.ts';
+import { simulateMesh } from '../../../src/testing.ts';
 import { MeshOutbox } from '../../../src/work/outbox/mesh-outbox.ts';
 import { OutboxStore } from '../../../src/work/outbox/outbox-store.ts';
 import { SharedOrder, settle } from '../../protocols/store/local-store.ts';
@@ -15,6 +16,16 @@ it('sends a message that is added at the moment at which the outbox is listed', 
   const [, kept] = await Promise.all([Array.fromAsync(mesh.outbox.list()), mesh.outbox.cast('office', 2)]);
   await kept.applied();
   expect(received).toEqual([1, 2]);
+});
+
+it('keeps a message without keepMs, however long its receiver is away', async () => {
+  await using sim = await simulateMesh({ nodes: 1 });
+  const [mesh] = sim.nodes as [Mesh];
+  const kept = await mesh.outbox.cast('office', 1);
+  sim.stepClock(mesh, 400 * 86_400_000);
+  await sim.advance(3_700_000);
+  await mesh.registry.register('office', () => undefined);
+  await expect(kept.applied()).resolves.toBeUndefined();
 });
 
 it('refuses wrong arguments at once, and does not keep what it could never send', async () => {
