@@ -54,6 +54,16 @@ async function workshop(options: object = {}) {
   };
 }
 
+it('gives up a step that hangs, and logs that', async () => {
+  await using shop = await workshop();
+  shop.provider.end = () => new Promise(() => {});
+  await shop.get('ada').open('box');
+  await shop.mesh.agents.delete('coder/ada');
+  await shop.sim.advance(11 * minute);
+  expect(await shop.cleanups()).toMatchObject([{ state: 'failed' }]);
+  expect(shop.logger.error).toHaveBeenCalledOnce();
+});
+
 const fail = (): never => {
   throw new Error('The provider is down.');
 };

@@ -12,13 +12,16 @@ import { isNonRetryable } from '../../../base/thrown.ts';
 import { underLease } from '../../../protocols/store/store.ts';
 import type { StepContext } from '../calls.ts';
 import { encodeAbort, encodeFailure, tooLate } from '../failures.ts';
-import { longestBackoffMs } from '../journal/commands.ts';
+import { isCleanup, longestBackoffMs } from '../journal/commands.ts';
 import type { Pending } from '../reporter.ts';
 import type { Activity } from './core/parking.ts';
 import type { OwnJournal } from './own-journal.ts';
 import { parentSpanIn } from './spans.ts';
 import { inRun, type Step, type Tenure } from './tenure.ts';
 import { WideAbort } from './wide-abort.ts';
+
+/** The default `timeoutMs` of a step in `onDelete`, where no caller would notice that it hangs. */
+const cleanupStepMs = 600_000;
 
 export interface Job extends Pick<Step, 'name' | 'options' | 'run' | 'isChild'> {
   readonly call: number;
@@ -244,7 +247,8 @@ export class Attempts {
     needless: WideAbort,
   ): Promise<Tried & { readonly isFinal: boolean; readonly left?: Promise<void> | undefined }> {
     const { call, key, name, run } = job;
-    const { timeoutMs, signal } = job.options;
+    const isUnwatched = isCleanup(this.#tenure.run.workflow) && !job.isChild;
+    const { timeoutMs = isUnwatched ? cleanupStepMs : undefined, signal } = job.options;
     const { store, reports, token, leaseMs, turns } = this.#tenure.run;
     const { clock, telemetry } = store;
     // An eager attempt is under way, so it is seen to its end even if the run has begun to pause or to leave.
