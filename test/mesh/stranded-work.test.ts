@@ -104,6 +104,21 @@ it('health warns until the work is given up, and says if it cannot read it', asy
   await vi.waitFor(() => expect(findingOf(mesh)).toBeUndefined(), 60_000);
 }, 120_000);
 
+it('a directory with unsent documents starts only with its link, until they are given up', async () => {
+  await newMachine();
+  const dataDir = await directory();
+  {
+    await using mesh = await createMesh({ logger: quiet, ...shop, dataDir });
+    mesh.documents.keep({ prefix: 'stock' });
+    (await mesh.documents.open('stock', { waitMs: 0 })).getText().insert(0, 'tea');
+  }
+  const member = { mode: 'hybrid', zone: 'shop', listen, dataDir } as const;
+  for (const options of [member, { dataDir }, { ...shop, mode: 'cluster', listen, dataDir } as const])
+    await expect(toldAtStart(options)).rejects.toThrow(/has 1 document that the hub may lack/);
+  await rm(`${dataDir}/linked`);
+  expect(await toldAtStart(member)).toEqual([]);
+});
+
 it('a device names the documents that it has kept, and not handed in', async () => {
   await newMachine();
   await sell(0, shop);

@@ -1,7 +1,17 @@
 /** Two nodes that each founded a group of validators, under one mesh name, and meet. */
+import { readFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
+import { importData } from '../../src/admin.ts';
+import { fromJson } from '../../src/control/json.ts';
+import { defineAgent } from '../../src/index.ts';
 import { beside, directory, eventsOf, failure, node, quiet } from './mesh-nodes.ts';
 import { pollUntil } from './poll.ts';
+
+const cart = defineAgent({
+  name: 'cart',
+  state: { items: 0 },
+  actions: { add: ({ state }) => ++state.items },
+});
 
 test('everybody is told, one group grants nothing more, and its node joins the other when asked', async () => {
   const alone = { mesh: 'laptops', coordination: { validators: ['self' as const] } };
@@ -10,6 +20,8 @@ test('everybody is told, one group grants nothing more, and its node joins the o
   const dataDir = await directory();
   const second = await node({ ...alone, dataDir });
   await second.coordination.counter('builds').add(10);
+  await second.agents.host(cart).get('ada').add();
+  await second.workflows.start('ship', { order: 7 }, { id: 'parcel' });
   const told = [first, second].map((mesh) => eventsOf(mesh, 'rivalValidators'));
 
   // Who knows both brings them together, and follows the group that stands.
@@ -28,6 +40,7 @@ test('everybody is told, one group grants nothing more, and its node joins the o
   }
   await failure(second.coordination.validators.follow(group), 'NOT_PERMITTED');
 
+  const former = second.coordination.validators.list().group;
   await second.stop();
   const warnings: string[] = [];
   const logger = { ...quiet, warn: (message: string) => void warnings.push(message) };
@@ -38,6 +51,18 @@ test('everybody is told, one group grants nothing more, and its node joins the o
   expect(await joined.coordination.counter('builds').add(1)).toBe(3);
   await pollUntil(() => first.health().ready && joined.health().ready);
   expect(warnings.filter((message) => message.includes('follows another group of validators'))).toHaveLength(1);
+  const file = `${dataDir}/given-up-${former.slice(0, 8)}.jsonl`;
+  await pollUntil(() => warnings.some((message) => message.includes(file)));
+  const lines = (await readFile(file, 'utf8'))
+    .trim()
+    .split('\n')
+    .map((line) => fromJson(line) as { type: string });
+  expect(lines).toContainEqual(expect.objectContaining({ type: 'counter', name: 'builds', value: 10 }));
+  expect(lines).toContainEqual(
+    expect.objectContaining({ run: { id: 'parcel', workflow: 'ship', input: { order: 7 } } }),
+  );
+  await importData(joined, lines.filter(({ type }) => type !== 'counter') as never);
+  expect(await joined.agents.host(cart).get('ada').add()).toBe(2);
   // Also as a validator, although it has the log of its former group.
   await first.coordination.validators.add(joined.id);
   await pollUntil(() => joined.status().coordination.replica !== undefined);

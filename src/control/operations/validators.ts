@@ -118,7 +118,7 @@ export const validators: readonly Operation[] = [
   operation({
     name: 'validators follow',
     access: 'local',
-    summary: 'choose between two groups of validators; the data of the other one is not carried over',
+    summary: 'choose between two groups of validators; the other one is exported to a file on its validators',
     input: {
       group: argument('<group>', "the group's id, or its first 8 digits ('quorate doctor' shows them)", text),
       timeoutMs: timeout(),

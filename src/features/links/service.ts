@@ -69,11 +69,11 @@ export const siteMirrorService = defineService({
 export const inheritanceService = defineService({
   name: 'former groups',
   logsAs: 'coordination',
-  async start({ lifecycle, options: { logger } }, { homes }: Needs<'homes'>) {
+  async start({ lifecycle, options, clock, rng }, { homes }: Needs<'homes'>) {
     const home = homes.own;
-    if (!canLink || home?.formerGroups === undefined) return { inheritance: undefined };
+    if (!canLink || options.link === undefined || home?.formerGroups === undefined) return { inheritance: undefined };
     const { Inheritance } = await lazyCode.inheritance();
-    const inheritance = new Inheritance({ home, takesMessages: !homes.hasRoot, logger });
+    const inheritance = new Inheritance({ home, takesMessages: !homes.hasRoot, options, clock, rng });
     lifecycle.add('former groups', () => inheritance.stop());
     return { inheritance };
   },

@@ -1,5 +1,5 @@
 /** A validator's files in the data directory: its log, its stores, and markers that a log existed for a group. */
-import { readFile, rm, stat } from 'node:fs/promises';
+import { readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { wrongOptions } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -32,6 +32,8 @@ export interface ValidatorFiles extends StoreFiles, StandingFiles {
   readonly anchorMemory?: GroupMemory;
   /** The groups that it has left (`modes/former-groups.ts`). Omitted if the node keeps nothing. */
   readonly formerMemory?: GroupMemory;
+  /** Writes the export of a group that it has left, and resolves with the path. Omitted if the disk is encrypted. */
+  writeExport?(definition: GroupDefinition, lines: AsyncIterable<string>): Promise<string>;
   /** Returns when this node created its log for the group, in milliseconds since 1970, or undefined if it has none. */
   beganAt(definition: GroupDefinition): Promise<number | undefined>;
   /** If the log is from a backup and the group has not been told so, resolves with a function that notes that it has. */
@@ -68,6 +70,7 @@ export const validatorFiles = (
     const file = await storeFile(dataDir, definition, 'values');
     await salvageHashedChunks(file, keepsDamaged ? file.replace(/db$/, 'damaged') : undefined, cipher);
   },
+  ...(dataDir !== undefined && cipher === undefined && { writeExport: (...given) => writeExport(dataDir, ...given) }),
   beganAt: (definition) => validatorBeganAt(dataDir, definition),
   async unreportedRestore() {
     const mark = dataDir && join(dataDir, restoredMark);
@@ -110,6 +113,13 @@ export async function storeFile(
 ): Promise<string> {
   if (dataDir === undefined) throw noDirectory();
   return join(await directoryFor(dataDir, definition), `${name}.db`);
+}
+
+async function writeExport(dataDir: string, group: GroupDefinition, lines: AsyncIterable<string>): Promise<string> {
+  const file = join(dataDir, `given-up-${hexOf(group).slice(0, 8)}.jsonl`);
+  await writeFile(`${file}.part`, lines, { mode: 0o600, flush: true });
+  await renameOver(`${file}.part`, file);
+  return file;
 }
 
 /** Reports whether a marker names another group. A damaged marker does not, so its log is never abandoned. */

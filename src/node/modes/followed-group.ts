@@ -125,7 +125,8 @@ export class FollowedGroup<Custom> {
     this.#parts = parts;
     this.#machines = stateMachines(assembly);
     this.#startedAt = Math.floor(clock.wallNow());
-    const formerGroups = options.link && parts.home !== undefined ? this.#makeFormerGroups() : undefined;
+    const readsFormer = (options.link !== undefined && parts.home !== undefined) || 'writeExport' in parts.files;
+    const formerGroups = readsFormer ? this.#makeFormerGroups() : undefined;
     const ordering = this.#makeOrdering(formerGroups?.memory ?? parts.files.memory);
     this.ordering = ordering;
     this.#equivocators = new Equivocators({

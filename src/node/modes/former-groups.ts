@@ -24,6 +24,7 @@ import { assemble, fetchFrom } from '../../protocols/store/values/tree-walk.ts';
 import type { ChunkStore } from '../../storage/chunk-store.ts';
 import { RowTree } from '../../storage/tree/row-tree.ts';
 import type { FormerGroup, FormerGroups, FormerState } from '../../work/homes/former-group.ts';
+import { askMachine } from '../backup/stored-queries.ts';
 import type { ValidatorFiles } from '../files/validator-files.ts';
 
 interface FormerGroupsParts {
@@ -68,7 +69,12 @@ class StoredFormerGroups implements FormerGroups {
       const followed = await this.#followed();
       // A crash may have come between the two writes of a switch.
       const left = (await this.#load()).filter((one) => followed !== undefined && idOf(one) !== idOf(followed));
-      return left.map((one) => ({ group: idOf(one), origin: originOf(one), settle: (use) => this.#settle(one, use) }));
+      return left.map((one) => ({
+        group: idOf(one),
+        origin: originOf(one),
+        writeExport: this.#files.writeExport?.bind(this.#files, one),
+        settle: (use) => this.#settle(one, use),
+      }));
     });
   }
 
@@ -98,12 +104,18 @@ class StoredFormerGroups implements FormerGroups {
       for (const name of ['rows', 'values'] as const) stores.push(await files.openStore(definition, name));
       const [rows, values] = stores as [ChunkStore, ChunkStore];
       const tree = new RowTree(rows);
-      const { executed: seq } = await withMachineForLog(
+      const [{ executed: seq }, machine] = await withMachineForLog(
         freshReducers,
-        (machine) => replayLog(definition, log.recovered, machine, identity),
+        (loaded) => [replayLog(definition, log.recovered, loaded, identity), loaded] as const,
         { tree },
       );
-      await use({ seq, rows: new RowStore(tree, 0).reader, load: (stored) => load(stored, values) });
+      await use({
+        seq,
+        rows: new RowStore(tree, 0).reader,
+        isBlank: machine.isBlank(),
+        query: async (query) => askMachine(machine, query),
+        load: (stored) => load(stored, values),
+      });
     } finally {
       await Promise.all(stores.map((store) => store.close()));
     }

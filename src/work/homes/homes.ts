@@ -18,7 +18,7 @@ export interface Home {
   readonly coordination: Coordination;
   /** Calls the listener when this node may have become a validator of the group, or ceased to be one. */
   readonly onRoleChange?: ((listener: () => void) => void) | undefined;
-  /** At a linked site: the groups that this node has left. */
+  /** The groups that this node has left, if it reads them: at a linked site, or to export them. */
   readonly formerGroups?: FormerGroups | undefined;
 }
 

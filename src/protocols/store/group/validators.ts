@@ -80,7 +80,8 @@ export interface Validators {
   replace(node: NodeId, by: NodeId, options?: ValidatorChangeOptions): Promise<ValidatorChange>;
   /**
    * Chooses between two groups of validators in one mesh. This node follows `group` from now on, and so do the other
-   * members, unless their options name validators. The data of the other group is not carried over.
+   * members, unless their options name validators. Each validator of the other group exports its agents, shared
+   * data and open calls to `given-up-GROUP.jsonl` in its data directory, unless that is encrypted.
    *
    * `group` is a group's id, or at least its first 8 digits. Resolves with the whole id. Rejects with `INVALID_ARGUMENT`
    * if no such group is present, and with `NOT_PERMITTED` if the options of this node name another one.

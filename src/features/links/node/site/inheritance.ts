@@ -8,7 +8,6 @@ import { reportUnless } from '../../../../base/catching.ts';
 import { encodeValue } from '../../../../base/encoding/codec.ts';
 import { messageOf, QuorateError } from '../../../../base/errors.ts';
 import { type Finding, warn } from '../../../../base/reporting/finding.ts';
-import type { Logger } from '../../../../base/reporting/log.ts';
 import { delay } from '../../../../base/runtime/clock.ts';
 import { referencesIn } from '../../../../protocols/store/declare.ts';
 import type { FormerGroup, FormerState } from '../../../../work/homes/former-group.ts';
@@ -16,6 +15,7 @@ import type { Home } from '../../../../work/homes/homes.ts';
 import { accepted, batchBytes, batchSize, type Leftover } from '../../../messages/channels/commands.ts';
 import { leftoversIn } from '../../../messages/channels/leftovers.ts';
 import { loader } from '../../../messages/channels/loading.ts';
+import { exportGivenUp, type GivenUpParts } from '../../../transfer/export/given-up.ts';
 import { type Uplink, uplinkRow } from '../../validator/rows.ts';
 import { linkRules } from '../../validator/rules.ts';
 import { withFormer } from './identities.ts';
@@ -23,11 +23,10 @@ import { StoredUplink } from './stored-uplink.ts';
 
 const retryMs = 5_000;
 
-export interface InheritanceParts {
+export interface InheritanceParts extends Omit<GivenUpParts, 'signal'> {
   readonly home: Home;
   /** A site with a root has channels within its own mesh too, which no other group may continue. */
   readonly takesMessages: boolean;
-  readonly logger: Logger;
 }
 
 export class Inheritance {
@@ -83,7 +82,7 @@ export class Inheritance {
   }
 
   async #inherit(former: FormerGroup, state: FormerState): Promise<void> {
-    const { home, takesMessages, logger } = this.#parts;
+    const { home, takesMessages, options } = this.#parts;
     const { client } = home.store;
     const { signal } = this.#stopping;
     if (!(await client.supports(linkRules.formerGroups, { signal })))
@@ -93,7 +92,10 @@ export class Inheritance {
     if (uplink !== undefined) await this.#takeLink(uplink);
     if (takesMessages) await this.#offerMessages(former, state);
     if (originOf(home) !== origin) throw new QuorateError('CONFLICT', 'It has changed its group once more.');
-    logger.info('The link and the unsent messages of the former group are taken over.', { former: former.group });
+    await exportGivenUp({ ...this.#parts, signal }, home.name, former, state);
+    options.logger.info('The link and the unsent messages of the former group are taken over.', {
+      former: former.group,
+    });
   }
 
   async #takeLink(former: Uplink): Promise<void> {
