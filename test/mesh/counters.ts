@@ -3,10 +3,14 @@ import type { AgentContext, Mesh } from '../../src/index.ts';
 
 /** With `savesAtEnd`, the end of a run counts as a call. */
 export function hostCounters(mesh: Mesh, { savesAtEnd = false } = {}): Mesh {
-  mesh.agents.define('counter', ({ state: count = 0, save }: AgentContext<number>) => ({
-    add: () => save(++count).then(() => count),
-    [Symbol.asyncDispose]: async () => (savesAtEnd ? save(++count) : undefined),
-  }));
+  mesh.agents.define(
+    'counter',
+    ({ state: count = 0, save }: AgentContext<number>) => ({
+      add: () => save(++count).then(() => count),
+      [Symbol.asyncDispose]: async () => (savesAtEnd ? save(++count) : undefined),
+    }),
+    { consistency: 'eventual' },
+  );
   return mesh;
 }
 

@@ -22,10 +22,15 @@ async function start(
   options: MeshOptions = { coordination: { validators: ['self'] } },
 ): Promise<Mesh> {
   const mesh = await node({ dataDir, encryptionKey, ...options });
-  mesh.agents.define('note', ({ state, save }: AgentContext<string>) => async (text: string) => {
-    if (text !== '') await save(text);
-    return state ?? '';
-  });
+  mesh.agents.define(
+    'note',
+    ({ state, save }: AgentContext<string>) =>
+      async (text: string) => {
+        if (text !== '') await save(text);
+        return state ?? '';
+      },
+    { consistency: 'eventual' },
+  );
   return mesh;
 }
 

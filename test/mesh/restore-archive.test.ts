@@ -137,10 +137,14 @@ it('restores the large states of a hybrid node that reaches no validators of its
   const dataDir = (name: string) => join(archive, '..', name);
   async function device(name: string) {
     const mesh = await node({ mode: 'hybrid', archive, dataDir: dataDir(name), coordination: { timeoutMs } });
-    const notes = mesh.agents.define('notes', ({ state, save }) => ({
-      put: (next: string) => save(next),
-      first: () => state,
-    }));
+    const notes = mesh.agents.define(
+      'notes',
+      ({ state, save }) => ({
+        put: (next: string) => save(next),
+        first: () => state,
+      }),
+      { consistency: 'eventual' },
+    );
     return { mesh, notes };
   }
   const states = { inline: 'abc', short: text(1).slice(0, 20_000), long: text(2) };

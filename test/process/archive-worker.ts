@@ -4,7 +4,7 @@ import type { AgentContext, Mesh } from 'quorate';
 export default async function load(mesh: Mesh): Promise<void> {
   const note = ({ state, save }: AgentContext<string>) => ({ write: (text: string) => save(text), read: () => state });
   mesh.agents.define('user', note, { idleMs: 100 });
-  mesh.agents.define('keeper', note);
+  mesh.agents.define('keeper', note, { consistency: 'eventual' });
   // Answers with the time before which this validator says that the archive has everything.
   await mesh.registry.register(`archived/${mesh.id}`, () => {
     const now = Date.now();

@@ -24,16 +24,20 @@ const { options, agents } = JSON.parse(process.argv[2] ?? '') as Setup;
 process.on('disconnect', () => process.exit());
 
 const mesh = await createMesh({ ...options, logger: { debug: silent, info: silent, warn: silent, error } });
-mesh.agents.define('counter', ({ id, state = 0, save }: AgentContext<number>) => {
-  say({ type: 'begins', id });
-  let count = state;
-  return async () => {
-    count += 1;
-    const counted = count;
-    await save(counted);
-    return counted;
-  };
-});
+mesh.agents.define(
+  'counter',
+  ({ id, state = 0, save }: AgentContext<number>) => {
+    say({ type: 'begins', id });
+    let count = state;
+    return async () => {
+      count += 1;
+      const counted = count;
+      await save(counted);
+      return counted;
+    };
+  },
+  { consistency: 'eventual' },
+);
 say({ type: 'ready', address: mesh.status().addresses[0] as string });
 
 async function use(id: string): Promise<void> {

@@ -104,7 +104,9 @@ it('storage names each kind of user, and agents saved and delete free a state', 
   await mesh.coordination.map('m').set('k', 'x'.repeat(400_000));
   await mesh.coordination.tasks('q').add({ input: 'x'.repeat(300_000) });
   await mesh.workflows.start('w', 'x'.repeat(200_000));
-  mesh.agents.define('chat', ({ save }) => ({ remember: () => save('x'.repeat(100_000)) }));
+  mesh.agents.define('chat', ({ save }) => ({ remember: () => save('x'.repeat(100_000)) }), {
+    consistency: 'eventual',
+  });
   await (await mesh.agents.start<{ remember(): void }>('chat', { id: 'ada' })).remember();
   const users = async () => (await mesh.coordination.storage()).largest.map(({ kind, name }) => `${kind} ${name}`);
   expect(await users()).toEqual(['map m', 'queue q', 'workflow w', 'agents chat']);

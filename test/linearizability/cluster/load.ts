@@ -31,10 +31,15 @@ export async function repeat(name: string, pauseMs: number, operation: (round: n
 export function startLoad(mesh: Mesh): void {
   const { agents, coordination, infrastructure, registry } = mesh;
   const soon = () => ({ timeoutMs: 10_000 });
-  agents.define('keeper', ({ save }: AgentContext<number>) => async (round: number) => {
-    if (round % 7 === 0) await save(round);
-    return round;
-  });
+  agents.define(
+    'keeper',
+    ({ save }: AgentContext<number>) =>
+      async (round: number) => {
+        if (round % 7 === 0) await save(round);
+        return round;
+      },
+    { consistency: 'eventual' },
+  );
   const queue = coordination.tasks<string, number>('load', { keepDoneMs: keepMs, keepFailedMs: keepMs });
   void queue.work(({ input }) => input.length, { concurrency: 8 });
   const workflow = mesh.workflows.define('load', (flow) => flow.step('only', kilobyte), { keepMs });

@@ -37,7 +37,7 @@ const member = defineAgent({
 export function usesOfAgents(mesh: Mesh): Uses {
   const { agents, registry, workflows } = mesh;
   const members = agents.host(member, { keepMs, idleMs: 5_000 });
-  agents.define('keeper', ({ save }: AgentContext<string>) => save);
+  agents.define('keeper', ({ save }: AgentContext<string>) => save, { consistency: 'eventual' });
   workflows.define('child', (flow) => flow.sleep(10), { keepMs });
   const meeting = workflows.define(
     'meeting',
@@ -155,7 +155,11 @@ export function usesOfCoordination({ coordination, infrastructure, variables }: 
 export function usesOfClients({ access }: Mesh, url: string): Uses {
   return {
     async client(subject) {
-      const token = await access.grant({ subject, agents: [`member/${subject}`], maps: [subject] });
+      const token = await access.grant({
+        subject,
+        agents: [`member/${subject}`],
+        maps: [{ name: subject, can: ['read', 'write'] }],
+      });
       {
         using client = connect(url, { token });
         await client.agents.get<typeof member>('member', subject).write(subject);

@@ -40,8 +40,8 @@ export default function run(mesh: Mesh): void {
     tell({ type: 'work', job, step, at: now() });
     return null;
   };
-  agents.define('tally', tally);
-  agents.define('clerk', tally, { count: 1 });
+  agents.define('tally', tally, { consistency: 'eventual' });
+  agents.define('clerk', tally, { consistency: 'eventual', count: 1 });
   workflows.define('errand', async (flow, job: string) => {
     for (const step of [0, 1, 2]) await flow.step(`step ${step}`, () => work(job, step));
   });

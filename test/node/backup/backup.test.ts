@@ -18,14 +18,18 @@ const temperature = { min: 0, max: 2, default: 1.8, learn: true };
 async function start(dataDir: string): Promise<Mesh> {
   const validators = [await ensureNodeKey(dataDir)];
   const mesh = await createMesh({ mode: 'cluster', mesh: 'kept', dataDir, coordination: { validators } });
-  mesh.agents.define('list', ({ state = [], save }: AgentContext<readonly string[]>) => {
-    let words = state;
-    return async (word: string) => {
-      words = [...words, word];
-      await save(words);
-      return words;
-    };
-  });
+  mesh.agents.define(
+    'list',
+    ({ state = [], save }: AgentContext<readonly string[]>) => {
+      let words = state;
+      return async (word: string) => {
+        words = [...words, word];
+        await save(words);
+        return words;
+      };
+    },
+    { consistency: 'eventual' },
+  );
   return mesh;
 }
 

@@ -30,10 +30,15 @@ async function start(dataDir: string): Promise<Mesh> {
     ...options,
     ...(dataDir === path('node') && { coordination: { validators } }),
   });
-  mesh.agents.define('memory', ({ state, save }: AgentContext<Uint8Array>) => async (seed: string | null) => {
-    if (seed !== null) await save(noise(seed, 300_000));
-    return state === undefined ? null : hashOf(state);
-  });
+  mesh.agents.define(
+    'memory',
+    ({ state, save }: AgentContext<Uint8Array>) =>
+      async (seed: string | null) => {
+        if (seed !== null) await save(noise(seed, 300_000));
+        return state === undefined ? null : hashOf(state);
+      },
+    { consistency: 'eventual' },
+  );
   return mesh;
 }
 

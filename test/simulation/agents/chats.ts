@@ -5,7 +5,7 @@ import { simulateMesh } from '../../../src/testing.ts';
 type Options = AgentKindOptions<unknown[]>;
 
 export const sorts: [string, Options][] = [
-  ['an eventual', {}],
+  ['an eventual', { consistency: 'eventual' }],
   ['a strong', { consistency: 'strong' }],
   ['a sleeping', { idleMs: 5_000 }],
 ];

@@ -5,16 +5,20 @@ import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
 import { costly, seeds, size } from '../seeds.ts';
 
 const host = (node: Mesh) =>
-  node.agents.define('counter', ({ state = 0, save }: AgentContext<number>) => {
-    let count = state;
-    return {
-      async add(by: number) {
-        count += by;
-        await save(count);
-        return count;
-      },
-    };
-  });
+  node.agents.define(
+    'counter',
+    ({ state = 0, save }: AgentContext<number>) => {
+      let count = state;
+      return {
+        async add(by: number) {
+          count += by;
+          await save(count);
+          return count;
+        },
+      };
+    },
+    { consistency: 'eventual' },
+  );
 
 async function until(mesh: SimulatedMesh, isSo: () => boolean): Promise<void> {
   for (let waited = 0; !isSo(); waited += 100) {
@@ -96,7 +100,7 @@ describe.each(seeds(costly(2)))('seed %i', (seed) => {
         signal.addEventListener('abort', () => runs.set(id, (runs.get(id) ?? 0) - 1));
         return () => 'done';
       };
-      node.agents.define('worker', worker, { count: agents });
+      node.agents.define('worker', worker, { consistency: 'eventual', count: agents });
     }
     const [first] = mesh.nodes as readonly Mesh[] as [Mesh];
     await until(mesh, () => first.registry.count({ kind: 'worker' }) === agents);

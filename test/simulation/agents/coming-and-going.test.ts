@@ -34,14 +34,18 @@ it('calls wait for an agent whose node was killed, until it runs elsewhere', asy
 });
 
 const define = (node: Mesh) =>
-  node.agents.define('counter', ({ state: count = 0, save }: AgentContext<number>) => ({
-    add: async (by: number) => {
-      const sum = count + by;
-      count = sum;
-      await save(sum);
-      return sum;
-    },
-  }));
+  node.agents.define(
+    'counter',
+    ({ state: count = 0, save }: AgentContext<number>) => ({
+      add: async (by: number) => {
+        const sum = count + by;
+        count = sum;
+        await save(sum);
+        return sum;
+      },
+    }),
+    { consistency: 'eventual' },
+  );
 
 it.each(seeds(5))('seed %i: a node that has just joined finds the agents that run already', async (seed) => {
   await using mesh: SimulatedMesh = await simulateMesh({ nodes: 5, seed });

@@ -15,7 +15,7 @@ function hostCounters(node: Mesh, options: AgentKindOptions<number> = {}): void 
       },
     };
   };
-  node.agents.define('counter', counter, options);
+  node.agents.define('counter', counter, { consistency: 'eventual', ...options });
 }
 
 async function counters(nodes: number, seed = 1): Promise<SimulatedMesh> {
@@ -139,10 +139,14 @@ describe('after all nodes have ended at once', () => {
       await caller.agents.stop('x');
       for (const node of mesh.nodes) mesh.crash(node);
       const started: string[] = [];
-      (await mesh.restart(other)).agents.define('counter', ({ id }) => {
-        started.push(id);
-        return () => 0;
-      });
+      (await mesh.restart(other)).agents.define(
+        'counter',
+        ({ id }) => {
+          started.push(id);
+          return () => 0;
+        },
+        { consistency: 'eventual' },
+      );
       await mesh.advance(5_000);
       await mesh.restart(host);
       await mesh.advance(30_000);

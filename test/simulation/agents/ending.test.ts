@@ -18,7 +18,8 @@ async function counters(seed: number): Promise<SimulatedMesh> {
       await save(state);
     },
   });
-  for (const node of mesh.nodes) node.agents.define('counter', counter, { restart: 'transient' });
+  for (const node of mesh.nodes)
+    node.agents.define('counter', counter, { consistency: 'eventual', restart: 'transient' });
   await mesh.advance(2_000);
   return mesh;
 }
@@ -138,9 +139,13 @@ it('an agent is disposed of even when a call outlasts stopTimeoutMs', async () =
 it('lists an agent for an hour after its last end, not its first, and keeps its state beyond that', async () => {
   await using mesh = await simulateMesh({ nodes: 1 });
   const [{ agents }] = mesh.nodes as [Mesh];
-  agents.define('counter', ({ state = 0, save }: AgentContext<number>) => ({
-    add: () => save(++state).then(() => state),
-  }));
+  agents.define(
+    'counter',
+    ({ state = 0, save }: AgentContext<number>) => ({
+      add: () => save(++state).then(() => state),
+    }),
+    { consistency: 'eventual' },
+  );
   const agent = agents.get<Counter>('counter', 'a');
   const counts: number[] = [];
   const listed: number[] = [];
@@ -210,7 +215,7 @@ it.each([1, 2, 3, 4, 5, 6, 7, 8])(
     await a.agents.stop('account-1');
     for (const node of [...mesh.nodes]) {
       const again = await mesh.restart(node);
-      again.agents.define('account', account, { count: 2 });
+      again.agents.define('account', account, { consistency: 'eventual', count: 2 });
       await mesh.advance(20_000);
     }
     for (const node of mesh.nodes) expect(stateOf(node, 'account-1')?.state).toBe('ended');
@@ -222,7 +227,7 @@ it.each([1, 2, 3, 4, 5, 6, 7, 8])(
 it('agents that ended do not fill their node', { tags: ['large'] }, async () => {
   await using mesh: SimulatedMesh = await simulateMesh({ nodes: 1, seed: 1 });
   const [a] = mesh.nodes as [Mesh];
-  a.agents.define('job', ({ save }) => ({ run: () => save('x'.repeat(16_000)) }));
+  a.agents.define('job', ({ save }) => ({ run: () => save('x'.repeat(16_000)) }), { consistency: 'eventual' });
   for (let n = 0; n < 300; n++) {
     const job = await a.agents.start<{ run(): Promise<void> }>('job', { id: `${n}`, input: 'y'.repeat(8_000) });
     await job.run();

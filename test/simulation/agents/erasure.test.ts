@@ -8,7 +8,11 @@ const boundMs = 15 * 60_000;
 /** SQLite's thread works in real time. Virtual time stands still meanwhile. */
 const forThread = { timeout: 20_000, interval: 250 };
 const secrets = /secret:[\w/-]+;/g;
-const kinds = { sleeping: { idleMs: 1_000 }, eventual: {}, strong: { consistency: 'strong' } } as const;
+const kinds = {
+  sleeping: { idleMs: 1_000 },
+  eventual: { consistency: 'eventual' },
+  strong: { consistency: 'strong' },
+} as const;
 const sizes = { small: 100, medium: 20_000, large: 200_000 };
 const ids = Object.keys(kinds).flatMap((kind) => Object.keys(sizes).map((size) => `${kind}/${size}`));
 

@@ -7,9 +7,13 @@ type Three = [SimulatedHost, SimulatedHost, SimulatedHost];
 
 async function start(on: RestartingHosts, host: SimulatedHost, options?: MeshOptions): Promise<Mesh> {
   const mesh = await on.start(host, options);
-  mesh.agents.define('counter', ({ state: count = 0, save }: AgentContext<number>) => ({
-    add: () => save(++count).then(() => count),
-  }));
+  mesh.agents.define(
+    'counter',
+    ({ state: count = 0, save }: AgentContext<number>) => ({
+      add: () => save(++count).then(() => count),
+    }),
+    { consistency: 'eventual' },
+  );
   return mesh;
 }
 
@@ -83,9 +87,13 @@ describe('after all hosts have stopped cleanly', () => {
     await using on = new RestartingHosts(3, { seed: 1 });
     const [stale, host, last] = on.hosts as Three;
     const hostLarge = (mesh: Mesh): void => {
-      mesh.agents.define('large', ({ state: [count] = [0, ''], save }: AgentContext<[number, string]>) => ({
-        add: () => save([++count, 'x'.repeat(15_000)]).then(() => count),
-      }));
+      mesh.agents.define(
+        'large',
+        ({ state: [count] = [0, ''], save }: AgentContext<[number, string]>) => ({
+          add: () => save([++count, 'x'.repeat(15_000)]).then(() => count),
+        }),
+        { consistency: 'eventual' },
+      );
     };
     const keys = Array.from({ length: 240 }, (_, key) => String(key));
     const addToAll = ({ mesh }: SimulatedHost) =>

@@ -124,7 +124,7 @@ class Scenario {
     // The spy finds the node's entries.
     using set = vi.spyOn(FeedEntries.prototype, 'set');
     node.agents.define('set', factory, { merge: union });
-    node.agents.define('list', factory);
+    node.agents.define('list', factory, { consistency: 'eventual' });
     const process: Process = { node, entries: set.mock.contexts[0] as FeedEntries, received: new Set(), status: 'up' };
     return process;
   }

@@ -26,7 +26,7 @@ function hostLists(node: Mesh, options: AgentKindOptions<Words> = {}): void {
       get: () => words,
     };
   };
-  node.agents.define('list', list, options);
+  node.agents.define('list', list, { consistency: 'eventual', ...options });
 }
 
 const add = (node: Mesh, word: string) => node.call('x', word, { method: 'add' });

@@ -123,8 +123,8 @@ class Scenario {
     if (!isRunning()) return;
     this.#note(`${host.name} defines its kinds`);
     const factory = (context: AgentContext<number>) => this.#counter(host, context);
-    mesh.agents.define('counter', factory);
-    mesh.agents.define('declared', factory, { count: 1 });
+    mesh.agents.define('counter', factory, { consistency: 'eventual' });
+    mesh.agents.define('declared', factory, { consistency: 'eventual', count: 1 });
     const callers = agents.map(async (agent) => {
       // Calls are frequent after a start, when the races are.
       for (let gapMs = 20; isRunning(); gapMs = Math.min(gapMs * 2, 8_000)) {

@@ -32,7 +32,7 @@ const chat = ({ state = [], input, save, done }: AgentContext<Lines, string>) =>
 type Chat = ReturnType<typeof chat>;
 
 const define = (node: Mesh, options: AgentKindOptions<Lines> = {}) =>
-  node.agents.define('chat', chat, { restart: 'transient', ...options });
+  node.agents.define('chat', chat, { consistency: 'eventual', restart: 'transient', ...options });
 const union = (own: Lines = [], other: Lines): Lines => [...new Set([...own, ...other])];
 const chatOf = (node: Mesh | undefined, key = 'ada') => (node as Mesh).agents.get<Chat>('chat', key);
 const hostOf = ({ nodes }: SimulatedMesh, by: Mesh, id = 'chat/ada') =>

@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import type { AgentContext, AgentKindOptions, Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
@@ -100,13 +100,13 @@ it('the agents and names of a killed process are free within two seconds', async
 });
 
 it('a kind keeps its states when a deploy changes its consistency, there and back', async () => {
-  const { mesh, start, read, instances, define, kinds, lost } = await diaries(4, 1, {});
+  const { mesh, start, read, instances, define, kinds, lost } = await diaries(4, 1, { consistency: 'eventual' });
   await using _ = mesh;
   await (await start()).add('first');
-  for (const consistency of ['strong', 'eventual', 'strong'] as const) {
+  for (const consistency of [undefined, 'eventual', 'strong'] as const) {
     for (const [index, node] of mesh.nodes.entries()) {
       await kinds[index]?.[Symbol.asyncDispose]();
-      kinds[index] = define(node, { consistency });
+      kinds[index] = define(node, consistency === undefined ? {} : { consistency });
       await mesh.advance(2_000);
       expect(await instances.at(-1)?.add(`${consistency} ${instances.length} ${index}`)).toBe(true);
     }
@@ -181,3 +181,56 @@ it.each(seeds(costly(4)))(
     expect([[...acknowledged.values()].flat().length > 20, instances.length > ids.length]).toEqual([true, true]);
   },
 );
+
+describe('without the option', () => {
+  it.each(['before', 'after'])('a host that is cut off %s the first save confirms nothing', async (when) => {
+    const { mesh, instances, lost, start } = await diaries(3, 1, {});
+    await using _ = mesh;
+    await start();
+    const first = instances[0] as Instance;
+    if (when === 'after') expect(await first.add('early')).toBe(true);
+    mesh.partition([first.node]);
+    expect(await first.add('aside')).toBe(false);
+    await mesh.advance(60_000);
+    const other = mesh.nodes.find((node) => node !== first.node) as Mesh;
+    expect(await other.call('ada', 'during', { method: 'add' })).toBe(true);
+    mesh.heal();
+    await mesh.advance(60_000);
+    const lines = await first.node.call('ada', null, { method: 'read' });
+    expect([lines, lost]).toEqual([when === 'after' ? ['early', 'during'] : ['during'], []]);
+  });
+
+  it('a first save survives a crash at once, a move and a stop', async () => {
+    const { mesh, instances, lost, start } = await diaries(4, 1, {});
+    await using _ = mesh;
+    for (const how of ['move', 'stop', 'crash']) {
+      await start(how);
+      const { node, add } = instances.at(-1) as Instance;
+      const other = mesh.nodes.find((one) => one !== node) as Mesh;
+      expect(await Promise.all([add('one'), add('two')])).toEqual([true, true]);
+      if (how === 'crash') mesh.crash(node);
+      else await other.agents[how as 'move' | 'stop'](how);
+      if (how === 'stop') await start(how);
+      await mesh.advance(40_000);
+      expect(await other.call(how, null, { method: 'read' })).toEqual(['one', 'two']);
+    }
+    expect(lost).toEqual([]);
+  });
+
+  it('an agent needs no quorum until it saves, and then says how to do without', async () => {
+    await using mesh = await simulateMesh({ nodes: 2, validators: 1, seed: 1 });
+    const [validator, host] = mesh.nodes as [Mesh, Mesh];
+    const notes = host.agents.define('note', ({ save }: AgentContext<string>) => ({
+      put: (text: string) => save(text).catch((error: Error) => error.message),
+      ping: () => 'here',
+    }));
+    mesh.crash(validator);
+    await mesh.advance(30_000);
+    const note = await notes.start({ id: 'a' });
+    expect(await note.ping()).toBe('here');
+    expect(await note.put('lost')).toContain("consistency: 'eventual'");
+    await mesh.restart(validator);
+    await mesh.advance(30_000);
+    expect(await note.put('kept')).toBeUndefined();
+  });
+});

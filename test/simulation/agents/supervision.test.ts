@@ -36,7 +36,8 @@ const known = (mesh: SimulatedMesh, id: string) =>
 
 async function counters(nodes: number, seed = 1): Promise<SimulatedMesh> {
   const mesh: SimulatedMesh = await simulateMesh({ nodes, seed });
-  for (const node of mesh.nodes) node.agents.define('counter', (context: AgentContext<number>) => new Counter(context));
+  for (const node of mesh.nodes)
+    node.agents.define('counter', (context: AgentContext<number>) => new Counter(context), { consistency: 'eventual' });
   await mesh.advance(1_000); // Until all nodes know which host it.
   return mesh;
 }
@@ -65,7 +66,7 @@ describe('an agent', () => {
         yield* state;
       },
     });
-    b.agents.define('list', list);
+    b.agents.define('list', list, { consistency: 'eventual' });
     await a.agents.start('list', { id: 'x' });
     await a.call('x', 7, { method: 'add' });
     // An eventual agent may lose a save that it has made just before a crash.
@@ -81,7 +82,7 @@ describe('an agent', () => {
     await expect(cancelled).rejects.toMatchObject({ data: { reason: 'cancelled' } });
     const late = a.call('x', 9, { method: 'add', timeoutMs: 10 });
     await expect(late).rejects.toMatchObject({ code: 'NOT_DELIVERED', data: { reason: 'deadline' } });
-    c.agents.define('list', list);
+    c.agents.define('list', list, { consistency: 'eventual' });
     expect((await sent)[0]).toEqual([7]);
     await a.agents.stop('x');
     for (const id of ['x', 'nobody']) {
@@ -97,7 +98,9 @@ describe('an agent', () => {
     const host = hostOf(mesh, 'ada') as Mesh;
     mesh.crash(host);
     const again = await mesh.restart(host);
-    again.agents.define('counter', (context: AgentContext<number>) => new Counter(context));
+    again.agents.define('counter', (context: AgentContext<number>) => new Counter(context), {
+      consistency: 'eventual',
+    });
     const caller = mesh.nodes.find((node) => node !== again) as Mesh;
     await until(mesh, () => caller.agents.list()[0]?.state === 'running');
     expect(await caller.call('ada', 1, { method: 'add' })).toBe(6);
@@ -108,7 +111,10 @@ describe('an agent', () => {
       await using mesh = (await simulateMesh({ nodes: 3, seed: 1 })) as SimulatedMesh;
       const [a, b] = mesh.nodes as [Mesh, Mesh];
       const define = (node: Mesh) =>
-        node.agents.define('counter', (context: AgentContext<number>) => new Counter(context), { count: 1 });
+        node.agents.define('counter', (context: AgentContext<number>) => new Counter(context), {
+          consistency: 'eventual',
+          count: 1,
+        });
       define(b);
       await known(mesh, 'counter-1');
       await a.call('counter-1', 3, { method: 'add' });
@@ -316,7 +322,9 @@ describe('placement', () => {
     await until(mesh, () => a.membership.get(d.id)?.state !== 'alive');
     await Promise.all(Array.from({ length: 30 }, (_, index) => a.agents.start('counter', { id: `x-${index}` })));
     const again = await mesh.restart(d);
-    again.agents.define('counter', (context: AgentContext<number>) => new Counter(context));
+    again.agents.define('counter', (context: AgentContext<number>) => new Counter(context), {
+      consistency: 'eventual',
+    });
     await mesh.advance(60_000);
     const moved: number[] = [];
     for (let round = 0; round < 10; round++) {

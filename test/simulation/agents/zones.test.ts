@@ -19,7 +19,7 @@ async function zones(options: AgentKindOptions<number>): Promise<{ mesh: Simulat
       return count;
     };
   };
-  for (const node of mesh.nodes) node.agents.define('c', counter, options);
+  for (const node of mesh.nodes) node.agents.define('c', counter, { consistency: 'eventual', ...options });
   await mesh.advance(10_000);
   return { mesh, starts };
 }
@@ -64,7 +64,7 @@ it('when a zone is lost, its agents start again in it, with their state', async 
     ({ state = 0 }: AgentContext<number>) =>
       () =>
         state,
-    { perZone: 1 },
+    { consistency: 'eventual', perZone: 1 },
   );
   await mesh.advance(20_000);
   expect(await a.call('c-south-1', null)).toBe(1);

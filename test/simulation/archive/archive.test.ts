@@ -300,7 +300,7 @@ test('deleted agents leave the store after the retention, and the others stay', 
   const { agents } = world.nodes[0] as Mesh;
   const factory = ({ save }: AgentContext<unknown>) => ({ keep: (state: unknown) => save(state) });
   const users = agents.define('user', factory, { idleMs: 1_000 });
-  agents.define('helper', factory);
+  agents.define('helper', factory, { consistency: 'eventual' });
   await users.get('small').keep('secret 1');
   await users.get('large').keep(['secret 2', small]);
   await users.get('other').keep(['still here', large]);

@@ -223,7 +223,9 @@ scenario('a successor that dies within its first snapshot is passed over', 'take
 });
 
 scenario('with takeOver, an outage stops confirmations, and they go on after it', 'take-over', async (all, first) => {
-  const kind = first.mesh.agents.define('eventual', ({ save }) => ({ put: () => save(1) }));
+  const kind = first.mesh.agents.define('eventual', ({ save }) => ({ put: () => save(1) }), {
+    consistency: 'eventual',
+  });
   const agent = await kind.start({ id: 'one' });
   first.link.isCut = true;
   await all.wait(15_000);

@@ -158,16 +158,16 @@ export class Runs {
   }
 
   /** Returns whether the run of this spec needs a lease. By default it does once the agent has saved, or has tried to. */
-  #isStrong({ strongTerm }: KnownAgent, { kind, term, state, stored, isRecorded }: Spec): boolean {
+  #isStrong({ wasSaveRefused = false }: KnownAgent, { kind, state, stored, isRecorded }: Spec): boolean {
     const consistency = this.#parts.kinds.get(kind)?.config.consistency;
     if (consistency !== undefined) return consistency === 'strong';
-    return isRecorded || state !== undefined || stored !== undefined || strongTerm === term;
+    return isRecorded || state !== undefined || stored !== undefined || wasSaveRefused;
   }
 
   #onRefused(run: Run): void {
     const agent = this.#agents.get(run.id);
     if (agent?.run !== run || run.instance.isStopping) return;
-    agent.strongTerm = nextRun(run.term);
+    agent.wasSaveRefused = true;
     this.#parts.spawn(run.id, this.#ended(run, leaseEnded));
   }
 

@@ -59,8 +59,8 @@ export interface KnownAgent {
   leaving?: Run | undefined;
   /** When the agent may restart after a failure. */
   backoff?: { readonly term: number; readonly until: number } | undefined;
-  /** The term of the run that follows a refused first save. That run waits for a quorum. */
-  strongTerm?: number | undefined;
+  /** Its first save was refused on this node, so its later runs here wait for a quorum. */
+  wasSaveRefused?: boolean;
   /** The last save by this process, while this node has a spec of the agent. */
   lastSave?: SaveName | undefined;
   /** The agent's host before this node restarted. That host may be restarting too. */

@@ -59,7 +59,7 @@ export function agents(record: Record, payloads: Payloads): Workload {
               read: () => state,
             };
           },
-          merges ? { merge } : {},
+          merges ? { merge } : { consistency: 'eventual' },
         );
         client.repeat(300, () => save(client, kind));
       }
