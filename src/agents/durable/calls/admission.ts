@@ -24,7 +24,6 @@ import { isLargeValue } from '../../../work/workflows/journal/commands.ts';
 import { foundSchema } from '../../../work/workflows/journal/replies.ts';
 import { inputStep } from '../../../work/workflows/run/core/beginning.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
-import { serverOnlyOf } from '../../shared/instance/instance.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 
 /** A message waits this long for a limit before it lets other callers pass. Milliseconds. */
@@ -74,7 +73,7 @@ export async function admit(receiver: Receiver, execution: Execution, flow: Flow
 
 /** A link stores a message even while its kind has no host, and so before anybody can tell that it is `serverOnly`. */
 async function keepFromLinks({ config, agent, method }: Receiver, execution: Execution, flow: Flow): Promise<void> {
-  if (!serverOnlyOf(config).includes(method) || peerIn(flow.subject) === undefined) return;
+  if (!config.serverOnly.includes(method) || peerIn(flow.subject) === undefined) return;
   // An agent of this mesh may pass the subject of a link on, so only the sender tells.
   const asked = { kind: 'journal.get', id: execution.id, details: true, links: true };
   const answer = await execution.run.store.client.query(asked).catch(ignoring(isQuorateError));

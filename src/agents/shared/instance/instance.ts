@@ -30,9 +30,6 @@ import type { StateStore } from '../states/state-store.ts';
 import { type CallRunner, HandOver } from './hand-over.ts';
 import { Memory } from './memory.ts';
 
-export const serverOnlyOf = ({ sleep }: KindConfig): readonly string[] =>
-  ('serverOnly' in sleep ? (sleep.serverOnly as readonly string[] | undefined) : undefined) ?? [];
-
 export interface InstanceParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly registry: Pick<LocalRegistry, 'host'>;
   readonly messaging: Pick<LocalMessaging, 'hold' | 'whenIdle' | 'progressOf' | 'dispatcher' | 'sendQueues'>;
@@ -206,7 +203,7 @@ export class AgentInstance {
     // Models and A2A cards get the methods of a record, on any node.
     const metadata = (): object => {
       const { config } = this.kind;
-      return { ...config.metadata, ...this.#custom(), [unpublished]: serverOnlyOf(config) };
+      return { ...config.metadata, ...this.#custom(), [unpublished]: config.serverOnly };
     };
     const { signal } = this.#abort;
     let made: Promise<AgentHandler> | undefined;
