@@ -97,6 +97,5 @@ export const coachWith = (model: Model, everyMs = 3_600_000) =>
         state.verdicts = [...state.verdicts.slice(-99), verdict.summary];
       },
     },
-    retryQueries: true,
     queries: { verdicts: ({ state }) => state.verdicts },
   });

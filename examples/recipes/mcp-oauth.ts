@@ -14,7 +14,6 @@ async function refresh(refresh_token: string): Promise<unknown> {
 export const login = defineAgent({
   name: 'login',
   state: { access_token: '', refresh_token: '' },
-  retryQueries: true,
   actions: {
     signIn: ({ state }, tokens: { access_token: string; refresh_token: string }) => void Object.assign(state, tokens),
     // Actions run one at a time, so only the first chat that reports a token has it refreshed.

@@ -16,7 +16,6 @@ async function update(index: MiniSearch, notes: Pick<AgentList<string>, 'slice'>
 
 export const memory = defineAgent({
   name: 'memory',
-  retryQueries: true,
   local: ({ lists }) => update(new MiniSearch({ fields: ['text'], storeFields: ['text'] }), lists.get('notes')),
   actions: {
     // The index is left to `recall`, which sees only committed notes.
