@@ -11,12 +11,10 @@ import { lastRelease } from '../test/releases/releases.ts';
 import { root, sourcesOf } from '../test/releases/sources.ts';
 
 const simulations = [
-  'simulation/messages/{debts,retries,sends,shared-commits}',
-  'simulation/agents/{bans,beginnings,chains,erasure,expiry,gone,patched-states,pauses}',
-  'simulation/infrastructure/{held-back,large-requests,totals}',
-  'simulation/links/{enrolment,readings,reports,turns}',
-  'simulation/rounds/{asking,reruns,screening}',
-  'features/transfer/import',
+  'simulation/messages/{debts,keyed-steps,retries,topics}',
+  'simulation/agents/{awards,chains,cleanups,gone,retention,rollbacks,taking-part}',
+  'simulation/crews/couriers',
+  'simulation/rounds/{asking,storage}',
   'features/bulk/verbs',
 ];
 const store = 'test/protocols/store';

@@ -1,6 +1,6 @@
 /**
- * `npm run record-release -- COMMIT` adds a commit to the releases, and records its public surface. From then on the
- * tests hold today's code to it.
+ * `npm run record-release -- COMMIT` adds a commit to the releases, and records its public surface in place of
+ * the last one's. From then on the changelog must name each documented part of it that changes.
  */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -23,7 +23,7 @@ const commit = execFileSync('git', ['rev-parse', '--verify', `${given}^{commit}`
 
 using sources = sourcesOf(commit, 'src', 'package.json', 'tsconfig.json');
 const surface = { types: typesOf(sources.folder), names: await namesOf(sources.folder) };
-writeSurface(commit, surface);
+writeSurface(surface);
 
 const list = join(root, 'test/releases/releases.ts');
 const all = [...new Set<string>([...releases, commit])].map((release) => `'${release}'`).join(', ');

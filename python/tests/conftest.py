@@ -16,6 +16,7 @@ import pytest
 import quorate
 
 ROOT = Path(__file__).parents[2]
+LAST_RELEASE = "f4040973"
 NODE = shutil.which("node", path=f"{ROOT / 'node_modules/.bin'}{os.pathsep}{os.environ['PATH']}")
 IS_BUILT = os.environ.get("QUORATE_TEST_BUILD") == "1"
 IS_BUNDLED = os.environ.get("QUORATE_TEST_BUNDLE") == "1"

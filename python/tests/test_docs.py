@@ -1,4 +1,4 @@
-"""The programs of the docs print what the docs say."""
+"""The programs of the docs print what the docs say, and so do those of the last release."""
 
 import os
 import re
@@ -7,12 +7,23 @@ import sys
 from pathlib import Path
 
 import pytest
+from conftest import LAST_RELEASE, ROOT
 
-ROOT = Path(__file__).parents[2]
+FOLDERS = ("docs/guide", "docs/operations")
+
+
+def git(*words):
+    return subprocess.check_output(["git", *words], cwd=ROOT, encoding="utf-8")
+
+
+PAGES = {page.name: page.read_text("utf-8") for folder in FOLDERS for page in sorted(ROOT.glob(f"{folder}/*.md"))} | {
+    f"released {Path(path).name}": git("show", f"{LAST_RELEASE}:{path}")
+    for path in git("diff", "--name-only", "--no-renames", "--diff-filter=a", LAST_RELEASE, "--", *FOLDERS).split()
+}
 BLOCKS = {
-    (page.name, language, name): body
-    for page in sorted([*ROOT.glob("docs/guide/*.md"), *ROOT.glob("docs/operations/*.md")])
-    for language, name, body in re.findall(r"^```(\w+) ([\w.-]+)\n(.*?)^```$", page.read_text("utf-8"), re.M | re.S)
+    (page, language, name): body
+    for page, text in PAGES.items()
+    for language, name, body in re.findall(r"^```(\w+) ([\w.-]+)\n(.*?)^```$", text, re.M | re.S)
 }
 # The web application prints nothing. test_mission.py sends it requests.
 PROGRAMS = [(page, name) for page, language, name in BLOCKS if language == "python" and name != "app.py"]

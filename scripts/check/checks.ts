@@ -70,7 +70,6 @@ export const checks: Readonly<Record<Tier, readonly Check[]>> = {
   ],
   release: [
     ...Array.from({ length: shards }, (_, i) => shard(i + 1)),
-    { name: 'released-tests', command: script('check-released-tests'), tier: 'release', needs: [build] },
     { name: 'package-all', command: script('check-package'), needs: [build] },
     { name: 'python-all', command: script('check-python', '--all'), needs: [build] },
     { name: 'examples', command: script('run-examples'), needs: [build] },

@@ -1,10 +1,9 @@
 /** Saved states of agents pass between the last release and today's code, in one mesh. */
 import { describe, expect, it } from 'vitest';
-import { type AgentContext, defineAgent, type Mesh } from '../../src/index.ts';
+import type { AgentContext, Mesh } from '../../src/index.ts';
 import { add, hostCounters } from '../mesh/counters.ts';
 import { addressOf, directory, meet, node } from '../mesh/mesh-nodes.ts';
 import { noise, same } from '../protocols/store/values/samples.ts';
-import { count } from '../simulation/round-trips/count.ts';
 import { released } from './released-mesh.ts';
 import { lastRelease } from './releases.ts';
 import { addTally, hostTallies } from './tallies.ts';
@@ -17,21 +16,6 @@ it('an agent moves between the versions, and goes on when its node stops', async
   expect(await add(old)).toBe(2);
   await present.stop();
   expect(await add(old)).toBe(3);
-});
-
-it('with a validator of the last release, each wake and each release has its own command', async () => {
-  const tally = defineAgent({ name: 'sum', state: { sum: 0 }, actions: { add: ({ state }) => ++state.sum } });
-  const old = await released({ dataDir: await directory(), coordination: { validators: ['self'] } });
-  const present = await node({ bootstrap: [addressOf(old)] });
-  const hosted = present.agents.host(tally);
-  await hosted.get('first').add();
-  const keys = [...'abcd'];
-  const { commands } = await count(async () => {
-    expect(await Promise.all(keys.map((key) => hosted.get(key).add()))).toEqual([1, 1, 1, 1]);
-    await Promise.all(keys.map((key) => present.agents.stop(`sum/${key}`)));
-  });
-  for (const kind of ['journal.start', 'states.release']) expect(commands[kind]).toBeGreaterThanOrEqual(keys.length);
-  expect(await old.agents.get(tally, 'a').add()).toBe(2);
 });
 
 type Notes = { set(length: number): Promise<void>; length(): number };

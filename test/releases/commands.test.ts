@@ -1,4 +1,4 @@
-/** A script that was written for a release gets the same exit codes today, and every field of `--json` that it got. */
+/** A script that was written for the last release gets the same exit codes today, and every field of `--json` that it got. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished, test } from 'vitest';
 import { cli } from '../programs.ts';
-import { type Release, releasedPackage, releases } from './releases.ts';
+import { lastRelease, releasedPackage } from './releases.ts';
 
 const application = `export default async (mesh) => {
   await mesh.registry.register('judge', () => 'fine', { capabilities: ['judging'] });
@@ -20,7 +20,7 @@ const application = `export default async (mesh) => {
   await mesh.coordination.lock('held');
 }`;
 
-/** The lines that all releases understand. SELF stands for the id of the node. */
+/** SELF stands for the id of the node. */
 const script = [
   ...['status', 'members', 'members --why SELF', 'validators', 'keygen --data-dir key', 'keygen --network'],
   ...['agents', 'call judge 1', 'call --where capabilities=judging -- 1'],
@@ -31,77 +31,17 @@ const script = [
   ...['variables set heat 2', 'variables list', 'variables get heat', 'variables explain heat'],
   ...['variables coordinate heat 3', 'variables withdraw heat', 'breakers', 'breakers trip fuse'],
   ...['breakers reset fuse', 'limits', 'monitors'],
+  ...['agents capabilities=none', 'call nobody 1', 'lock show held', 'lock list', 'claims', 'counter c', 'outbox'],
+  ...['workflows', 'map set m k 1', 'map get m k', 'map list m --after a', 'tasks add q 1', 'tasks', 'storage'],
+  ...['schedules', 'streams', 'agents saved', 'tasks add later 1 --key k', 'tasks get later k', 'tasks pause later'],
+  ...['tasks groups later', 'tasks resume later', 'tasks cancel later k', 'tasks delete later k'],
+  ...['access grant ada {"agents":["judge"]}', 'access revoke ada', 'access rotate-signing-key', 'keygen --encryption'],
+  ...['workflows list --agent judge', 'access ban eve', 'access banned', 'access unban eve', 'access usage'],
+  ...['access export eve', 'agents search capabilities=judging', 'homes list', 'homes unset till', 'channels list'],
+  ...['channels discard till/a', 'links list', 'rounds list', 'streams subscriptions', 'workflows delete --ended'],
+  ...['call --where capabilities=judging --all -- 1', 'agents pause id=till/a', 'agents paused'],
+  ...['agents unpause id=till/a', 'counters delete c', 'workflows list --owed', 'log'],
 ];
-
-const more: Readonly<Record<Release, readonly string[]>> = {
-  d54ad5b0: [
-    // In every release, the deadline of a proposal also limits the commit that opens it.
-    ...['query capabilities=judging', 'query capabilities=none', 'lock inspect held', 'lock inspect free'],
-    ...['propose go --participants slow --timeout 3000', 'breakers trip fuse --ms 100'],
-    'verify p.json --validators SELF --name default',
-  ],
-  bfe389bf: [
-    ...[
-      'agents capabilities=none',
-      'call nobody 1',
-      'lock show held',
-      'lock list',
-      'claims',
-      'counter c',
-      'outbox',
-      'workflows',
-    ],
-    ...['map set m k 1', 'map get m k', 'tasks add q 1', 'tasks'],
-  ],
-  '40d65591': [
-    ...['storage', 'schedules', 'streams', 'agents saved', 'tasks add later 1 --key k', 'tasks get later k'],
-    ...[
-      'tasks pause later',
-      'tasks groups later',
-      'tasks resume later',
-      'tasks cancel later k',
-      'tasks delete later k',
-    ],
-    ...['lock show held', 'lock list', 'claims', 'counter c', 'workflows'],
-  ],
-  ca58568b: [
-    'access grant ada {"agents":["judge"]}',
-    'access revoke ada',
-    'access rotate-signing-key',
-    'keygen --encryption',
-    'map set m k 1',
-    'map list m --after a',
-    'workflows list --agent judge',
-    'storage',
-  ],
-  '9a22271f': [
-    'access ban eve',
-    'access banned',
-    'access unban eve',
-    'access usage',
-    'access export eve',
-    'agents search capabilities=judging',
-    'homes list',
-  ],
-  da49738e: [
-    'channels list',
-    'channels discard till/a',
-    'links list',
-    'rounds list',
-    'streams subscriptions',
-    'homes unset till',
-    'call --where capabilities=judging --all -- 1',
-    'workflows delete --ended',
-  ],
-  d0f56c56: [
-    'agents pause id=till/a',
-    'agents paused',
-    'agents unpause id=till/a',
-    'counters delete c',
-    'workflows list --owed',
-    'log',
-  ],
-};
 
 /** Returns the path of each field, with the type of its value. */
 function fieldsOf(value: unknown, path = ''): string[] {
@@ -149,27 +89,18 @@ async function factsOf(program: string, lines: readonly string[]): Promise<strin
 }
 
 /** A release never changes, so it runs only when its record lacks a line of the script. */
-async function recordedFactsOf(release: Release): Promise<string[]> {
-  const file = join(import.meta.dirname, 'surface', `${release}.commands.txt`);
-  const lines = [...script, ...more[release]];
+async function recordedFacts(): Promise<string[]> {
+  const file = join(import.meta.dirname, 'surface', `${lastRelease}.commands.txt`);
   const recorded = existsSync(file) ? readFileSync(file, 'utf8') : '';
-  if (lines.every((line) => recorded.includes(`\n${line}: exit`))) return recorded.trimEnd().split(/\r?\n/);
-  const facts = await factsOf(join(await releasedPackage(release), 'dist/cli/main.js'), lines);
+  if (script.every((line) => recorded.includes(`\n${line}: exit`))) return recorded.trimEnd().split(/\r?\n/);
+  const facts = await factsOf(join(await releasedPackage(lastRelease), 'dist/cli/main.js'), script);
   writeFileSync(file, `${facts.join('\n')}\n`);
   return facts;
 }
 
-test('of every release', { timeout: 1_200_000 }, async () => {
-  const today = new Set(await factsOf(cli, [...script, ...new Set(releases.flatMap((release) => more[release]))]));
-  for (const release of releases) {
-    const released = await recordedFactsOf(release);
-    const misunderstood = released.filter((fact) => fact.endsWith('exit 2'));
-    expect.soft(misunderstood, `lines that ${release} does not understand`).toEqual([]);
-    expect
-      .soft(
-        released.filter((fact) => !today.has(fact)),
-        `facts of ${release}`,
-      )
-      .toEqual([]);
-  }
+test('of the last release', { timeout: 1_200_000 }, async () => {
+  const released = await recordedFacts();
+  const today = new Set(await factsOf(cli, script));
+  expect(released.filter((fact) => fact.endsWith('exit 2'))).toEqual([]);
+  expect(released.filter((fact) => !today.has(fact))).toEqual([]);
 });

@@ -8,6 +8,7 @@ import { linkSteps } from './link-work.ts';
 import { mailSteps } from './mail-work.ts';
 import { callSteps } from './open-calls.ts';
 import { operatedSteps } from './operated-work.ts';
+import { parkedSteps } from './parked-work.ts';
 import { shopSteps } from './shop-work.ts';
 import { slowDown } from './slow-clock.ts';
 import { teamSteps } from './team-work.ts';
@@ -25,6 +26,7 @@ const steps = {
   ...linkSteps,
   ...brakeSteps,
   ...operatedSteps,
+  ...parkedSteps,
 };
 export type Steps = typeof steps;
 

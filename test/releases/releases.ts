@@ -6,13 +6,20 @@ import { delimiter, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { type Edit, edit } from './sources.ts';
 
-/** Oldest first. Programs written against these commits keep working, and their data opens whole. */
-export const releases = ['d54ad5b0', 'bfe389bf', '40d65591', 'ca58568b', '9a22271f', 'da49738e', 'd0f56c56'] as const;
+/** Oldest first. What these commits have stored opens whole. */
+export const releases = [
+  'd54ad5b0',
+  'bfe389bf',
+  '40d65591',
+  'ca58568b',
+  '9a22271f',
+  'da49738e',
+  'd0f56c56',
+  'f4040973',
+] as const;
 export type Release = (typeof releases)[number];
-/** The only release whose running nodes can share a mesh with today's. */
+/** The only release whose running nodes can share a mesh with today's, and whose documented programs are tested. */
 export const lastRelease = releases.at(-1) as Release;
-/** The options of a suite that runs the programs of a release. Those of older ones wait for the release tier. */
-export const tierFor = (release: Release) => ({ tags: release === lastRelease ? [] : ['large'] });
 
 const root = join(import.meta.dirname, '../..');
 const cache = join(root, 'node_modules/.cache/releases');
@@ -47,6 +54,7 @@ const shortcuts: Readonly<Record<Release, Shortcuts>> = {
   '9a22271f': { needs: /^(esbuild|preact)$/, withoutTypes: withoutDeclarations },
   da49738e: { needs: /^(esbuild|preact|highs)$/, withoutTypes: withoutDeclarations },
   d0f56c56: { needs: /^(esbuild|preact|highs)$/, withoutTypes: withoutDeclarations },
+  f4040973: { needs: /^(esbuild|preact|highs)$/, withoutTypes: withoutDeclarations },
 };
 
 async function build(checkout: string, { needs, withoutTypes }: Shortcuts): Promise<void> {

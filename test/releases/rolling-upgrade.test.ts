@@ -126,7 +126,7 @@ test('a mesh of the last release is upgraded under load, one node at a time', { 
     Promise.all([nodes.early.call('checkHolder', ofOldClient), nodes.late.call('checkHolder', ofNewClient)]);
   const announced = async (at: Name, of: Name) => (await nodes[at].call('members')).find(({ id }) => id === idOf(of));
   expect(await announced('late', 'early')).toMatchObject({ state: 'alive', version });
-  expect(await announced('early', 'late')).toMatchObject({ state: 'alive', version: '0.5.0' });
+  expect(await announced('early', 'late')).toMatchObject({ state: 'alive', version: '0.6.0' });
 
   await mesh.upgrade('first', 'kill');
   await expect.poll(waitedFor).toEqual([idOf('second'), idOf('third')].sort());

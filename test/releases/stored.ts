@@ -260,6 +260,20 @@ const operated: Stored = {
   },
 };
 
+const parked: Stored = {
+  release: 'f4040973',
+  async write(setup) {
+    await using node = start(setup);
+    await node.call('hostParked', true);
+    return await node.call('park');
+  },
+  async read(setup, keys: Record<string, string>) {
+    await using node = start(setup);
+    await node.call('hostParked', false);
+    await node.call('finishParked', keys);
+  },
+};
+
 /** A lone validator that its release has restored, so the log has the command `restored`. */
 const restoredAlone: Stored = {
   release: 'da49738e',
@@ -369,4 +383,13 @@ export const stored: Readonly<Record<string, Stored>> = {
   })),
   'd0f56c56-restored': { ...restoredAlone, release: 'd0f56c56' },
   'd0f56c56-operated': operated,
+  'f4040973-killed': { ...withHoldings, release: 'f4040973' },
+  'f4040973-backup': backupOf({ ...withHoldings, release: 'f4040973' }),
+  'f4040973-encrypted': { ...archived('both', { encryptionKey }), release: 'f4040973' },
+  'f4040973-archive': { ...archived('archive', {}), release: 'f4040973' },
+  'f4040973-home': { ...teamInHome, release: 'f4040973' },
+  'f4040973-mail': { ...withMail, release: 'f4040973' },
+  'f4040973-site': siteWithBacklog('f4040973', (hub) => hub.call('inviteKiosk')),
+  'f4040973-operated': { ...operated, release: 'f4040973' },
+  'f4040973-parked': parked,
 };

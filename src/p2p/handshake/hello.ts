@@ -177,8 +177,8 @@ export function decide(input: DecisionInput): Decision {
 /** Returns the refusal for a peer that cannot share a mesh with this node. */
 export function wrongVersion(mine: Hello, theirs: Hello): Refusal | undefined {
   // These releases have today's wire version, so only their names tell them apart.
-  if (['0.2.0', '0.3.0', '0.4.0'].includes(theirs.version)) {
-    const detail = `this node (quorate ${mine.version}) needs peers of 0.5.0 or later, and the other is quorate ${theirs.version}`;
+  if (['0.2.0', '0.3.0', '0.4.0', '0.5.0'].includes(theirs.version)) {
+    const detail = `this node (quorate ${mine.version}) needs peers of 0.6.0 or later, and the other is quorate ${theirs.version}`;
     return { type: 'refuse', code: 'WRONG_VERSION', detail };
   }
   if (mine.wireMax >= theirs.wireMin && theirs.wireMax >= mine.wireMin) return undefined;

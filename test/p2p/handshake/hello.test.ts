@@ -120,12 +120,12 @@ describe('the decision', () => {
     expect(judge(input)).toMatchObject({ type: 'refuse', code });
   });
 
-  it('refuses a peer of 0.4.0 despite its wire version, and admits one of 0.5.0', () => {
-    expect(judge({ theirs: { ...hello, version: '0.4.0' } })).toMatchObject({
+  it('refuses a peer of 0.5.0 despite its wire version, and admits one of 0.6.0', () => {
+    expect(judge({ theirs: { ...hello, version: '0.5.0' } })).toMatchObject({
       code: 'WRONG_VERSION',
-      detail: expect.stringContaining('needs peers of 0.5.0 or later'),
+      detail: expect.stringContaining('needs peers of 0.6.0 or later'),
     });
-    expect(judge({ theirs: { ...hello, version: '0.5.0' } }).type).toBe('admit');
+    expect(judge({ theirs: { ...hello, version: '0.6.0' } }).type).toBe('admit');
   });
 
   it('is the same on both sides where only the hellos count', async () => {

@@ -54,7 +54,7 @@ async function renew(format: number, file: string) {
   writeFileSync(file, gzipSync(encodeState([commands, outcomeOf(format, commands)])));
 }
 
-test.each([6, 7, 8, 9, 10])('commands in format %i lead to what they led to', async (format) => {
+test.each([6, 7, 8, 9, 10, 11])('commands in format %i lead to what they led to', async (format) => {
   const file = join(import.meta.dirname, `stored-log/format-${format}.gz`);
   if (process.env['RENEW_STORED_LOG'] === String(format)) await renew(format, file);
   const [commands, outcome] = (decodeState(gunzipSync(readFileSync(file))) as { value: unknown }).value as [
@@ -65,14 +65,17 @@ test.each([6, 7, 8, 9, 10])('commands in format %i lead to what they led to', as
   expect(outcomeOf(format, commands)).toEqual(outcome);
 });
 
-test.each(['da49738e', 'd0f56c56'])('the logs of the simulations of %s lead to what they led to', (release) => {
-  const file = join(import.meta.dirname, `stored-log/played-${release}.br`);
-  const logs: PlayedLog[] = deserialize(brotliDecompressSync(readFileSync(file)));
-  const firstDifferences = logs.flatMap(({ name, entries, digests }) => {
-    const at = digestsOf(entries).findIndex((digest, index) => digest !== digests[index]);
-    const [command] = entries[at] ?? [];
-    return command === undefined ? [] : [{ name, at, command: decodeValue(command) }];
-  });
-  expect(logs.length).toBeGreaterThan(50);
-  expect(firstDifferences).toEqual([]);
-});
+test.each(['da49738e', 'd0f56c56', 'f4040973'])(
+  'the logs of the simulations of %s lead to what they led to',
+  (release) => {
+    const file = join(import.meta.dirname, `stored-log/played-${release}.br`);
+    const logs: PlayedLog[] = deserialize(brotliDecompressSync(readFileSync(file)));
+    const firstDifferences = logs.flatMap(({ name, entries, digests }) => {
+      const at = digestsOf(entries).findIndex((digest, index) => digest !== digests[index]);
+      const [command] = entries[at] ?? [];
+      return command === undefined ? [] : [{ name, at, command: decodeValue(command) }];
+    });
+    expect(logs.length).toBeGreaterThan(50);
+    expect(firstDifferences).toEqual([]);
+  },
+);

@@ -70,8 +70,8 @@ function handlesOf(lines: Lines, placeOf: (paths: readonly string[]) => Place): 
   return handles;
 }
 
-/** Returns one line for each break, sorted. Does not look at the `accepted` paths, or below them. */
-export function breaks(released: Lines, today: Lines, accepted: readonly string[] = []): string[] {
+/** Returns one line for each break, sorted. */
+export function breaks(released: Lines, today: Lines): string[] {
   const [placeBefore, placeNow] = [placesOf(released), placesOf(today)];
   const found = new Set<string>();
   const seen = new Set<string>();
@@ -87,7 +87,6 @@ export function breaks(released: Lines, today: Lines, accepted: readonly string[
     seen.add(pair);
     const flowOf = (step: string): Flow => (isParameter(step) ? reverse[flow] : flow);
     for (const [step, paths] of before.steps) {
-      if (paths.every((path) => accepted.includes(path))) continue;
       const next = now.steps.get(step);
       if (next !== undefined) compare(paths, next, flowOf(step));
       else if (!step.startsWith('<')) found.add(`${paths[0]}: is missing`);
@@ -98,12 +97,11 @@ export function breaks(released: Lines, today: Lines, accepted: readonly string[
       const isNew = !before.steps.has(step) && /^(\.|\(\d)/.test(step) && flowOf(step) === 'gives';
       const path = `${before.homes[0]} ${step}`;
       const isRequired = isNew && !placeNow(paths).atoms.has('undefined');
-      if (isRequired && !accepted.includes(path)) found.add(`${path}: is now required`);
+      if (isRequired) found.add(`${path}: is now required`);
     }
   }
 
   for (const path of exportsOf(released)) {
-    if (accepted.includes(path)) continue;
     if (today.has(path)) compare([path], [path], flowOfExport(path));
     else found.add(`${path}: is missing`);
   }

@@ -1,4 +1,4 @@
-/** The recorded surface of each release: two text files in this folder, which `npm run record-release` writes. */
+/** The recorded surface of the last release: two text files in this folder, which `npm run record-release` writes. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lines } from './types.ts';
@@ -8,13 +8,13 @@ export interface Surface {
   readonly names: readonly string[];
 }
 
-const fileOf = (release: string, part: keyof Surface): string => join(import.meta.dirname, `${release}.${part}.txt`);
+const fileOf = (part: keyof Surface): string => join(import.meta.dirname, `${part}.txt`);
 const linesIn = (file: string): string[] => readFileSync(file, 'utf8').trimEnd().split(/\r?\n/);
 
-export function writeSurface(release: string, { types, names }: Surface): void {
+export function writeSurface({ types, names }: Surface): void {
   const lines = [...types].map(([path, atoms]) => `${path} = ${[...atoms].sort().join(' | ')}`);
-  writeFileSync(fileOf(release, 'types'), `${lines.sort().join('\n')}\n`);
-  writeFileSync(fileOf(release, 'names'), `${names.join('\n')}\n`);
+  writeFileSync(fileOf('types'), `${lines.sort().join('\n')}\n`);
+  writeFileSync(fileOf('names'), `${names.join('\n')}\n`);
 }
 
 export function parseTypes(lines: readonly string[]): Lines {
@@ -26,6 +26,6 @@ export function parseTypes(lines: readonly string[]): Lines {
   );
 }
 
-export function readSurface(release: string): Surface {
-  return { types: parseTypes(linesIn(fileOf(release, 'types'))), names: linesIn(fileOf(release, 'names')) };
+export function readSurface(): Surface {
+  return { types: parseTypes(linesIn(fileOf('types'))), names: linesIn(fileOf('names')) };
 }

@@ -8,7 +8,7 @@
 
 export const newestFormat = 12;
 /** The oldest format that clients speak: that of the last release. Validators only replay the ones before it. */
-export const clientFormat = 10;
+export const clientFormat = 11;
 /** Up to this format, reducers forward commands with all of its fields, and stored logs must replay that way. */
 export const forwardedFormat = 8;
 /** The first format with rows. A node that names no format knows this one. */

@@ -1,9 +1,9 @@
-/** The last release knows no crews. Its hubs and sites link as before with those that do. */
+/** Release 0.5.0 knows no crews. Its hubs and sites link as before with those that do. */
 import { expect, test } from 'vitest';
-import { freePort } from '../ports.ts';
-import { temporaryFolder } from './folders.ts';
-import { lastRelease, releasedPackage } from './releases.ts';
-import { RemoteNode } from './remote-node.ts';
+import { freePort } from '../../ports.ts';
+import { temporaryFolder } from '../folders.ts';
+import { releasedPackage } from '../releases.ts';
+import { RemoteNode } from '../remote-node.ts';
 
 async function openStage() {
   const stack = new AsyncDisposableStack();
@@ -14,7 +14,7 @@ async function openStage() {
     return node;
   }
   return {
-    released: await releasedPackage(lastRelease),
+    released: await releasedPackage('d0f56c56'),
     folder,
     start,
     startHub: async (from?: string) => start({ acceptLinks: [`127.0.0.1:${await freePort()}`] }, from),
