@@ -36,8 +36,6 @@ export type {
   EndedChatTurn,
 } from './integrations/ai-sdk/chat/types.ts';
 export type { ChatWait } from './integrations/ai-sdk/chat/wait.ts';
-export { chatStreams } from './integrations/ai-sdk/chat-streams.ts';
-export type { ChatStreams, ChatStreamsOptions } from './integrations/ai-sdk/chats.ts';
 export { type DurableOptions, durable } from './integrations/ai-sdk/durable.ts';
 export { meshTools } from './integrations/ai-sdk/mesh-tools.ts';
 export { type DurableCallsOptions, durableCalls } from './integrations/ai-sdk/model-steps.ts';

@@ -99,7 +99,7 @@ export type { ChannelLoss, ChannelStatus, DroppedMessages } from './base/reporti
 export type { Logger, LogLevel, LogLevels, LogPart } from './base/reporting/log.ts';
 export type { TraceContext } from './base/reporting/telemetry.ts';
 export type { Where } from './base/selection/conditions.ts';
-export { isNonRetryable, NonRetryableError, type Thrown } from './base/thrown.ts';
+export { isNonRetryable, NonRetryableError, PublicError, type Thrown } from './base/thrown.ts';
 export type { AgentId, Value } from './base/value.ts';
 export { createMesh } from './control/create-mesh.ts';
 export type { DocumentCounter, DocumentCounters } from './crdt/documents/counters/counter.ts';

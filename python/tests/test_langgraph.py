@@ -200,7 +200,8 @@ async def test_a_stored_pickle_is_refused(mesh, name):
 
 
 async def test_a_grant_confines_a_client_to_its_map(node, mesh, name):
-    async with node.connect(token=await mesh.call("ts-grant", {"subject": name, "maps": [name]})) as mesh:
+    grant = {"subject": name, "maps": [{"name": name, "can": ["read", "write"]}]}
+    async with node.connect(token=await mesh.call("ts-grant", grant)) as mesh:
         await put(MeshSaver(mesh, name=name), THREAD, a=LONG)
         assert await latest(mesh, name) == {"a": LONG}
         await MeshSaver(mesh, name=name).adelete_thread("t")

@@ -138,7 +138,9 @@ async def test_a_host_without_manage_rates_no_trial_of_another_subject(node, mes
             await model.trial(subject="bob")
         return (await model.rate((await model.trial()).id, 1)).counted
 
-    token = await mesh.access.grant(name, workflows=[{"name": name, "can": ["serve"]}], variables=[name])
+    token = await mesh.access.grant(
+        name, workflows=[{"name": name, "can": ["serve"]}], variables=[{"name": name, "can": ["read", "report"]}]
+    )
     host = node.connect(token=token)
     host.host(rate)
     async with host, host.serving():

@@ -96,7 +96,13 @@ async def every(items):
 @uses("access/grant access/revoke access/usage access/ban access/unban access/banned access/export access/erase")
 async def test_users(mesh, node, name):
     own = f"notes/{name}"
-    token = await mesh.access.grant(name, streams=[own], maps=["wall"], tasks=[name], limits={"open_work": 1})
+    token = await mesh.access.grant(
+        name,
+        streams=[{"name": own, "can": ["write"]}],
+        maps=[{"name": "wall", "can": ["write"]}],
+        tasks=[name],
+        limits={"open_work": 1},
+    )
     async with node.connect(token=token) as user:
         await user.streams.get(own).append({"my_text": "hi"})
         await user.map("wall").set("main", 1)

@@ -11,8 +11,8 @@ import { copyFields, cutText, type Fields, fieldOf, gap, isPlain } from './throw
  * When your handler, step, task or supervised agent throws, its caller gets a `QuorateError` whose `cause` is your
  * error. For a call within one process, that is the thrown value itself. An error that was sent or stored is rebuilt
  * with the same name, message, code, fields, `cause` and `errors`, but differs in these ways:
- * - **Class.** Built-in classes, `QuorateError` and `NonRetryableError` are kept. To recognise your own classes,
- *   compare `name` or `code`.
+ * - **Class.** Built-in classes, `QuorateError`, `NonRetryableError` and `PublicError` are kept. To recognise your own
+ *   classes, compare `name` or `code`.
  * - **Stack.** The stack stays in the log of the node that ran the code. A `TypeError`, `ReferenceError`, `RangeError`
  *   or `SyntaxError` is logged as a warning, and so is the error of a run that nobody awaits or that keeps failing. To
  *   see other errors, set `logLevel: 'debug'`.
@@ -28,7 +28,7 @@ export type Thrown = {
   readonly message: string;
   /** A code that is not a string is in `fields`. */
   readonly code?: string;
-  /** The class that the error extends, if its name does not tell: a built-in one, or `NonRetryableError`. */
+  /** The class that the error extends, if its name does not tell: a built-in one, `NonRetryableError` or `PublicError`. */
   readonly base?: string;
   /** The `data` of a `QuorateError`. */
   readonly data?: Fields;
@@ -63,6 +63,20 @@ export class NonRetryableError extends Error {
 }
 
 /**
+ * Throw a `PublicError`, or a subclass, to tell a user why her request has failed. A client gets its message, and its
+ * name and `code` as the `cause`, also from within a step, a task or another agent. Of any other error it learns only
+ * that the request has failed, and the log of its node has the rest. It ends the attempts of a step or task.
+ *
+ * @example
+ * if (amount > state.credits) throw new PublicError('Not enough credits.');
+ */
+export class PublicError extends NonRetryableError {
+  override name = 'PublicError';
+}
+
+export const isPublic = (error: unknown): boolean => classOf(error) === 'PublicError';
+
+/**
  * An error that is sent or stored, with its causes. A larger one is shortened.
  * @limit Values
  */
@@ -84,7 +98,7 @@ const maxName = 256;
  */
 export function isNonRetryable(error: unknown): boolean {
   for (const link of chainOf(error)) {
-    if (classOf(link) === 'NonRetryableError' || isDeclined(link)) return true;
+    if (classOf(link) === 'NonRetryableError' || isPublic(link) || isDeclined(link)) return true;
     if (!isQuorateError(link, 'HANDLER_FAILED') && !isQuorateError(link, 'WORKFLOW_FAILED')) break;
   }
   return false;
@@ -92,6 +106,7 @@ export function isNonRetryable(error: unknown): boolean {
 
 const classes = new Map<unknown, new (...args: never[]) => Error>(
   Object.entries({
+    PublicError,
     NonRetryableError,
     QuorateError,
     AggregateError,

@@ -38,4 +38,6 @@ export const workRules = defineRules({
   nextHolders: 11,
   /** The default retention of a topic waits for named readers too, and for all also when space is short. */
   keptUnread: 12,
+  /** The entries of an agent's stream name the call that has written them. */
+  streamCallers: 12,
 });

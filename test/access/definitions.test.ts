@@ -74,7 +74,7 @@ describe.each(Object.entries(transports))('over %s', (_, transport) => {
       for (const route of ['agents/call', 'agents/stream', 'agents/call-all'])
         expect(JSON.stringify(await ask(route, { where, method: 'erase' }))).toContain('NO_MATCH');
     }
-    await mesh.registry.register('board', { erase: () => 'wiped' });
+    await mesh.registry.register('board', { erase: () => 'wiped' }, { methods: { erase: {} } });
     expect(await ask('agents/call', { where: {}, method: 'erase' })).toMatchObject({ body: { result: 'wiped' } });
   });
 

@@ -13,7 +13,12 @@ export async function issuerOf(alg = 'ES256', kid = 'first') {
     issuer: 'login',
     jwks: { keys: [jwk] },
     audience: 'api',
-    grant: ({ sub }) => ({ subject: sub, agents: ['echo'], maps: ['m'], documents: ['plan'] }),
+    grant: ({ sub }) => ({
+      subject: sub,
+      agents: ['echo'],
+      maps: [{ name: 'm', can: ['read', 'write'] }],
+      documents: ['plan'],
+    }),
   };
   const sign = (claims: object = {}, secret?: string): Promise<string> =>
     new SignJWT({ iss: 'login', aud: 'api', sub: 'ada', iat: seconds(), exp: seconds() + 3_600, ...claims })

@@ -29,7 +29,7 @@ const grantOf = (site: string): Grant => ({
   limits,
   agents: [{ name: `ledger/of-${site}`, can: ['manage'] }, { prefix: 'till/', can: ['manage'] }, 'ledger/all'],
   maps: [{ name: `own/${site}`, can: ['read'] }],
-  variables: [`own/${site}`],
+  variables: [{ name: `own/${site}`, can: ['read', 'report'] }],
   documents: [{ name: `own/${site}`, can: ['manage'] }],
 });
 

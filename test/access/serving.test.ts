@@ -12,7 +12,7 @@ const kind = (name: string) => ({ type: 'kind', name, methods: {}, idleMs: 1_000
 
 it('needs the verb on all agents of a kind, and no internal name', async () => {
   expect((await serve(kind('chat'), { agents: [{ prefix: '', can: ['manage'] }] })).status).toBe(403);
-  expect((await serve(kind('chat'), { agents: [{ prefix: 'chat/a', can: ['serve'] }] })).status).toBe(403);
+  expect((await serve(kind('chat'), { agents: [{ prefix: 'chat/a/', can: ['serve'] }] })).status).toBe(403);
   expect((await serve(kind('chat'), { agents: [{ prefix: 'chat/', can: ['serve'] }] })).status).toBe(200);
   expect((await serve(kind('quorate'))).status).toBe(400);
 });
@@ -53,7 +53,10 @@ it('starts only the children that it is granted', async () => {
 });
 
 it('coordinates only within its grant, and as its own run', async () => {
-  const worker = await serve({ type: 'workflow', name: 'planner' }, { barriers: ['door'], locks: [{ prefix: 'q' }] });
+  const worker = await serve(
+    { type: 'workflow', name: 'planner' },
+    { barriers: ['door'], locks: ['queue', { prefix: 'quorate/' }] },
+  );
   await mesh.workflows.start('planner');
   const { id } = await worker.next('run');
   const people = [{ subject: 'ada' }];

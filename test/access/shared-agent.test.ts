@@ -80,7 +80,8 @@ it('the calls of agents.define keep their order of arrival, and outlast a revoca
     refund: durable((flow) => flow.approve('refund')),
     buy: durable((flow) => flow.step('serve', () => served.push(flow.subject))),
   });
-  const desk = mesh.agents.define('desk', methods, { idleMs: 30_000, initialState: {} }).get('main');
+  const options = { idleMs: 30_000, initialState: {}, methods: { buy: {} } };
+  const desk = mesh.agents.define('desk', methods, options).get('main');
   const first = await desk.refund.start();
   for (const user of ['ada', 'ada', 'bob']) await (await as(user)).call('buy.start', '', desk.id);
   await mesh.access.revoke({ subject: 'ada' });

@@ -36,6 +36,7 @@ const chat = defineAgent({
 });
 
 const all = [{ prefix: '' }];
+const written = [{ prefix: '', can: ['read', 'write'] }] as const;
 
 export async function shopOver(transport: Transport) {
   const mesh = await createMesh();
@@ -46,7 +47,7 @@ export async function shopOver(transport: Transport) {
   });
   mesh.workflows.define('report', (flow) => flow.approve('go'));
   const as = async (subject: string, more: Partial<AccessGrant> = {}) => {
-    const data = { workflows: all, tasks: all, maps: all, streams: all, documents: all, counters: all };
+    const data = { workflows: all, tasks: all, maps: written, streams: written, documents: all, counters: written };
     const ask = served.as(await mesh.access.grant({ subject, agents: all, ...data, ...more }));
     const call = (method: string, message?: string, agent = 'shop/main') =>
       ask('agents/call', { agent, method, message });

@@ -120,7 +120,8 @@ it("an identity provider's tokens get the grant of their claims, and can be revo
     jwks: `http://127.0.0.1:${(server.address() as AddressInfo).port}/`,
     issuer: 'login',
     audience: 'app',
-    grant: ({ sub, isBanned }) => (isBanned ? undefined : { subject: sub, maps: [`prefs/${sub}`] }),
+    grant: ({ sub, isBanned }) =>
+      isBanned ? undefined : { subject: sub, maps: [{ name: `prefs/${sub}`, can: ['read', 'write'] }] },
   });
   const sign = (claims: object, { privateKey } = own) =>
     new SignJWT({ iss: 'login', aud: 'app', sub: 'ada', exp: 4e9, ...claims })

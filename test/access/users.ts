@@ -14,6 +14,7 @@ export async function meshOfUsers(): Promise<Mesh> {
   mesh.agents.define('chat', ({ id }) => ({ ask: durable(ask), who: () => id }), {
     idleMs: 600_000,
     initialState: {},
+    methods: { ask: {}, who: {} },
     publish: (state) => state,
   });
   return mesh;
@@ -39,7 +40,7 @@ export function grantOf(user: string): AccessGrant {
     ...{ streams: [own], maps: [own], counters: [own], documents: [own], locks: [own] },
     // Only the invitations keep her from those of others.
     ...{ votes: [own, { prefix: '' }], auctions: [own, { prefix: '' }], barriers: [own, { prefix: '' }] },
-    rounds: [{ prefix: '' }],
+    rounds: [{ prefix: '', can: ['answer', 'read', 'audit'] }],
   };
 }
 
@@ -130,7 +131,7 @@ const unused = [
   ...['certificate', 'rule', 'zones', 'deadlineMs', 'reason', 'onLost', 'minimum', 'mechanism', 'reserve', 'bidMs'],
   ...['revealMs', 'startPrice', 'increment', 'quietMs', 'hardEndMs', 'stepBy', 'stepMs'],
   ...['context', 'among', 'user', 'previous', 'margin', 'content', 'cap', 'floor'],
-  ...['keepKeys', 'includeOwed'],
+  ...['keepKeys', 'includeOwed', 'reader'],
   ...['since', 'until', 'dryRun', 'perSecond', 'operator'],
   ...['oldestFirst', 'fields', 'release', 'importId', 'waitMs'],
   ...['tokens', 'burst', 'total', 'per'],

@@ -5,6 +5,7 @@ import { buildClient } from '../../scripts/build.ts';
 import { read, write } from '../../src/client/json.ts';
 import { connect, QuorateError } from '../../src/client.ts';
 import { readValue, writeValue } from '../../src/control/json-form.ts';
+import { PublicError } from '../../src/index.ts';
 import { failure } from '../mesh/mesh-nodes.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { usersValue } from '../values.ts';
@@ -56,7 +57,10 @@ it('calls and watches agents, with the types of their kind', async () => {
   for (const value of [undefined, null, new Map([[1n, new Uint8Array(20_000)]])])
     expect(await client.call('echo', value)).toEqual(value);
   await mesh.registry.register('broken', () => Promise.reject(new RangeError('too far')));
-  expect((await failure(client.call('broken'), 'HANDLER_FAILED')).cause).toEqual(new RangeError('too far'));
+  expect((await failure(client.call('broken'), 'HANDLER_FAILED')).cause).toBeUndefined();
+  await mesh.registry.register('frank', () => Promise.reject(new PublicError('too far')));
+  const told = await failure(client.call('frank'), 'HANDLER_FAILED');
+  expect(told).toMatchObject({ message: 'too far', cause: { name: 'PublicError' } });
 });
 
 it('starts, approves, signals and cancels runs', async () => {
@@ -203,7 +207,7 @@ it('renews its token on the open connection, and loses what the new grant lacks'
   using client = connect(url, { token: () => token });
   const [kept, taken] = [reader(client.map('kept').watch())(), reader(client.map('taken').watch())()];
   await client.call('echo');
-  token = await grant(mesh, { maps: ['kept'] });
+  token = await grant(mesh, { maps: [{ name: 'kept', can: ['read', 'write'] }] });
   await failure(taken, 'NOT_PERMITTED');
   await client.map('kept').set('k', 1);
   expect([await kept, sockets.length]).toMatchObject([{ value: 1, skipped: false }, 1]);

@@ -9,7 +9,10 @@ import { served } from './served.ts';
 
 async function scene(jury: readonly RoundParticipant[] = ['judge/sure', { subject: 'ada' }, { subject: 'bob' }]) {
   const { mesh, url, cut } = await served();
-  const clientOf = async (subject: string, rounds: AccessGrant['rounds'] = [{ prefix: '' }]) => {
+  const clientOf = async (
+    subject: string,
+    rounds: AccessGrant['rounds'] = [{ prefix: '', can: ['answer', 'read', 'audit'] }],
+  ) => {
     const client = connect(url, { token: await mesh.access.grant({ subject, rounds }) });
     onTestFinished(() => client.close());
     return client;

@@ -28,8 +28,17 @@ export async function serve(mesh: Mesh, options: GatewayOptions = {}) {
 }
 
 const all = [{ prefix: '' }];
+const written = [{ prefix: '', can: ['read', 'write'] }] as const;
 export const grant = (mesh: Mesh, more: Partial<AccessGrant> & { expiresInMs?: number } = {}) =>
-  mesh.access.grant({ subject: 'ada', agents: all, maps: all, streams: all, tasks: all, variables: all, ...more });
+  mesh.access.grant({
+    subject: 'ada',
+    agents: all,
+    maps: written,
+    streams: written,
+    tasks: all,
+    variables: [{ prefix: '', can: ['read', 'write', 'report'] }],
+    ...more,
+  });
 
 export async function served(options: GatewayOptions = {}) {
   const mesh = await node({ mode: 'local' });
@@ -50,7 +59,12 @@ export const defineAccount = (mesh: Mesh) =>
         yield* text;
       },
     }),
-    { idleMs: 60_000, initialState: { total: 0 }, publish: ({ total }) => ({ total }) },
+    {
+      idleMs: 60_000,
+      initialState: { total: 0 },
+      methods: { total: {}, pay: {}, digits: {} },
+      publish: ({ total }) => ({ total }),
+    },
   );
 export type Account = ReturnType<typeof defineAccount>;
 

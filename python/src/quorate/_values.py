@@ -423,6 +423,8 @@ def _thrown(error: BaseException, causes: int = 8) -> dict[str, Any]:
         thrown |= {"name": "QuorateError", "data": error.data}
     if isinstance(error, RemoteError):
         thrown = {"name": error.name, "message": error.message, **({"fields": error.fields} if error.fields else {})}
+        if error._base:
+            thrown["base"] = error._base
     if isinstance(code := getattr(error, "code", None), str):
         thrown["code"] = code
     if error.__cause__ and causes:

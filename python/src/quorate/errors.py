@@ -29,6 +29,8 @@ class QuorateError(Exception):
 class RemoteError(Exception):
     """What code in another process has raised. `name` is its class there."""
 
+    _base: str | None = None
+
     def __init__(self, name: str, message: str, code: object = None, fields: Mapping[str, Any] | None = None) -> None:
         super().__init__(name, message)
         self.name = name
@@ -197,5 +199,6 @@ def from_thrown(thrown: Mapping[str, Any]) -> Exception:
         error = from_code(thrown["code"], thrown["message"], thrown.get("data"))
     else:
         error = RemoteError(thrown["name"], thrown["message"], thrown.get("code"), thrown.get("fields"))
+        error._base = thrown.get("base")
     error.__cause__ = from_thrown(thrown["cause"]) if thrown.get("cause") else None
     return error

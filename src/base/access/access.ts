@@ -6,9 +6,10 @@ type OfData = 'read' | 'write' | 'manage';
 /** What can be granted on each resource. `manage` includes all other verbs except `serve`, `invite` and `operate`. */
 export interface Verbs {
   /**
-   * For an agent `KIND/KEY`, `read` covers its published state and its streams. The verbs of runs apply to the
-   * durable calls that carry the subject, to the kind's `sharedCalls`, and to calls without a subject whose method the
-   * grant opens. `approve` reads and answers every call, and `manage` reaches every call, as a grant of `runs` does.
+   * For an agent `KIND/KEY`, `read` covers its published state, and its streams without what the calls of other
+   * subjects have written, unless those are `sharedCalls`. The verbs of runs apply to the durable calls that carry the
+   * subject, to the kind's `sharedCalls`, and to calls without a subject whose method the grant opens.
+   * `approve` reads and answers every call, and `manage` reaches every call, as a grant of `runs` does.
    * `serve` lets a Python process host the agent, and so see all of its calls. `invite` lets a client name the
    * agent in a vote or an auction, which wakes it. `operate` is only for the offer of a site. It lets the hub's
    * operators read the agent's state and runs, and pause, rerun or delete them.
@@ -29,7 +30,7 @@ export interface Verbs {
    * `work` takes any task. Listing tasks, and setting priorities or attempts, need `manage`.
    */
   tasks: 'add' | 'read' | 'approve' | 'cancel' | 'work' | 'manage';
-  /** Setting the retention and deleting a stream need `manage`. */
+  /** `read` shows all items, whoever has caused them. Setting the retention and deleting a stream need `manage`. */
   streams: OfData;
   maps: OfData;
   counters: OfData;
@@ -47,40 +48,46 @@ export interface Verbs {
   rateLimits: 'use' | 'read' | 'manage';
   /**
    * By the id of the proposal. `read` and `vote` apply only to those that name the subject, as `{ subject }`, so
-   * `{ prefix: '' }` suits most users. A participant sees who the others are, and how they have voted. Proposing, and
-   * reading other votes, need `manage`. No verb lets a client speak for anyone but its subject.
+   * `{ prefix: '' }` suits most users. A participant sees who the others are, its own vote and the decision. `audit`
+   * adds their votes, and the certificate. Proposing, and reading a vote that does not name the subject, need `manage`.
+   * No verb lets a client speak for anyone but its subject.
    */
-  votes: 'vote' | 'read' | 'manage';
+  votes: 'vote' | 'read' | 'audit' | 'manage';
   /**
    * Like `votes`. An auction that names no bidders is open to every subject whose grant covers its id. It takes 16
-   * bidders through each node, so name them if there are more.
+   * bidders through each node, so name them if there are more. Only sealed bids need `audit`.
    */
-  auctions: 'bid' | 'read' | 'manage';
-  /** Like `votes`. */
+  auctions: 'bid' | 'read' | 'audit' | 'manage';
+  /** Like `votes`, without `audit`. */
   barriers: 'arrive' | 'read' | 'manage';
   /**
    * By the id of the round, which begins with that of its run. Like `votes`, but nobody sees an answer before the end.
-   * Then a participant can read and export all answers, with the causes of failed ones.
+   * Then a person sees her own. `audit` adds those of the others and the decisions, and lets her export the round. A
+   * linked site needs only `read` for that.
    */
-  rounds: 'answer' | 'read' | 'manage';
+  rounds: 'answer' | 'read' | 'audit' | 'manage';
 }
 
 export type Resource = keyof Verbs;
 
 /**
- * A string is one exact name. No character is a wildcard, so a user's name can be part of it. `{ prefix: '' }` covers
- * all names. A request that names nothing needs it, such as a call by criteria or the list of all locks. Other lists
+ * A string is one exact name. No character is a wildcard, so a user's name can be part of it. A `prefix` must not
+ * end with a letter or a digit, and `{ prefix: '' }` covers all names.
+ * A request that names nothing needs it, such as a call by criteria or the list of all locks. Other lists
  * show only what is granted.
  */
 export type Permission<Of extends Resource = Resource> =
   | string
   | (({ readonly name: string } | { readonly prefix: string }) & {
       /**
-       * Default: `read`, with the resource's `call`, `start`, `add`, `write`, `hold`, `use`, `vote`, `bid`, `arrive`
-       * or `answer`. `approve` is left out, because a run may ask somebody other than its caller.
+       * Default: `read`, with the resource's `call`, `start`, `add`, `hold`, `use`, `vote`, `bid`, `arrive` or `answer`,
+       * and with `write` only for documents. `approve` is left out, because a run may ask somebody other than its caller.
        */
       readonly can?: readonly Verbs[Of][];
-      /** The methods that may be called. Default: the `clients` of `defineAgent`, and all methods of other agents. */
+      /**
+       * The methods that may be called. Default: the `clients` of `defineAgent`. Another agent opens the methods that
+       * its option `methods` describes, and if it is a function, the call without a method.
+       */
       readonly methods?: Of extends 'agents' ? readonly string[] : never;
     });
 
@@ -105,7 +112,8 @@ export interface ClientLimits {
   readonly bytesPerSecond?: number;
   /**
    * The bytes that the validators keep for the subject: its calls, runs and tasks until their retention ends, what they
-   * add to agents and streams, its own writes, and the answers that are kept for its repeats. Default: no limit.
+   * add to agents and streams, its own writes, and the answers that are kept for its repeats. Default: 1 GiB, and 16 GiB
+   * for a link.
    *
    * @remarks
    * Unlike the limits above, this and `openWork` hold for all nodes together, in each home that the client addresses. They
@@ -113,9 +121,10 @@ export interface ClientLimits {
    * Work that has begun goes on, and may exceed them. Queries and deletions still work, but an action is new work.
    *
    * The last token that has set either applies, until an hour after its last use. To raise them, grant higher ones.
+   * A token that sets neither brings the defaults, a moment after its first write.
    */
   readonly storedBytes?: number;
-  /** The subject's durable calls, runs and tasks that have not ended, with their children. Default: no limit. */
+  /** The subject's durable calls, runs and tasks that have not ended, with their children. Default: 100,000, and a million for a link. */
   readonly openWork?: number;
 }
 
@@ -126,8 +135,8 @@ export type Permissions = { readonly [Of in Resource]?: readonly Permission<Of>[
  *
  * @remarks
  * Anything else is refused with `NOT_PERMITTED`, whether or not it exists. Errors leave out details about other
- * subjects, but a client gets the name, message and code of what your handler throws. Versions and fencing tokens come
- * from one counter, so they reveal how busy the mesh is. Each subject has its own idempotency keys.
+ * subjects, and a client learns what your code has thrown only if that is a `PublicError`. Versions and fencing tokens
+ * come from one counter, so they reveal how busy the mesh is. Each subject has its own idempotency keys.
  */
 export interface AccessGrant extends Permissions {
   /** Who the client is, such as the id of a user. Handlers and approvals get it. */
@@ -146,7 +155,7 @@ export type Need = {
     readonly part?: string | undefined;
     /** Only a grant that has this method in its `methods` meets the need. */
     readonly mustBeNamed?: boolean | undefined;
-    /** For the run of a durable call that is not the client's own: who has made it. `part` is then its method. */
+    /** For the run or the stream of a call that is not the client's own: who has made it. `part` is then its method. */
     readonly caller?: 'server' | 'other' | undefined;
   };
 }[Resource];
@@ -173,10 +182,12 @@ export interface Principal {
 
 /** What a transport needs from the validators, beside the check of a grant. */
 export interface Gate {
-  /** Tells the client's `storedBytes` and `openWork` to the validators that keep what it needs. */
+  /** Tells the client's `storedBytes` and `openWork` to the validators that keep what it needs. Defaults never wait. */
   stateLimits(client: Principal, need: Need): Promise<void>;
   /** Resolves with what is left of `storedBytes` there. */
   roomOf(client: Principal, need: Need): Promise<number>;
+  /** Logs what the application has thrown, if a client gets this error without it. */
+  logHidden(error: unknown): void;
   sharesCalls(agent: string): boolean;
   /** Reports whether the client is known to have only the queries of an agent. */
   onlyQueries(client: Principal, agent: string): boolean;

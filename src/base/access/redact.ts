@@ -5,6 +5,7 @@
 
 import { warnUnless } from '../catching.ts';
 import { type ErrorCode, isQuorateError, QuorateError } from '../errors.ts';
+import { isPublic, PublicError } from '../thrown.ts';
 import { isLimitReached, limitReached } from './limit-reached.ts';
 import { calledMethod } from './owned-ids.ts';
 
@@ -43,7 +44,17 @@ const texts: Partial<Record<ErrorCode, string>> = {
 };
 const otherwise = "The server cannot do this now. Try again later, or tell the server's operator.";
 
-export function redacted(error: unknown): Error {
+/** Of what the application has thrown, a client gets only a `PublicError`. */
+export const errorForClient = (error: unknown): Error => redacted(error, meantForUser);
+
+/** Returns what the application has thrown, if `errorForClient` leaves it out. */
+export function hiddenCause(error: unknown): unknown {
+  const thrown = behind(error);
+  return thrown === error || isPublic(thrown) || isLimitReached(thrown) ? undefined : thrown;
+}
+
+/** Without `shownOf`, this is for the peer of a link, which gets what the application has thrown. */
+export function redacted(error: unknown, shownOf = thrownByApplication): Error {
   if (!isQuorateError(error)) {
     warnUnless("a client's request", DOMException)(error);
     return new Error(texts.HANDLER_FAILED);
@@ -57,16 +68,22 @@ export function redacted(error: unknown): Error {
   const kept = Object.fromEntries(keptData.flatMap((name) => (data[name] === undefined ? [] : [[name, data[name]]])));
   // It decides the status of HTTP.
   if (data['holder'] !== undefined) kept['holder'] = true;
-  const cause = ofApplication.has(code) ? thrownByApplication(error.cause) : undefined;
+  const cause = ofApplication.has(code) ? shownOf(error.cause) : undefined;
   // Only the operator can end a conflict over an agent's home.
   const text = data['reason'] === 'home' ? undefined : texts[code];
   return new QuorateError(code, cause?.message ?? text ?? otherwise, kept, cause && { cause });
 }
 
+/** Looks through the failures of the calls, steps and runs that have passed an error on. */
+function behind(error: unknown): unknown {
+  let inner = error;
+  while (isQuorateError(inner) && ofApplication.has(inner.code)) inner = inner.cause;
+  return inner;
+}
+
 /** Returns the error for a limit of a subject, without the subject: a handler may have worked for another. */
 function limitBehind(error: QuorateError): QuorateError | undefined {
-  let reached: unknown = error;
-  while (isQuorateError(reached) && ofApplication.has(reached.code)) reached = reached.cause;
+  const reached = behind(error);
   if (!isLimitReached(reached)) return undefined;
   const { limit, most, agent, method } = reached.data;
   const cause = limitReached({ limit, most });
@@ -82,5 +99,12 @@ function thrownByApplication(thrown: unknown): Error | undefined {
     return new QuorateError(thrown.code, texts[thrown.code] ?? (texts.HANDLER_FAILED as string));
   if (!(thrown instanceof Error)) return undefined;
   const { name, message, code } = thrown as Error & { readonly code?: unknown };
-  return Object.assign(new Error(message), { name }, typeof code === 'string' && { code });
+  const copy = isPublic(thrown) ? new PublicError(message) : new Error(message);
+  return Object.assign(copy, { name }, typeof code === 'string' && { code });
+}
+
+function meantForUser(thrown: unknown): Error | undefined {
+  const inner = behind(thrown);
+  if (isPublic(inner)) return thrownByApplication(inner);
+  return isQuorateError(thrown) ? thrownByApplication(thrown) : undefined;
 }

@@ -1,5 +1,6 @@
 /** Keeps a client within its grant. Every transport passes through here. */
 import type { Gate, Need, Principal } from '../../base/access/access.ts';
+import { hasStoreLimits } from '../../base/access/grant.ts';
 import { agentOfRun, runIdOf } from '../../base/access/owned-ids.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { AccessCheck, Fields, Input, Operation } from '../operation.ts';
@@ -14,7 +15,9 @@ export function demand(client: Principal, need: Need): void {
   const what = name === undefined ? `any ${resource}` : name === '' ? `all ${resource}` : `'${name}' of ${resource}`;
   const next = name === '' ? 'Name what you want, or ask' : 'Ask';
   const closed =
-    verb === 'call' ? " A method of defineAgent must also be named in its 'clients', or in the grant's 'methods'." : '';
+    verb === 'call'
+      ? " A method must also be named in the grant's 'methods', or be open: in 'clients' of defineAgent, or else described in the agent's own 'methods'."
+      : '';
   const holder = client.peer === undefined ? 'This token' : 'This link';
   throw notGranted(
     `${holder} does not allow '${verb}' on ${what}${part ? ` for '${part}'` : ''}. ${next} for a grant that covers this name, with that verb in 'can'.${closed}`,
@@ -45,7 +48,7 @@ export function guarded(operation: Operation): Operation {
       const { client } = context;
       if (client === undefined) return operation.run(mesh, given, context);
       const input = admit(operation, given, client);
-      const { needsFor, hidden = [] } = accessOf(operation);
+      const { needsFor, hidden = [], shownTo } = accessOf(operation);
       const checks = checksOf(mesh.access.gate, operation, input, client);
       const run = (asked: Input<Fields>): Answers => {
         const start = (): Answers => operation.run(mesh, asked, context);
@@ -53,16 +56,22 @@ export function guarded(operation: Operation): Operation {
         const passed = () => Promise.all(checks.map((check) => check()));
         return operation.isStreamed ? streamedAfter(passed, start) : passed().then(start);
       };
-      if (needsFor === undefined && hidden.length === 0) return run(input);
       // A list that is cut before it is filtered would tell how many items others have.
       const { limit, ...unlimited } = input;
+      const one = (answer: object): object => without(shownTo?.(client, answer as never) ?? answer, hidden);
       const shown = (answer: unknown): unknown => {
-        if (!Array.isArray(answer)) return answer && without(answer, hidden);
+        if ((needsFor ?? shownTo) === undefined && hidden.length === 0) return answer;
+        if (!Array.isArray(answer)) return answer && one(answer);
         const items = answer.filter((item) => needsFor?.(item).every((need) => client.may(need)) ?? true);
-        return items.slice(0, limit as number | undefined).map((item) => without(item, hidden));
+        return items.slice(0, limit as number | undefined).map(one);
       };
       const answers = run(needsFor ? unlimited : input);
-      return answers instanceof Promise ? answers.then(shown) : mapped(answers, shown);
+      const fail = (error: unknown): never => {
+        // The peer of a link gets what the application has thrown.
+        if (client.peer === undefined) mesh.access.gate.logHidden(error);
+        throw error;
+      };
+      return answers instanceof Promise ? answers.then(shown, fail) : mapped(answers, shown, fail);
     },
   };
 }
@@ -70,15 +79,14 @@ export function guarded(operation: Operation): Operation {
 type Answers = ReturnType<Operation['run']>;
 type Check = () => Promise<unknown>;
 
-export const hasStoreLimits = ({ limits }: Principal): boolean => (limits.storedBytes ?? limits.openWork) !== undefined;
-
 /** Returns what a request needs from the validators before it runs. Most need nothing. */
 function checksOf(gate: Gate, operation: Operation, input: Input<Fields>, client: Principal): Check[] {
   const needs = accessOf(operation).needs(input);
   const checks = needs.flatMap((need) => (dependsOnCaller(client, need) ? [() => demandCall(gate, client, need)] : []));
-  return operation.isReading || !hasStoreLimits(client)
-    ? checks
-    : [...checks, () => gate.stateLimits(client, needs[0])];
+  if (operation.isReading) return checks;
+  if (hasStoreLimits(client)) return [...checks, () => gate.stateLimits(client, needs[0])];
+  void gate.stateLimits(client, needs[0]);
+  return checks;
 }
 
 async function* streamedAfter(check: Check, start: () => Answers): AsyncGenerator<unknown, void> {
@@ -98,8 +106,16 @@ function without(answer: object, fields: readonly string[]): object {
   );
 }
 
-async function* mapped(all: AsyncIterable<unknown>, change: (one: unknown) => unknown): AsyncGenerator<unknown, void> {
-  for await (const one of all) yield change(one);
+async function* mapped(
+  all: AsyncIterable<unknown>,
+  change: (one: unknown) => unknown,
+  fail: (error: unknown) => never,
+): AsyncGenerator<unknown, void> {
+  try {
+    for await (const one of all) yield change(one);
+  } catch (error) {
+    fail(error);
+  }
 }
 
 type OnRun = Need & { readonly resource: 'runs'; readonly name: string };

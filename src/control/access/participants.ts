@@ -43,6 +43,14 @@ export const opening = <Field extends string>(resource: Gathering, field: Field)
 export const inviteeOf = (client: Principal | undefined, resource: Gathering, id: string): string | undefined =>
   client === undefined || client.may({ verb: 'manage', resource, name: id }) ? undefined : idOfSubject(client.subject);
 
+export const auditing = (resource: 'votes' | 'auctions', name: string): Need => ({ verb: 'audit', resource, name });
+
+/** Returns a filter for votes or bids. Without `audit`, a client sees only its own. */
+export function visibleTo(client: Principal, resource: 'votes' | 'auctions', id: string) {
+  const seesAll = client.may(auditing(resource, id));
+  return ({ agent }: { readonly agent: string }): boolean => seesAll || agent === idOfSubject(client.subject);
+}
+
 /** A client gets this error without its message, so it cannot tell what excludes it from what does not exist. */
 export const notInvited = (): QuorateError => new QuorateError('NOT_FOUND', 'The subject is not invited.');
 

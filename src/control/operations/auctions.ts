@@ -1,16 +1,20 @@
 /** Auctions among the agents of the mesh. */
 
 import * as v from 'valibot';
+import type { Principal } from '../../base/access/access.ts';
 import { invited } from '../../base/access/invited.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
+import { demand } from '../access/guard.ts';
 import {
+  auditing,
   inviteeOf,
   listingInvitations,
   notInvited,
   opening,
   speakerOf,
   takingPart,
+  visibleTo,
   zoneOfList,
 } from '../access/participants.ts';
 import { argument, certificate, json, type Kind, names, option, overHttp, text, timeout, wholeFrom } from '../field.ts';
@@ -52,6 +56,25 @@ function shown<Found extends Pick<Auction, 'id' | 'terms'>>(found: Found, { clie
   const invitee = inviteeOf(client, 'auctions', found.id);
   if (invitee !== undefined && found.terms.bidders?.every(({ agent }) => agent !== invitee)) throw notInvited();
   return found;
+}
+
+const isSealed = ({ terms }: Pick<Auction, 'terms'>): boolean => terms.mechanism.startsWith('sealed');
+
+/** That somebody has bid is no secret, as long as the amount is not revealed. */
+function withOwnBids<Found extends Pick<State, 'bids'>>(client: Principal, of: string, found: Found): Found {
+  const isVisible = visibleTo(client, 'auctions', of);
+  return { ...found, bids: found.bids.filter((bid) => bid.amount === undefined || isVisible(bid)) };
+}
+
+/** Of a sealed auction, a bidder learns the winner and the price. */
+const reading = {
+  ...needs('read', 'auctions', 'id'),
+  help: '`read` on `auctions` for `id`, and `audit` for the sealed bids of others',
+};
+function stateFor(client: Principal, state: State): State {
+  if (!isSealed(state)) return state;
+  const { result } = state;
+  return { ...withOwnBids(client, state.id, state), ...(result && { result: withOwnBids(client, state.id, result) }) };
 }
 
 export const auctions: readonly Operation[] = [
@@ -129,7 +152,7 @@ export const auctions: readonly Operation[] = [
   }),
   operation({
     name: 'auction show',
-    access: needs('read', 'auctions', 'id'),
+    access: { ...reading, shownTo: stateFor },
     reply: replies.auctionState,
     isReading: true,
     summary: 'show the phase, the bids and the minimum useful bid',
@@ -140,7 +163,7 @@ export const auctions: readonly Operation[] = [
   }),
   operation({
     name: 'auction watch',
-    access: needs('read', 'auctions', 'id'),
+    access: { ...reading, shownTo: stateFor },
     reply: replies.auctionState,
     isReading: true,
     summary: 'read the state of an auction, and then each change until it is over',
@@ -152,7 +175,7 @@ export const auctions: readonly Operation[] = [
   }),
   operation({
     name: 'auction result',
-    access: needs('read', 'auctions', 'id'),
+    access: reading,
     reply: replies.auctionResult,
     isReading: true,
     summary: 'wait for the end and print the winner; exit code 7 when nothing was sold',
@@ -166,7 +189,10 @@ export const auctions: readonly Operation[] = [
     async run(mesh, { id: wanted, certificate: isProofWanted, ...options }, context) {
       const { signal } = context;
       const auction = shown(await mesh.coordination.joinAuction(wanted, { signal }), context);
-      const result = { id: wanted, ...(await auction.result({ ...options, signal })) };
+      const bidder = isSealed(auction) ? context.client : undefined;
+      if (isProofWanted && bidder !== undefined) demand(bidder, auditing('auctions', wanted));
+      const all = { id: wanted, ...(await auction.result({ ...options, signal })) };
+      const result = bidder === undefined ? all : withOwnBids(bidder, wanted, all);
       return isProofWanted ? { ...result, certificate: await auction.certificate({ signal }) } : result;
     },
     text: describeResult,

@@ -3,6 +3,7 @@
 import * as v from 'valibot';
 import type { Principal } from '../../base/access/access.ts';
 import { callKeyOf, peerKeyOf, runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
+import { errorForClient } from '../../base/access/redact.ts';
 import { CallTurns, nameOfCall } from '../../base/call-order.ts';
 import { getOrInsert } from '../../base/collections/maps.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
@@ -119,20 +120,35 @@ const calling = {
     client: Principal,
   ): Asked {
     const closed = (asked.where && client.closedKinds?.(asked.method ?? '')) ?? [];
-    return closed.length === 0 ? asked : { ...asked, where: withoutKinds(asked.where as Criteria, closed) };
+    return closed.length === 0 ? asked : { ...asked, where: without('kind', closed, asked.where as Criteria) };
   },
 };
 
-function withoutKinds(where: Criteria, kinds: readonly string[]): Criteria {
-  if (Array.isArray(where)) return [...where, ['kind', kinds, 'notIn']];
-  const { kind = {} } = where as { readonly kind?: Value };
-  const operators = Array.isArray(kind)
-    ? { in: kind }
-    : typeof kind === 'object' && kind !== null
-      ? kind
-      : { eq: kind };
+function without(field: 'kind' | 'id', values: readonly string[], where: Criteria): Criteria {
+  if (Array.isArray(where)) return [...where, [field, values, 'notIn']];
+  const { [field]: given = {} } = where as { readonly [Field in typeof field]?: Value };
+  const operators = Array.isArray(given)
+    ? { in: given }
+    : typeof given === 'object' && given !== null
+      ? given
+      : { eq: given };
   const { notIn = [] } = operators as { readonly notIn?: Value };
-  return { ...where, kind: { ...operators, notIn: [notIn, kinds].flat() } } as Criteria;
+  return { ...where, [field]: { ...operators, notIn: [notIn, values].flat() } } as Criteria;
+}
+
+/** A registered agent describes its own methods, so criteria must skip it by its id. Call this just before they resolve. */
+function onlyOpen<Asked extends { readonly where?: Criteria; readonly method?: string }>(
+  { registry }: Mesh,
+  asked: Asked,
+  client: Principal | undefined,
+): Asked {
+  const { where, method: part } = asked;
+  if (client === undefined || where === undefined) return asked;
+  const isClosed = (name: string): boolean => !client.may({ verb: 'call', resource: 'agents', name, part });
+  const closed = registry
+    .query(where as Parameters<typeof registry.query>[0])
+    .flatMap(({ id }) => (isClosed(id) ? id : []));
+  return closed.length === 0 ? asked : { ...asked, where: without('id', closed, where) };
 }
 
 /** These operations call agents for programs. Unlike the command, each has replies of only one shape. */
@@ -170,7 +186,7 @@ export const calls: readonly Operation[] = [
         throw refused('--after needs --key and --agent.');
     },
     async run(mesh, { key, again, after, inStep, askedBy, ...asked }, context) {
-      const [target, message, plain] = callOf(asked, context);
+      const [target, message, plain] = callOf(onlyOpen(mesh, asked, context.client), context);
       const options = { ...plain, ...keyOption(asked, key, context.client), ...linkOptions(asked, context) };
       if (again) await untilHosted(mesh, asked, context.signal);
       // Only now may this node know which methods the kind opens.
@@ -226,7 +242,7 @@ export const calls: readonly Operation[] = [
     input: ofOne,
     check: checkTarget,
     async *run(mesh, asked, context) {
-      yield* (messagingOf(mesh, asked) ?? mesh).stream(...callOf(asked, context));
+      yield* (messagingOf(mesh, asked) ?? mesh).stream(...callOf(onlyOpen(mesh, asked, context.client), context));
     },
   }),
   operation({
@@ -240,7 +256,8 @@ export const calls: readonly Operation[] = [
       method: how.method,
       timeoutMs: how.timeoutMs,
     },
-    async *run(mesh, { where, message = null, ...options }, { signal, client }) {
+    async *run(mesh, asked, { signal, client }) {
+      const { where, message = null, ...options } = onlyOpen(mesh, asked, client);
       yield* callAll(mesh, where, message, { ...options, signal, subject: client?.subject });
     },
   }),
@@ -347,7 +364,12 @@ async function* callAll(
   for await (const answer of answers) {
     const { agent } = answer;
     if (answer.ok) yield { agent, ok: true, value: answer.value };
-    else yield { agent, ok: false, error: { code: answer.error.code, message: answer.error.message } };
+    else {
+      const isForClient = options.subject !== undefined;
+      if (isForClient) mesh.access.gate.logHidden(answer.error);
+      const { message: text } = isForClient ? errorForClient(answer.error) : answer.error;
+      yield { agent, ok: false, error: { code: answer.error.code, message: text } };
+    }
   }
 }
 

@@ -1,7 +1,7 @@
 /** For a server that reaches its node over the control socket, and acts for clients with tokens. The node checks them. */
 import { once } from 'node:events';
 import type { Need } from '../../base/access/access.ts';
-import { redacted } from '../../base/access/redact.ts';
+import { errorForClient } from '../../base/access/redact.ts';
 import { fairnessOf } from '../access/fairness.ts';
 import { guarded } from '../access/guard.ts';
 import { argument, json, oneOf, text, wholeFrom } from '../field.ts';
@@ -72,7 +72,7 @@ export const forGranted = (named: Table): readonly Operation[] => [
         if (answer instanceof Promise) yield await answer;
         else yield* answer;
       } catch (error) {
-        throw redacted(error);
+        throw errorForClient(error);
       }
     },
   }),

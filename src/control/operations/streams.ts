@@ -1,7 +1,9 @@
 /** Operations that list, read and delete durable streams. */
 
+import type { Principal } from '../../base/access/access.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { byteSize } from '../../base/reporting/figures.ts';
+import type { Viewer } from '../../work/streams/streams.ts';
 import { argument, flag, json, oneOf, option, text, timeout, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
 import { needs, type Operation, operation } from '../operation.ts';
@@ -16,6 +18,14 @@ const streamName = argument('<name>', 'the name of the stream', text);
 const missing = (name: string): QuorateError =>
   new QuorateError('NOT_FOUND', `There is no stream '${name}'. 'quorate streams' lists them.`, { name });
 
+/** The grant of an agent opens its streams without what the calls of other users have written. */
+const viewerOf = (client: Principal | undefined): Viewer => ({
+  shows: (name, [subject, part]) =>
+    client === undefined ||
+    subject === client.subject ||
+    client.may({ verb: 'read', resource: 'streams', name, part, caller: 'other' }),
+});
+
 export const streams: readonly Operation[] = [
   operation({
     name: 'streams list',
@@ -29,9 +39,12 @@ export const streams: readonly Operation[] = [
     summary: 'list the streams, with their states and sizes',
     isDefault: true,
     input: { prefix: argument('[prefix]', 'only names that start with this', text), limit, without, timeoutMs },
-    run: (mesh, { limit: most, without: homes, ...options }, { signal }) =>
+    run: (mesh, { limit: most, without: homes, ...options }, { signal, client }) =>
       lacking(homes, (onAbsent) =>
-        collect(mesh.streams.list({ ...options, signal, onAbsent }), { limit: most, narrowing: 'a prefix' }),
+        collect(mesh.streams.list({ ...options, ...viewerOf(client), signal, onAbsent }), {
+          limit: most,
+          narrowing: 'a prefix',
+        }),
       ),
     text(all) {
       if (all.length === 0) return `${paint.dim('No stream was found.')}\n`;
@@ -55,15 +68,16 @@ export const streams: readonly Operation[] = [
       ),
       follow: option('--follow', 'also wait for new entries, until the stream ends or Ctrl-C', flag),
     },
-    async *run(mesh, { name, after, from, follow = false }, { signal }) {
+    async *run(mesh, { name, after, from, follow = false }, { signal, client }) {
       const stream = mesh.streams.get(name);
+      const options = { ...viewerOf(client), signal };
       let isEmpty = !follow;
-      for await (const entry of stream.read({ after, from, live: follow, signal })) {
+      for await (const entry of stream.read({ after, from, live: follow, ...options })) {
         isEmpty = false;
         yield entry;
       }
       // Asked afterwards, because the stream may be deleted just before it is read.
-      if (isEmpty && (await stream.info({ signal })) === undefined) throw missing(name);
+      if (isEmpty && (await stream.info(options)) === undefined) throw missing(name);
     },
     resume: { field: 'after', offsetOf: ({ offset }) => offset },
     text: ({ type, offset, value }) => `${paint.dim(offset)} ${type === 'item' ? toJson(value) : `(${type})`}\n`,
@@ -75,8 +89,8 @@ export const streams: readonly Operation[] = [
     isReading: true,
     summary: 'read the state, size and readers of a stream',
     input: { name: streamName, timeoutMs },
-    async run(mesh, { name, ...options }, { signal }) {
-      const info = await mesh.streams.get(name).info({ ...options, signal });
+    async run(mesh, { name, ...options }, { signal, client }) {
+      const info = await mesh.streams.get(name).info({ ...options, ...viewerOf(client), signal });
       if (info === undefined) throw missing(name);
       return info;
     },

@@ -1,16 +1,20 @@
 /** Votes for applications and people. The commands for operators are in `proposals.ts`. */
 
 import * as v from 'valibot';
+import type { Principal } from '../../base/access/access.ts';
 import { voter } from '../../base/access/invited.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
+import { demand } from '../access/guard.ts';
 import {
+  auditing,
   inviteeOf,
   listingInvitations,
   notInvited,
   opening,
   speakerOf,
   takingPart,
+  visibleTo,
   zoneOfList,
 } from '../access/participants.ts';
 import { argument, flag, json, type Kind, names, option, parseJson, text, timeout, wholeFrom } from '../field.ts';
@@ -20,6 +24,23 @@ import { list, nothing } from '../replies.ts';
 import { plain, rule } from './proposals.ts';
 
 type Coordination = Mesh['coordination'];
+
+type Proposal = Awaited<ReturnType<Coordination['openProposals']>>[number];
+type Decided = Awaited<ReturnType<typeof plain>>;
+
+const withOwnVote = <Vote extends Proposal | Decided>(client: Principal, vote: Vote): Vote => ({
+  ...vote,
+  votes: vote.votes.filter(visibleTo(client, 'votes', vote.id)),
+});
+
+/** The counts of a tally stay, but not who has chosen what, nor the values that only others have voted for. */
+function decisionFor(client: Principal, decided: Decided): Decided {
+  const isVisible = visibleTo(client, 'votes', decided.id);
+  const choices = decided.tally.choices
+    .map((choice) => ({ ...choice, agents: choice.agents.filter((agent) => isVisible({ agent })) }))
+    .filter(({ agents }) => agents.length > 0);
+  return { ...withOwnVote(client, decided), tally: { ...decided.tally, choices } };
+}
 
 const voters: Kind<readonly v.InferOutput<typeof voter>[]> = {
   schema: v.array(voter, 'must be a list'),
@@ -56,7 +77,7 @@ export const votes: readonly Operation[] = [
   }),
   operation({
     name: 'votes list',
-    access: listingInvitations('votes'),
+    access: { ...listingInvitations('votes'), shownTo: withOwnVote },
     reply: list(replies.proposal),
     isReading: true,
     summary: 'list the open votes that invite the caller, oldest first',
@@ -94,7 +115,11 @@ export const votes: readonly Operation[] = [
   }),
   operation({
     name: 'votes result',
-    access: needs('read', 'votes', 'id'),
+    access: {
+      ...needs('read', 'votes', 'id'),
+      help: '`read` on `votes` for `id`, and `audit` for the votes of others and for `certificate`',
+      shownTo: decisionFor,
+    },
     reply: replies.decision,
     isReading: true,
     summary: 'wait for the decision of a vote',
@@ -103,6 +128,7 @@ export const votes: readonly Operation[] = [
       const invitee = inviteeOf(client, 'votes', wanted);
       if (invitee !== undefined && !(await participantsOf(coordination, wanted, signal)).includes(invitee))
         throw notInvited();
+      if (certificate && client !== undefined) demand(client, auditing('votes', wanted));
       return plain(await coordination.decision(wanted, { timeoutMs, signal }), certificate);
     },
   }),

@@ -3,7 +3,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { setImmediate } from 'node:timers/promises';
 import type { Principal } from '../../base/access/access.ts';
-import { redacted } from '../../base/access/redact.ts';
+import { errorForClient } from '../../base/access/redact.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { HostLost } from '../../base/forwarding.ts';
 import { Condition } from '../../base/runtime/condition.ts';
@@ -159,7 +159,7 @@ export class Worker {
         value: await open?.context.runInAsyncScope(() => service(...(args as never[]))),
       });
     } catch (error) {
-      this.send({ type: 'answer', ask, error: describeThrown(this.client ? redacted(error) : error) });
+      this.send({ type: 'answer', ask, error: describeThrown(this.client ? errorForClient(error) : error) });
     }
   }
 

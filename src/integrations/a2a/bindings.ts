@@ -20,7 +20,7 @@ import {
   ServerCallContext,
   validateVersion,
 } from '@a2a-js/sdk/server';
-import { redacted } from '../../base/access/redact.ts';
+import { errorForClient } from '../../base/access/redact.ts';
 import { messageOf } from '../../base/errors.ts';
 import { liveHeaders } from '../web/live-headers.ts';
 
@@ -201,7 +201,7 @@ function eventStream(
         grant?.throwIfAborted();
         if (!done && isOpen) return stream.enqueue(encoder.encode(formatSSEEvent(binding.bodyOf(value as Answer))));
       } catch (thrown) {
-        const error = grant ? redacted(grant.reason ?? thrown) : thrown;
+        const error = grant ? errorForClient(grant.reason ?? thrown) : thrown;
         if (isOpen)
           stream.enqueue(encoder.encode(formatSSEErrorEvent(binding.bodyOf({ error: toJsonRpcError(error) }))));
       }

@@ -1,7 +1,7 @@
 /** Calls an agent for one message of a task, and writes what it says to the task's log. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { redacted } from '../../base/access/redact.ts';
+import { errorForClient } from '../../base/access/redact.ts';
 import { isQuorateError, messageOf, type QuorateError } from '../../base/errors.ts';
 import { backoffDelay } from '../../base/runtime/backoff.ts';
 import type { Mesh } from '../../index.ts';
@@ -10,7 +10,7 @@ import { inputOf, outputOf, partsOf } from './replies.ts';
 import type { TaskLog } from './task-log.ts';
 import type { MessageEvent, Output, Run } from './task-state.ts';
 
-export type AgentCaller = Pick<Mesh<unknown>, 'registry' | 'stream'>;
+export type AgentCaller = Pick<Mesh<unknown>, 'registry' | 'stream' | 'access'>;
 
 export interface Turn {
   readonly agent: string;
@@ -78,8 +78,12 @@ async function callAgent(mesh: AgentCaller, turn: Turn, outputs: Outputs, signal
       if (signal.aborted) break;
       if (isQuorateError(error, 'STOPPED') || outputs.hasFailed) throw error;
       if (isLost(error)) return outputs.flush();
-      if (!isPassing(error) || performance.now() > deadline)
-        return outputs.end(endingOf(subject === undefined ? error : redacted(error)));
+      if (!isPassing(error) || performance.now() > deadline) {
+        mesh.access.gate.logHidden(error);
+        // Without a grant, the caller is still outside the mesh, and may even have no token.
+        const isShown = subject === undefined && !isQuorateError(error, 'HANDLER_FAILED');
+        return outputs.end(endingOf(isShown ? error : errorForClient(error)));
+      }
       await sleep(backoffDelay(retries, 50, 1_000), undefined, { ref: false });
     }
   }

@@ -23,7 +23,7 @@ import {
 } from '@a2a-js/sdk/errors';
 import type { A2ARequestHandler } from '@a2a-js/sdk/server';
 import { QuorateError } from '../../base/errors.ts';
-import { demand, hasStoreLimits } from '../../control/access/guard.ts';
+import { demand } from '../../control/access/guard.ts';
 import type { Mesh } from '../../index.ts';
 import { methodOf, onlyMethodOf, type ServedAgent } from './card.ts';
 import type { Jobs } from './jobs.ts';
@@ -156,7 +156,7 @@ export class AgentRequests implements A2ARequestHandler {
       const usual = this.#service.method ?? (client === undefined ? '' : onlyMethodOf(record));
       const method = task.turns[0]?.method ?? (methodOf(this.#agent, skill) || usual);
       this.#demandCall(method);
-      if (client !== undefined && hasStoreLimits(client)) {
+      if (client !== undefined) {
         await mesh.access.gate.stateLimits(client, { verb: 'add', resource: 'tasks', name: undefined });
         await mesh.access.gate.stateLimits(client, { verb: 'call', resource: 'agents', name: agent });
       }

@@ -1,6 +1,6 @@
 /** Errors as problem details (RFC 9457), with our codes. */
 
-import { redacted } from '../../base/access/redact.ts';
+import { errorForClient } from '../../base/access/redact.ts';
 import { type ErrorCode, type ErrorData, isQuorateError, type QuorateError } from '../../base/errors.ts';
 import { describeThrown, type Thrown } from '../../base/thrown.ts';
 import { writeValue } from '../../control/json-form.ts';
@@ -116,7 +116,7 @@ export function problemOf(error: unknown, reword: (message: string) => string = 
 
 /** Describes an error to a stranger, or to a client with a grant. */
 export const problemForClients: typeof problemOf = (error, reword) =>
-  problemOf(error instanceof Refusal ? error : redacted(error), reword);
+  problemOf(error instanceof Refusal ? error : errorForClient(error), reword);
 
 export function problemResponse(found: Problem): Response {
   const { status, data } = found;

@@ -2,9 +2,16 @@
 import { LRUCache } from 'lru-cache';
 import type * as v from 'valibot';
 import type { Gate, Need, Principal, Verbs } from '../../base/access/access.ts';
-import { isMethodOpen, ofAgents } from '../../base/access/grant.ts';
+import { hasStoreLimits, isMethodOpen, ofAgents } from '../../base/access/grant.ts';
+import { hiddenCause } from '../../base/access/redact.ts';
+import { reportUnless } from '../../base/catching.ts';
+import { QuorateError } from '../../base/errors.ts';
 import { subjectOfLink } from '../../base/links/links.ts';
 import { peerIn } from '../../base/links/users.ts';
+import { type Logger, loggedStack } from '../../base/reporting/log.ts';
+import type { Runtime } from '../../base/runtime/runtime.ts';
+import { describeThrown, explainThrown } from '../../base/thrown.ts';
+import { storeRules } from '../../protocols/store/declare.ts';
 import { limitsLastMs, parseReply, unwrap, useSchema } from '../../protocols/store/store.ts';
 import type { Home, Homes } from '../../work/homes/homes.ts';
 import { maxActivities } from '../../work/workflows/journal/commands.ts';
@@ -12,6 +19,12 @@ import { callersSchema } from '../../work/workflows/journal/replies.ts';
 import { groupsOf, type SubjectParts } from './inventory.ts';
 
 const restateMs = limitsLastMs / 60;
+/** Most users have the defaults, so those are stated as rarely as keeps them in force. */
+const restateDefaultsMs = limitsLastMs / 2;
+/** How long the room below a default limit counts as known. */
+const roomLastsMs = 5_000;
+
+type GateParts = SubjectParts & Pick<Runtime, 'onError'> & { readonly options: { readonly logger: Logger } };
 
 interface Stated {
   readonly limits: string;
@@ -30,21 +43,43 @@ const isOwn = (client: Principal, caller: string | undefined): boolean =>
   caller === client.subject || (client.peer !== undefined && peerIn(caller) === client.peer);
 
 export class SubjectGate implements Gate {
-  readonly #parts: SubjectParts;
+  readonly #parts: GateParts;
   /** By home and subject. */
   readonly #stated = new LRUCache<string, Stated>({ maxSize: 50_000, sizeCalculation: () => 1 });
+  /** By subject, for those with the default limits. */
+  readonly #rooms = new LRUCache<string, { left: number; readAt: number }>({
+    maxSize: 50_000,
+    sizeCalculation: () => 1,
+  });
+  /** The client's next request tries again. */
+  readonly #report: (error: unknown) => undefined;
 
-  constructor(parts: SubjectParts) {
+  constructor(parts: GateParts) {
     this.#parts = parts;
+    this.#report = reportUnless(parts.onError, 'the default limits of a client', QuorateError);
   }
 
+  logHidden(error: unknown): void {
+    const hidden = hiddenCause(error);
+    if (hidden === undefined) return;
+    const text = `A client was told only that its request has failed. To tell it why, throw a PublicError. The cause: ${explainThrown(describeThrown(error))}`;
+    this.#parts.options.logger.warn(text, { stack: loggedStack(hidden) });
+  }
+
+  /** The defaults are far away for most users. So they cost no request a round trip, nor its way without a quorum. */
   async stateLimits(client: Principal, need: Need): Promise<void> {
+    const stating = this.#state(client, need);
+    if (hasStoreLimits(client)) await stating;
+    else stating.catch(this.#report);
+  }
+
+  async #state(client: Principal, need: Need): Promise<void> {
     // What a client causes across a link counts against the limits of that link.
     const homes = (await this.#homesOf(client, need)).filter(({ link }) => link === undefined);
     await Promise.all(homes.map((home) => this.#stateIn(home, client)));
   }
 
-  #stateIn({ name, store }: Home, client: Principal): Promise<void> {
+  #stateIn({ name, store }: Home, client: Principal): Promise<void> | undefined {
     const { storedBytes, openWork } = client.limits;
     const { peer } = client;
     const subject = peer === undefined ? client.subject : subjectOfLink(peer);
@@ -52,7 +87,9 @@ export class SubjectGate implements Gate {
     const limits = `${storedBytes} ${openWork}`;
     const at = this.#parts.clock.now();
     const known = this.#stated.get(key);
-    if (known?.limits === limits && at < known.at + restateMs) return known.done;
+    const isDefault = !hasStoreLimits(client);
+    if (known?.limits === limits && at < known.at + (isDefault ? restateDefaultsMs : restateMs)) return known.done;
+    if (isDefault && !store.client.isKnownToSupport(storeRules.defaultLimits)) return undefined;
     const done = store.client
       .repeat({
         kind: 'subjects.limit',
@@ -60,6 +97,7 @@ export class SubjectGate implements Gate {
         storedBytes,
         openWork,
         ...(peer !== undefined && { isPooled: true }),
+        ...(isDefault && { isDefault }),
       })
       .then((answer) => void unwrap(answer))
       .catch((error: unknown) => {
@@ -71,6 +109,17 @@ export class SubjectGate implements Gate {
   }
 
   async roomOf(client: Principal, need: Need): Promise<number> {
+    if (hasStoreLimits(client)) return this.#readRoom(client, need);
+    const now = this.#parts.clock.now();
+    const room = this.#rooms.get(client.subject) ?? { left: client.limits.storedBytes as number, readAt: -Infinity };
+    if (now >= room.readAt + roomLastsMs) {
+      this.#rooms.set(client.subject, Object.assign(room, { readAt: now }));
+      this.#readRoom(client, need).then((left) => Object.assign(room, { left }), this.#report);
+    }
+    return room.left;
+  }
+
+  async #readRoom(client: Principal, need: Need): Promise<number> {
     const { subject, limits } = client;
     const [home] = await this.#homesOf(client, need);
     const most = limits.storedBytes ?? Number.POSITIVE_INFINITY;

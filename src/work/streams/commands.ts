@@ -59,8 +59,19 @@ const work = v.union([
 ]);
 export type Work = v.InferOutput<typeof work>;
 
+/** The subject and the method of the call that writes. They decide which clients of the agent may read it. */
+const caller = v.strictTuple([text(1, 256), text(0, 256)]);
+export type Caller = v.InferOutput<typeof caller>;
+
 const parts = {
-  open: v.strictObject({ name, writer, graceMs: whole(0, maxGraceMs), work: since(7, v.optional(work)), ...config }),
+  open: v.strictObject({
+    name,
+    writer,
+    graceMs: whole(0, maxGraceMs),
+    work: since(7, v.optional(work)),
+    caller: since(12, v.optional(caller)),
+    ...config,
+  }),
   write: v.strictObject({ name, writer, items, after }),
   close: v.strictObject({
     name,
@@ -78,6 +89,7 @@ const parts = {
     subject: since(8, v.optional(text(1, 256))),
     hasBegun: since(8, v.optional(v.literal(true))),
     chain: inChain,
+    caller: since(12, v.optional(caller)),
   }),
   /** Stores a position. `token` is that of the reader's leadership. */
   advance: v.strictObject({ name, id, reader, token: whole(), position: whole(), stamp }),
@@ -152,14 +164,22 @@ export const deletedStreams = v.object({ deleted: whole(), next: v.optional(v.st
 const mark = v.tuple([v.picklist(['restart', 'interrupted', 'end', 'fail', 'abandoned']), v.optional(bytes())]);
 export type Mark = v.InferOutput<typeof mark>;
 /** Entries that were stored together, with the agreed time, whether that is their stamp, and the date if it differs. */
-const batch = v.tuple([whole(), v.array(v.union([bytes(), mark])), v.optional(v.literal(true)), v.optional(whole())]);
+const batch = v.tuple([
+  whole(),
+  v.array(v.union([bytes(), mark])),
+  v.optional(v.literal(true)),
+  v.optional(whole()),
+  v.optional(v.never()),
+  v.optional(caller),
+]);
 export type Batch = [
   at: number,
   entries: (Uint8Array | Mark)[],
   isStamped?: true | undefined,
   date?: number | undefined,
   /** The place of the calls that the items cause. Readers do not get it. */
-  chain?: Chain,
+  chain?: Chain | undefined,
+  caller?: Caller | undefined,
 ];
 export const stampOf = ([at, , isStamped]: Batch): number | undefined => isStamped && at;
 
@@ -200,6 +220,8 @@ const shown = v.object({
   error: v.optional(bytes()),
   removedStamp: stamp,
   lastStamp: stamp,
+  /** That of its writer, or of the last item of a topic. */
+  caller: v.optional(caller),
 });
 export type Shown = v.InferOutput<typeof shown>;
 export const foundStream = v.optional(

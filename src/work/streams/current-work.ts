@@ -9,7 +9,7 @@ import type { Store } from '../../protocols/store/store.ts';
 import { rootName } from '../homes/names.ts';
 import { callOfSender } from '../schedules/ringing.ts';
 import { inRun, type PlaceInRun } from '../workflows/run/tenure.ts';
-import type { Work } from './commands.ts';
+import type { Caller, Work } from './commands.ts';
 import type { Writer } from './writer.ts';
 
 export interface CurrentWork {
@@ -47,6 +47,15 @@ export function currentSubject(): string | undefined {
   if (tenure !== undefined) return tenure.over.aborted ? undefined : tenure.run.subject;
   const call = currentCall();
   return call?.phase === 'running' ? call.subject : undefined;
+}
+
+/** Returns the call for a subject in which the calling code runs. The method is '' unless it is one of the stream's kind. */
+export function currentCaller(stream: string): Caller | undefined {
+  const subject = currentSubject();
+  if (subject === undefined) return undefined;
+  const { kind, workflow } = inRun.getStore()?.tenure.run ?? {};
+  const method = workflow?.slice(`${kind}.`.length) ?? '';
+  return [subject, kind !== undefined && stream.startsWith(`${kind}/`) ? method.slice(0, 256) : ''];
 }
 
 const livesIn = ({ home, sleepers }: Store, agent: string): boolean =>

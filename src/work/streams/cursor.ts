@@ -7,7 +7,7 @@
  * - Only a page, which is linearizable, tells which stream has the name, or that something is gone.
  * - Its memory is bounded. It drops the events that do not fit, and asks for a page when the reader has caught up.
  */
-import { type Batch, type Page, type ReadRequest, stampOf, type Update } from './commands.ts';
+import { type Batch, type Caller, type Page, type ReadRequest, stampOf, type Update } from './commands.ts';
 import { gone, removed, rolledBack } from './errors.ts';
 import { formatOffset, type Offset } from './offsets.ts';
 import { sizeOf } from './queries.ts';
@@ -22,6 +22,7 @@ export interface Fetched {
   readonly stamp: number | undefined;
   readonly at: number;
   readonly entry: Batch[1][number];
+  readonly caller?: Caller;
 }
 
 const weightOf = ([, entries]: Batch): number => entries.reduce((sum, entry) => sum + entryBytes + sizeOf(entry), 0);
@@ -151,10 +152,10 @@ export class Cursor {
   }
 
   #add(after: number, batch: Batch): void {
-    const [time, entries, , at = time] = batch;
+    const [time, entries, , at = time, , caller] = batch;
     const stamp = stampOf(batch);
     for (const entry of entries.slice(this.#position - after)) {
-      this.#entries.push({ position: ++this.#position, stamp, at, entry });
+      this.#entries.push({ position: ++this.#position, stamp, at, entry, ...(caller && { caller }) });
       this.#stamp = stamp;
       this.#bytes += entryBytes + sizeOf(entry);
     }

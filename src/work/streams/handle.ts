@@ -1,15 +1,17 @@
 /** The handle of one stream: checks arguments, and passes the work on. */
 
 import * as v from 'valibot';
-import { checkCall, checked, custom, oneOf, wholeFrom } from '../../base/checks/arguments.ts';
+import { checkCall, checked, custom, functionOf, oneOf, wholeFrom } from '../../base/checks/arguments.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { beforeEffect, heldCopyOf, isInRunOf } from '../../base/run-scope.ts';
 import { closable } from '../../base/runtime/closable.ts';
 import { ifHandlerThrows } from '../../protocols/messaging/invocation.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { orderingArguments, orderingOptions, parseReply, subjectOption } from '../../protocols/store/store.ts';
+import { workRules } from '../rules.ts';
 import {
   accepted,
+  type Caller,
   foundStream,
   maxGraceMs,
   maxReaderName,
@@ -18,7 +20,7 @@ import {
   type Shown,
   unlimited,
 } from './commands.ts';
-import { type CurrentWork, currentSubject, currentWork, mayBeRetried } from './current-work.ts';
+import { type CurrentWork, currentCaller, currentSubject, currentWork, mayBeRetried } from './current-work.ts';
 import { dryWriter, isDry } from './dry.ts';
 import { errorIn, restarted } from './errors.ts';
 import { formatOffset, offsetPattern } from './offsets.ts';
@@ -34,6 +36,7 @@ import type {
   StreamItem,
   StreamStatus,
   StreamWriter,
+  Viewer,
 } from './streams.ts';
 import type { Writer } from './writer.ts';
 import type { Writing } from './writing.ts';
@@ -43,12 +46,18 @@ export const textOf = (least: number, most: number) => {
   const fits = (text: string): boolean => text.length >= least && text.length <= most && text.isWellFormed();
   return v.pipe(v.string(problem), v.check(fits, problem));
 };
+export const viewerOption = { shows: v.optional(functionOf<NonNullable<Viewer['shows']>>()) };
+export const isShown = ({ name, caller }: Shown, shows: Viewer['shows']): boolean =>
+  caller === undefined || shows?.(name, caller) !== false;
+
+const infoArguments = v.object({ ...viewerOption, ...orderingOptions });
 const notOffset = 'must be the offset of an entry';
 const readArguments = v.object({
   after: v.optional(v.pipe(v.string(notOffset), v.regex(offsetPattern, notOffset))),
   from: v.optional(oneOf('start', 'oldest', 'now')),
   as: v.optional(textOf(1, maxReaderName)),
   live: v.optional(v.boolean('must be true or false')),
+  ...viewerOption,
   ...orderingOptions,
 });
 const openArguments = v.object({
@@ -56,7 +65,11 @@ const openArguments = v.object({
   graceMs: v.optional(wholeFrom(0, maxGraceMs), 60_000),
   signal: orderingOptions.signal,
 });
-const appendArguments = v.object({ ...subjectOption, hasBegun: v.optional(v.boolean()) });
+const appendArguments = v.object({
+  ...subjectOption,
+  hasBegun: v.optional(v.boolean()),
+  isForAll: v.optional(v.boolean()),
+});
 const noOptions: AppendOptions = {};
 const readerArguments = v.object({ name: textOf(1, maxReaderName), ...orderingOptions });
 const isIterable = (given: unknown): boolean =>
@@ -100,6 +113,13 @@ export class StreamHandle<T> implements Stream<T> {
     if (storing !== undefined) await storing;
     const { store, writing, name, config, owner } = this.#parts;
     const work = options?.graceMs === undefined ? currentWork(store, token) : undefined;
+    // A workflow may share a writer that has no token with the runs of other subjects.
+    const caller = (owner ?? token) !== undefined && /\/.*\//s.test(name) ? currentCaller(name) : undefined;
+    const { client } = store;
+    const hasCaller =
+      caller !== undefined &&
+      (client.isKnownToSupport(workRules.streamCallers) ||
+        (await client.supports(workRules.streamCallers, { signal })));
     // Always a new signal: many writers may share the given one, and Node.js 22 warns of many listeners.
     const over = AbortSignal.any([signal, owner?.signal].filter((one) => one !== undefined));
     const part = {
@@ -108,6 +128,7 @@ export class StreamHandle<T> implements Stream<T> {
       ...config,
       ...(token !== undefined && { token }),
       ...(work?.id && { work: work.id }),
+      ...(hasCaller && { caller }),
     };
     const opening = writing.open<T>(part, over);
     owner?.keepAwake(Promise.allSettled([opening.then(({ left }) => left)]));
@@ -125,15 +146,23 @@ export class StreamHandle<T> implements Stream<T> {
 
   async append(value: T, options?: AppendOptions): Promise<string> {
     // `map` and `forEach` pass an index here.
-    const { subject, hasBegun = isInRunOf(subject) } =
-      typeof options === 'object' ? checkCall('append', appendArguments, options) : noOptions;
-    const { writing, name, config, owner } = this.#parts;
+    const {
+      subject,
+      hasBegun = isInRunOf(subject),
+      isForAll,
+    } = typeof options === 'object' ? checkCall('append', appendArguments, options) : noOptions;
+    const { store, writing, name, config, owner } = this.#parts;
     if (isDry(config.agentToken)) return formatOffset({ id: '0-0', position: 0, stamp: undefined });
     const held = heldCopyOf(value);
     if (held !== undefined) return this.append(await held, options);
     owner?.signal.throwIfAborted();
-    if (subject !== undefined && !hasBegun) return writing.append({ name, ...config, subject }, value);
-    return writing.append({ name, ...config }, value, subject ?? (owner && currentSubject()));
+    const current = owner && !isForAll ? currentCaller(name) : undefined;
+    const isNamed = current !== undefined && store.client.isKnownToSupport(workRules.streamCallers);
+    // An erasure finds the item by its subject, so the item names no other.
+    const caller: Caller | undefined = isNamed ? [subject ?? current[0], current[1]] : undefined;
+    if (subject !== undefined && !hasBegun)
+      return writing.append({ name, ...config, subject }, value, undefined, caller);
+    return writing.append({ name, ...config }, value, subject ?? (owner && currentSubject()), caller);
   }
 
   read(options?: ReadStreamOptions): AsyncIterable<StreamEntry<T>> {
@@ -146,13 +175,13 @@ export class StreamHandle<T> implements Stream<T> {
     return closable(given.signal, (over) => this.#items(given, over));
   }
 
-  async info(options?: OrderingOptions): Promise<StreamInfo | undefined> {
-    checkCall('info', orderingArguments, options);
+  async info(given?: OrderingOptions & Viewer): Promise<StreamInfo | undefined> {
+    const { shows, ...options } = checkCall('info', infoArguments, given);
     const { client, fillNotes } = this.#parts.store;
     const answer = await client.query({ kind: 'streams.info', name: this.name }, options);
     const found = parseReply(foundStream, accepted(answer));
     fillNotes?.note({ ...readersCap, of: this.name, used: found?.readers.length ?? 0 });
-    if (found === undefined) return undefined;
+    if (found === undefined || !isShown(found, shows)) return undefined;
     const readers = found.readers.map(({ name, position, stamp, at }) => ({
       name,
       offset: formatOffset({ id: found.id, position, stamp }),

@@ -54,7 +54,7 @@ export class HomeStreams implements Streams {
   }
 
   async *subscriptions(options?: Omit<ListStreamsOptions, 'after'>): AsyncGenerator<TopicSubscription, void> {
-    const { onAbsent, prefix, ...waiting } = checkCall('subscriptions', subscriptionsArguments, options);
+    const { onAbsent, prefix, shows: _, ...waiting } = checkCall('subscriptions', subscriptionsArguments, options);
     yield* merged(
       await homesUnder(this.#homes, prefix, waiting),
       (home) => this.#all.at(home).subscriptions(prefix, waiting),

@@ -5,8 +5,9 @@ import type { Chain } from '../../base/chain.ts';
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import { maxValueBytes } from '../../protocols/store/declare.ts';
 import { inRun } from '../workflows/run/tenure.ts';
-import { maxBatchItems, type Outcome, type Part } from './commands.ts';
+import { type Caller, maxBatchItems, type Outcome, type Part } from './commands.ts';
 import { backlog, refusal } from './errors.ts';
+import { bytesOfCaller } from './queries.ts';
 import { bytesAround, type Sender } from './sender.ts';
 
 /**
@@ -29,6 +30,7 @@ interface Pending extends PromiseWithResolvers<Outcome> {
   /** The subject of the running work that has appended them. */
   readonly workOf: string | undefined;
   readonly chain: Chain | undefined;
+  readonly caller: Caller | undefined;
   /** Encoded. */
   bytes: number;
   isClosed: boolean;
@@ -66,7 +68,7 @@ export class ItemQueue<Of extends 'write' | 'append'> {
   }
 
   /** Returns the batch that the item has joined. Throws if it is not taken. */
-  push(value: unknown, workOf?: string, chain?: Chain): Pick<Pending, 'promise' | 'items'> {
+  push(value: unknown, workOf?: string, chain?: Chain, caller?: Caller): Pick<Pending, 'promise' | 'items'> {
     const { backlog: all, part } = this.#parts;
     if (this.#bytes > maxQueueBytes) throw backlog(part.name, this.#bytes);
     if (all.bytes > maxQueuesBytes) throw backlog(part.name, all.bytes);
@@ -76,9 +78,10 @@ export class ItemQueue<Of extends 'write' | 'append'> {
     const bytes = item.length + headerBytes;
     let batch = this.#batches.at(-1);
     const isFirst = batch === undefined;
-    const isOfOtherWork = batch?.workOf !== workOf || batch?.chain?.askedBy !== chain?.askedBy;
+    const isOfOtherWork =
+      batch?.workOf !== workOf || batch?.chain?.askedBy !== chain?.askedBy || `${batch?.caller}` !== `${caller}`;
     if (batch === undefined || batch.isClosed || isOfOtherWork || batch.bytes + bytes > maxValueBytes) {
-      batch = { ...Promise.withResolvers<Outcome>(), items: [], workOf, chain, bytes: 0, isClosed: false };
+      batch = { ...Promise.withResolvers<Outcome>(), items: [], workOf, chain, caller, bytes: 0, isClosed: false };
       ignorePromise(batch.promise);
       this.#batches.push(batch);
     }
@@ -99,11 +102,11 @@ export class ItemQueue<Of extends 'write' | 'append'> {
     const subject = batch.workOf ?? (part as Partial<Part<'append'>>).subject;
     const around = bytesAround(part.name) + (subject === undefined ? 0 : 24 + Buffer.byteLength(subject));
     const ofWork = batch.workOf !== undefined && { subject, hasBegun: true };
-    const { chain } = batch;
+    const { chain, caller } = batch;
     const chainBytes = chain === undefined ? 0 : 96 + Buffer.byteLength(chain.origin + chain.askedBy);
     const waiting = {
       get bytes(): number {
-        return around + chainBytes + batch.bytes;
+        return around + chainBytes + bytesOfCaller(caller) + batch.bytes;
       },
       take: (): Part<Of> => {
         batch.isClosed = true;
@@ -112,6 +115,7 @@ export class ItemQueue<Of extends 'write' | 'append'> {
           ...this.follows,
           ...ofWork,
           ...(chain && { chain }),
+          ...(caller && { caller }),
           items: batch.items,
         } as unknown as Part<Of>;
       },

@@ -18,7 +18,7 @@ import {
   unlimited,
 } from './commands.ts';
 import { Feed } from './feed.ts';
-import { type HandleParts, StreamHandle, statusOf, textOf } from './handle.ts';
+import { type HandleParts, isShown, StreamHandle, statusOf, textOf, viewerOption } from './handle.ts';
 import { Sender } from './sender.ts';
 import type { ListStreamsOptions, Stream, StreamRetention, StreamStatus, TopicSubscription } from './streams.ts';
 import { Writing } from './writing.ts';
@@ -37,6 +37,7 @@ const ownName = v.object({
 });
 export const prefixArguments = v.object({ prefix: textOf(1, maxStreamName), ...orderingOptions });
 export const listArguments = v.object({
+  ...viewerOption,
   prefix: v.optional(textOf(0, maxStreamName), ''),
   after: v.optional(textOf(0, maxStreamName)),
   ...acrossHomes,
@@ -90,12 +91,12 @@ export class MeshStreams {
 
   async *list(options: ListStreamsOptions = {}, owner?: StreamOwner): AsyncGenerator<StreamStatus, void> {
     const base = owner === undefined ? '' : `${owner.id}/`;
-    const { prefix, after, ...waiting } = checkCall('list', listArguments, options);
+    const { prefix, after, shows, ...waiting } = checkCall('list', listArguments, options);
     const { client } = this.#shared.store;
     const range = { prefix: base + prefix, after: after === undefined ? undefined : base + after };
     const query = { kind: 'streams.list', ...range, depth: base === '' ? 'any' : 'flat' };
     for await (const { streams } of client.pages(query, streamsPage, ({ next }) => next, waiting))
-      yield* streams.map(statusOf);
+      yield* streams.filter((one) => isShown(one, shows)).map(statusOf);
   }
 
   async *subscriptions(prefix: string, options: OrderingOptions): AsyncGenerator<TopicSubscription, void> {

@@ -3,9 +3,21 @@
 import { encodeValue } from '../../base/encoding/codec.ts';
 import type { Value } from '../../base/value.ts';
 import { dateAt, type RowReader } from '../../protocols/store/declare.ts';
-import type { Batch, Depth, Page, ReadRequest, Shown, StreamQuery } from './commands.ts';
+import type { Batch, Caller, Depth, Page, ReadRequest, Shown, StreamQuery } from './commands.ts';
 import { awaitedBy } from './retention.ts';
-import { batches, errorOf, type Head, hasEnded, heads, headsIn, idOf, positions, stampAt, unread } from './store.ts';
+import {
+  batches,
+  callerOf,
+  errorOf,
+  type Head,
+  hasEnded,
+  heads,
+  headsIn,
+  idOf,
+  positions,
+  stampAt,
+  unread,
+} from './store.ts';
 import { gaps, inStream, subscribers } from './subscribers.ts';
 
 /** An answer ends when it has this many bytes. Its last batch, which came in one command, may add 64 KiB. */
@@ -77,6 +89,7 @@ function pageOfSubscriptions(rows: RowReader, { prefix, after }: StreamQuery & {
 function shown(rows: RowReader, name: string, head: Head): Shown {
   const { state, removed, last, items, bytes, restarts, createdAt, changedAt, keepMs, keepBytes } = head;
   const counts = { removed, last, items, bytes, restarts };
+  const caller = state === 'topic' ? rows.get(batches, [head.key, last])?.[5] : callerOf(head);
   return {
     name,
     id: idOf(head),
@@ -89,6 +102,7 @@ function shown(rows: RowReader, name: string, head: Head): Shown {
     error: errorOf(rows, head),
     ...stamped('removedStamp', head.removedStamp),
     ...stamped('lastStamp', head.lastStamp),
+    ...(caller && { caller }),
   };
 }
 
@@ -122,8 +136,10 @@ function read(rows: RowReader, wants: readonly ReadRequest[]): (Page | undefined
     if (after < removed || after >= last) continue;
     for (const [[, end], [at, all, ...rest]] of rows.range(batches, [key], { after: [key, after] })) {
       const entries = all.slice(Math.max(0, all.length - (end - after)));
-      const [isStamped, date, chain] = rest;
-      found.push(chain === undefined ? [at, entries, ...rest] : [at, entries, isStamped, date]);
+      const [isStamped, date, chain, caller] = rest;
+      if (caller !== undefined) found.push([at, entries, isStamped, date, undefined, caller]);
+      else found.push(chain === undefined ? [at, entries, ...rest] : [at, entries, isStamped, date]);
+      bytes += bytesOfCaller(caller);
       bytes += entries.reduce((sum, entry) => sum + entryBytes + sizeOf(entry), batchBytes);
       count += 1;
       if (isFull()) break;
@@ -131,6 +147,9 @@ function read(rows: RowReader, wants: readonly ReadRequest[]): (Page | undefined
   }
   return pages;
 }
+
+export const bytesOfCaller = (caller: Caller | undefined): number =>
+  caller === undefined ? 0 : 16 + Buffer.byteLength(caller.join(''));
 
 export const sizeOf = (entry: Batch[1][number]): number =>
   entry instanceof Uint8Array ? entry.length : 16 + (entry[1]?.length ?? 0);

@@ -5,16 +5,19 @@ import { Condition } from '../../base/runtime/condition.ts';
 import { decodeStored, isReleased, type Store } from '../../protocols/store/store.ts';
 import type { Mark } from './commands.ts';
 import { Cursor, type Fetched } from './cursor.ts';
-import { failure, removed, silent } from './errors.ts';
+import { failure, gone, removed, silent } from './errors.ts';
 import type { Feed, Reader } from './feed.ts';
 import { formatOffset, type Offset, parseOffset } from './offsets.ts';
-import type { ReadStreamOptions, StreamEntry } from './streams.ts';
+import type { ReadStreamOptions, StreamEntry, Viewer } from './streams.ts';
 
 export interface ReadingParts {
   readonly store: Store;
   readonly feed: Feed;
   readonly name: string;
 }
+
+const isEnd = (entry: Fetched['entry']): boolean =>
+  !(entry instanceof Uint8Array) && entry[0] !== 'restart' && entry[0] !== 'interrupted';
 
 export class Reading<T> implements Reader {
   readonly cursor: Cursor;
@@ -25,6 +28,7 @@ export class Reading<T> implements Reader {
   readonly #signal: AbortSignal;
   readonly #timeoutMs: number | undefined;
   readonly #timeout: Alarm;
+  readonly #shows: Viewer['shows'];
   readonly #changed = new Condition();
   #failure: { readonly error: unknown } | undefined;
 
@@ -34,6 +38,7 @@ export class Reading<T> implements Reader {
     this.#parts = parts;
     this.#signal = signal;
     this.#timeoutMs = timeoutMs;
+    this.#shows = options.shows;
     this.#timeout = new Alarm(parts.store.clock, () => this.fail(silent(parts.name, timeoutMs ?? 0)));
     this.cursor = new Cursor(parts.name, after === undefined ? from : parseOffset(after));
     this.isLive = live;
@@ -69,9 +74,13 @@ export class Reading<T> implements Reader {
     const { id, last } = cursor.found as NonNullable<Cursor['found']>;
     while (this.isLive || this.offset.position < last) {
       this.#signal.throwIfAborted();
-      const { position, stamp, at, entry } = cursor.take() ?? (await this.#until<Fetched>(() => cursor.take()));
+      const { position, stamp, at, entry, caller } = cursor.take() ?? (await this.#until<Fetched>(() => cursor.take()));
       this.offset = { id, position, stamp };
       const offset = formatOffset(this.offset);
+      if (caller !== undefined && this.#shows?.(this.#parts.name, caller) === false) {
+        if (isEnd(entry) && position === (this.isLive ? cursor.last : last)) throw gone(this.#parts.name);
+        continue;
+      }
       if (entry instanceof Uint8Array) {
         const value = referenceIn(entry) === undefined ? decodeStored<T>(entry) : await this.#load(entry);
         return { type: 'item', offset, at, value };

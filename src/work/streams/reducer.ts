@@ -159,9 +159,12 @@ function open({ changes, node, epoch }: Sender, part: Part<'open'>): Outcome {
   else head.work = [part.work, context.time];
   // A workflow may share a writer that has no token with the runs of other subjects.
   const isOwn = context.follows(storeRules.subjects) && (part.token ?? part.agentToken) !== undefined;
-  const subject = isOwn && part.work !== undefined ? subjectOfWork(context.rows, part.work) : undefined;
+  const ofWork = isOwn && part.work !== undefined ? subjectOfWork(context.rows, part.work) : undefined;
+  const [subject = ofWork, method] = part.caller ?? [];
   if (subject === undefined) delete head.subject;
   else head.subject = subject;
+  if (method === undefined) delete head.method;
+  else head.method = method;
   const mayFallBack = context.follows(workRules.streamFallbacks) && part.token !== undefined;
   if (mayFallBack && part.work !== undefined && !isDurableCall(context.rows, part.work)) head.awaitsFallback = true;
   else delete head.awaitsFallback;
@@ -205,7 +208,7 @@ function append({ changes, node }: Sender, part: Part<'append'>): Outcome {
   if (isStale(changes.context.rows, part, known)) return 'stale';
   const head = known ?? changes.create(name, node, 'topic');
   adopt(head, part);
-  changes.add(name, head, part.items, node, part.subject, part.chain);
+  changes.add(name, head, part.items, node, part);
   save(changes.context, name, head);
   return endOf(head);
 }

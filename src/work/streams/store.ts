@@ -1,6 +1,5 @@
 /** The rows of streams: a head for each stream, and a row for each batch of its entries. */
 
-import type { Chain } from '../../base/chain.ts';
 import { valueBytes } from '../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import {
@@ -16,7 +15,9 @@ import { workRules } from '../rules.ts';
 import {
   allStreamsTopic,
   type Batch,
+  type Caller,
   type Mark,
+  type Part,
   type Shown,
   stampOf,
   topicOf,
@@ -50,6 +51,8 @@ export interface Head {
   work?: readonly [work: Work, openAt: number];
   /** The subject of that work. */
   subject?: string;
+  /** The method of that subject's call. */
+  method?: string;
   /** Another writer may follow work that has failed, so the stream first waits out its grace time. */
   awaitsFallback?: true;
   /** The stamps of the entries `removed` and `last`, if they have one. */
@@ -81,6 +84,9 @@ export function stampAt(rows: RowReader, head: Head, position: number): number |
   if (position === head.removed) return head.removedStamp;
   return stampOf(rows.first(batches, [head.key], { from: [head.key, position] })?.[1] as Batch);
 }
+
+export const callerOf = ({ subject, method }: Head): Caller | undefined =>
+  subject === undefined || method === undefined ? undefined : [subject, method];
 
 export const hasEnded = ({ state }: Head): boolean => state === 'ended' || state === 'failed';
 
@@ -120,6 +126,8 @@ const states = {
   abandoned: 'failed',
 } as const;
 
+type Cause = Pick<Part<'append'>, 'subject' | 'chain' | 'caller'>;
+
 /** The changes of one command or deadline. Whoever changes a head must then `save` it (`retention.ts`). */
 export class Changes {
   readonly context: RowContext;
@@ -137,11 +145,18 @@ export class Changes {
     return head;
   }
 
-  add(name: string, head: Head, entries: Batch[1], node: NodeId, subject = head.subject, chain?: Chain): void {
+  add(
+    name: string,
+    head: Head,
+    entries: Batch[1],
+    node: NodeId,
+    { subject = head.subject, chain, caller = callerOf(head) }: Cause = {},
+  ): void {
     const { rows, time, date, follows } = this.context;
     const isStamped = follows(workRules.stamps);
     const batch: Batch = isStamped ? [time, entries, true] : [time, entries];
     if (date !== time) batch[3] = date;
+    if (caller !== undefined) batch.splice(2, 2, batch[2], batch[3], undefined, caller);
     this.tell(name, head, batch);
     if (isStamped) head.lastStamp = time;
     head.last += entries.length;
@@ -150,6 +165,7 @@ export class Changes {
     head.changedAt = time;
     const causesCalls = chain !== undefined && rows.first(subscribers, [name]) !== undefined;
     const stored: Batch = causesCalls ? [time, entries, batch[2], batch[3], chain] : batch;
+    if (caller !== undefined) stored[5] = caller;
     rows.put(batches, [head.key, head.last], stored, payerOf(node, name, shareOf(subject, 'stream', name)));
     scheduleAnswers(this.context, name, [head.key, head.last]);
   }

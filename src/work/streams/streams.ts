@@ -47,8 +47,14 @@ export interface StreamNotice extends StreamPosition {
 
 export type StreamEntry<T = unknown> = StreamItem<T> | StreamNotice;
 
+/** How a node reads for a client. Applications need none of it. */
+export interface Viewer {
+  /** Decides on what a call for a subject has written. The rest is as if it did not exist. @internal */
+  readonly shows?: ((stream: string, caller: readonly [subject: string, method: string]) => boolean) | undefined;
+}
+
 /** To serve server-sent events, send each entry's `offset` as its `id`, and pass `Last-Event-ID` as `after`. */
-export interface ReadStreamOptions {
+export interface ReadStreamOptions extends Viewer {
   /** Continues behind the entry with this offset. It takes precedence over `from` and over a stored position. */
   readonly after?: string | undefined;
   /**
@@ -225,7 +231,7 @@ export interface Stream<T = unknown> {
    */
   items(options?: ReadStreamOptions): AsyncIterable<StreamItem<T>>;
   /** Resolves with undefined if the stream does not exist. */
-  info(options?: OrderingOptions): Promise<StreamInfo | undefined>;
+  info(options?: OrderingOptions & Viewer): Promise<StreamInfo | undefined>;
   /** Forgets a stored position. Resolves with false if there was none. */
   deleteReader(name: string, options?: OrderingOptions): Promise<boolean>;
   /** Deletes the stream and its positions. Resolves with false if it did not exist. */
@@ -251,7 +257,7 @@ export interface TopicSubscription {
   readonly missed: number;
 }
 
-export interface ListStreamsOptions extends OrderingOptions, AcrossHomes {
+export interface ListStreamsOptions extends OrderingOptions, AcrossHomes, Viewer {
   /** Only names that start with this. */
   readonly prefix?: string | undefined;
   /** Starts behind this name. */
@@ -290,4 +296,6 @@ export interface AgentStreams {
 export interface AppendOptions extends ForSubject {
   /** The item belongs to work that was accepted, so no limit of the subject refuses it. @internal */
   readonly hasBegun?: boolean | undefined;
+  /** All clients of the agent may read the item, whichever call appends it. @internal */
+  readonly isForAll?: boolean | undefined;
 }

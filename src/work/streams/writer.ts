@@ -63,7 +63,7 @@ export class Writer<T> implements StreamWriter<T> {
       const outcome = await sender.send(
         'open',
         { ...part, ...config },
-        Buffer.byteLength(JSON.stringify(config.work ?? '')),
+        Buffer.byteLength(JSON.stringify([config.work, config.caller])),
       );
       if (typeof outcome === 'string') throw refusal(part.name, outcome);
     } catch (error) {

@@ -2,7 +2,7 @@
 import { stopped } from '../../base/errors.ts';
 import { currentChain } from '../../base/run-scope.ts';
 import { type KeptLease, type Lease, leaseFromNow, longLease, type Store } from '../../protocols/store/store.ts';
-import type { Part, Stored } from './commands.ts';
+import type { Caller, Part, Stored } from './commands.ts';
 import { ItemQueue } from './item-queue.ts';
 import { formatOffset } from './offsets.ts';
 import type { Sender } from './sender.ts';
@@ -43,14 +43,14 @@ export class Writing {
     return writer;
   }
 
-  async append(part: Omit<Part<'append'>, 'items'>, value: unknown, workOf?: string): Promise<string> {
+  async append(part: Omit<Part<'append'>, 'items'>, value: unknown, workOf?: string, caller?: Caller): Promise<string> {
     if (this.#hasStopped) throw stopped();
     const key = JSON.stringify(part);
     const onEmpty = (): void => void this.#topics.delete(key);
     const queue =
       this.#topics.get(key) ??
       new ItemQueue({ sender: this.#sender, backlog: this.#backlog, verb: 'append', part, onEmpty });
-    const { promise, items } = queue.push(value, workOf, currentChain());
+    const { promise, items } = queue.push(value, workOf, currentChain(), caller);
     this.#topics.set(key, queue);
     const count = items.length;
     const [id, last, stamp] = (await promise) as Stored;

@@ -128,7 +128,7 @@ const grant = {
     { prefix: 'member/', methods: ['act', 'read', 'answers.play'] },
     { prefix: 'member-visitor/', methods: ['act', 'read'] },
   ],
-  variables: ['model'],
+  variables: [{ name: 'model', can: ['read', 'report'] as const }],
 };
 
 /** The first site calls, and two others host the kind. The hub, which defines `errand`, is cut off from all three. */

@@ -91,9 +91,15 @@ it('searches awake and sleeping agents by criteria, and for a client only below 
     body: '{"where":"kind=judge  custom.language=py"}',
   });
   expect(await typed.json()).toMatchObject({ agents: [{ id: 'judge/adam' }] });
-  const token = await mesh.access.grant({ subject: 'ada', agents: ['judge/ada', { prefix: 'judge/b' }] });
+  const token = await mesh.access.grant({ subject: 'ada', agents: ['judge/ada', { prefix: 'judge/b/' }] });
   const ask = (prefix?: string) => api.ask('agents/search', { prefix }, { authorization: `Bearer ${token}` });
-  expect((await ask('judge/b')).body).toMatchObject({ agents: [{ id: 'judge/bob' }] });
+  expect((await ask('judge/b/')).body).toMatchObject({ agents: [] });
+  const all = {
+    authorization: `Bearer ${await mesh.access.grant({ subject: 'ada', agents: [{ prefix: 'judge/' }] })}`,
+  };
+  expect((await api.ask('agents/search', { prefix: 'judge/b' }, all)).body).toMatchObject({
+    agents: [{ id: 'judge/bob' }],
+  });
   for (const prefix of [undefined, 'judge/', 'judge/ada']) expect((await ask(prefix)).status).toBe(403);
   await mesh.agents.deleteAll('judge');
 });

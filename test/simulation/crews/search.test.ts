@@ -55,7 +55,9 @@ it("a search has the neighbours' agents in order, and names those who are absent
 
 it("a search asks only those who can match, and finds only what the crew's grant and the offer show", async () => {
   const offer = { agents: ['oven/c'] };
-  const readable = { agents: ['oven/b/2', { prefix: 'oven/c' }, { prefix: 'oven/', can: ['call' as const] }] };
+  const readable = {
+    agents: ['oven/b/2', 'oven/c', { prefix: 'oven/c/' }, { prefix: 'oven/', can: ['call' as const] }],
+  };
   await using world = await kitchen(['a', 'b', device('c', { offer }), 'd'], readable);
   const [a] = world.devices;
   await world.office.links.invite('c.1', { grant, crew: 'shop' });

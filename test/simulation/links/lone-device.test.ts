@@ -9,7 +9,7 @@ import { transports } from '../../access/transports.ts';
 import { seeds } from '../seeds.ts';
 import { contentsOf, quiet, until } from './mirrors.ts';
 
-const grant = { maps: [{ name: 'prices', can: ['read'] }], variables: [{ prefix: 'v', can: ['read'] }] } as const;
+const grant = { maps: [{ name: 'prices', can: ['read'] }], variables: [{ prefix: '', can: ['read'] }] } as const;
 const percent = { min: 0, max: 100, default: 0 };
 const logo = new Uint8Array(200_000).map((_, index) => index % 251);
 const pricesOf = (mesh: Mesh) => mesh.coordination.map('prices');

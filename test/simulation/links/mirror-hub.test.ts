@@ -31,8 +31,11 @@ function sumsOf(rated: number): Uint8Array {
 }
 
 it("a site gets nothing beyond its grant, and none of the mesh's own maps", async () => {
-  const variables = ['flag', { name: 'shown', can: ['read'] }] as const;
-  await using sim = await simulateMesh({ nodes: [quiet, shopWith({ maps: [{ prefix: 'q' }], variables })] });
+  const variables = [
+    { name: 'flag', can: ['read', 'report'] },
+    { name: 'shown', can: ['read'] },
+  ] as const;
+  await using sim = await simulateMesh({ nodes: [quiet, shopWith({ maps: [{ prefix: 'quorate/' }], variables })] });
   const [office, shop] = sim.nodes;
   for (const name of ['flag', 'shown', 'hidden']) flagOf(office, name);
   await sim.advance(1_000);
@@ -59,8 +62,8 @@ it("a site gets nothing beyond its grant, and none of the mesh's own maps", asyn
 it('a site says so if its grant covers too many maps', async () => {
   await using sim = await simulateMesh({ nodes: [quiet, shopWith({})] });
   const [office, shop] = sim.nodes;
-  await Promise.all(Array.from({ length: 1_001 }, (_, map) => office.coordination.map(`m${map}`).set('a', 1)));
-  await office.links.setGrant('shop-7', { maps: [{ prefix: 'm' }] });
+  await Promise.all(Array.from({ length: 1_001 }, (_, map) => office.coordination.map(`m/${map}`).set('a', 1)));
+  await office.links.setGrant('shop-7', { maps: [{ prefix: 'm/' }] });
   await until(sim, () => findingOf(shop, 'mirror'));
   expect(findingOf(shop, 'mirror')).toContain('at most 1000 maps');
 });

@@ -11,7 +11,7 @@ export type { Uses };
 export const grant = {
   agents: [{ prefix: 'till/', methods: ['note', 'ask'] }],
   maps: ['prices'],
-  variables: ['model'],
+  variables: [{ name: 'model', can: ['read', 'report'] as const }],
   limits: { storedBytes: 1e8 },
 };
 

@@ -5,7 +5,7 @@ from ._allocation import AcceptedAward, Allocation, Award, Bid, UnawardedLot
 from ._defining import agent, worker, workflow
 from ._flow import Approval, Flow
 from ._handles import FlowVariable, RunLock
-from ._link import NonRetryableError
+from ._link import NonRetryableError, PublicError
 from ._messages import Recipient, send, subscribe, unsubscribe
 from ._rounds import AskedRound, Round, Seal
 from ._serving import Serving
@@ -22,6 +22,7 @@ __all__ = [
     "Flow",
     "FlowVariable",
     "NonRetryableError",
+    "PublicError",
     "Recipient",
     "Round",
     "RunLock",

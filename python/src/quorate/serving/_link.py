@@ -29,6 +29,10 @@ class NonRetryableError(Exception):
     """Fails a step or a task at once, whatever attempts are left."""
 
 
+class PublicError(NonRetryableError):
+    """Tells a user why her request has failed. Of any other exception, a client learns only that it has failed."""
+
+
 def frozen(value: object) -> Foreign:
     """Return a value as it is now. Raises if it cannot travel."""
     return Foreign(json.loads(dumps(value)))
@@ -45,7 +49,7 @@ def described(error: BaseException) -> Message:
     if not thrown["message"] or isinstance(error, KeyError) or thrown["message"].isdecimal():
         thrown["message"] = f"{thrown['name']}({thrown['message']})"
     if isinstance(error, NonRetryableError):
-        thrown["base"] = "NonRetryableError"
+        thrown["base"] = "PublicError" if isinstance(error, PublicError) else "NonRetryableError"
     return thrown | {"message": thrown["message"][:4096]}
 
 

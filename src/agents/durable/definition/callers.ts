@@ -1,4 +1,4 @@
-/** What the kinds of `defineAgent` ask of their callers. Each node learns that from the entries of the hosts. */
+/** What agents ask of their callers. Each node learns that from the registry, and from the entries of the hosts. */
 
 import { isMethodOpen, type KindMethods } from '../../../base/access/grant.ts';
 import { QuorateError } from '../../../base/errors.ts';
@@ -27,7 +27,7 @@ interface Parts {
 /** What the definitions open to clients. */
 export interface Definitions {
   kinds(): Iterable<string>;
-  /** Returns undefined unless the agent's kind comes from `defineAgent`. */
+  /** Returns undefined if this node knows neither the agent nor its kind. */
   methodsOf(agent: AgentId): KindMethods | undefined;
   /** False for `chatAgent`, which keeps the rules that it had before it was a definition. */
   isStrict(agent: AgentId): boolean;
@@ -41,6 +41,18 @@ const kindNamedIn = (id: AgentId): string => kindOfId(id) || (id.endsWith('@*') 
 /** Installs the checks of messages, and returns what the check of grants needs. */
 export function checkCallers({ hosts, registry, membership, messaging, warn, policies }: Parts): Definitions {
   const definitionOf = (id: AgentId) => hosts?.definitionOf(registry.lookup(id)?.kind ?? kindNamedIn(id));
+  /** An agent that is down or asleep has no record, and a call waits for it. Its kind tells what it will describe. */
+  const describedBy = (id: AgentId): readonly string[] | undefined => {
+    const record = registry.lookup(id);
+    if (record !== undefined) return Object.keys(record.methods);
+    return hosts?.describedBy(messaging.managed.manager?.kindOf(id) ?? kindNamedIn(id));
+  };
+  const methodsOf = (id: AgentId): KindMethods | undefined => {
+    const defined = definitionOf(id);
+    const described = defined === undefined ? describedBy(id) : undefined;
+    // Only a function takes a call without a method.
+    return described === undefined ? defined : { clients: ['', ...described], serverOnly: [], sharedCalls: [] };
+  };
   const isStrict = (id: AgentId): boolean => definitionOf(id)?.isStrict === true;
   messaging.checkSend = sendCheck(isStrict, warn);
   // The node that serves a client checks its grant. If that node cannot know the definition, the host must refuse.
@@ -51,15 +63,15 @@ export function checkCallers({ hosts, registry, membership, messaging, warn, pol
       const text = `Only the hosts of the kind '${kind}' may call '${agent}' for a subject. Connect the client to one of them.`;
       return new QuorateError('NOT_PERMITTED', text, { reason: 'not-a-host', kind });
     }
-    if (sender === messaging.self || isMethodOpen('call', method, definitionOf(agent))) return undefined;
+    if (sender === messaging.self || isMethodOpen('call', method, methodsOf(agent))) return undefined;
     const member = membership.get(sender);
     if (member !== undefined && holdsAll(member)) return undefined;
-    const text = `'${method}' is not in the clients of its definition, and this call for a subject came through a node that cannot check that. Use a node with replicate: 'all'.`;
+    const text = `'${method}' is not among the 'clients' or described 'methods' of its agent, and this call for a subject came through a node that cannot check that. Use a node with replicate: 'all'.`;
     return new QuorateError('NOT_PERMITTED', text, { reason: 'not-granted' });
   };
   return {
     kinds: () => hosts?.definedKinds() ?? [],
-    methodsOf: definitionOf,
+    methodsOf,
     isStrict,
     actions(id) {
       const lists = hosts?.of(registry.lookup(id)?.kind ?? kindNamedIn(id)).map(({ actions }) => actions) ?? [];

@@ -54,14 +54,15 @@ export class HostedKinds {
     this.#phase = 'stopped';
   }
 
-  #announce({ config: { name, rules, metadata, sleep, publishes } }: HostedKind, isLeaving: boolean): void {
-    const { capabilities } = metadata;
+  #announce({ config: { name, rules, metadata, sleep, publishes, isDefined } }: HostedKind, isLeaving: boolean): void {
+    const { capabilities, methods = {} } = metadata as typeof metadata & { readonly methods?: object };
     const { own } = this.#parts.homes;
     this.#parts.hosts.announce(name, {
       ...sleep,
       ...(publishes !== undefined && { publishes }),
       // The kind keeps its rule when a rollback brings a definition without one.
       ...(('home' in sleep || (own && 'sleeps' in sleep)) && { servesHome: own?.name ?? rootName }),
+      ...(!isDefined && { described: Object.keys(methods) }),
       rules,
       capabilities,
       isLeaving,

@@ -21,6 +21,13 @@ export const accessOver = (): Access => ({
   usage: refuse,
   export: trust,
   erase: refuse,
-  gate: { stateLimits: refuse, roomOf: refuse, sharesCalls: trust, onlyQueries: trust, reachable: refuse },
+  gate: {
+    stateLimits: refuse,
+    roomOf: refuse,
+    logHidden: trust,
+    sharesCalls: trust,
+    onlyQueries: trust,
+    reachable: refuse,
+  },
   trust,
 });

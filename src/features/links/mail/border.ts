@@ -19,7 +19,7 @@ import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { subjectOfLink } from '../../../base/links/links.ts';
 import { subjectFrom, userIn } from '../../../base/links/users.ts';
 import type { RefusalReason } from '../../../base/reporting/link-refusals.ts';
-import { isNonRetryable, NonRetryableError, reviveThrown } from '../../../base/thrown.ts';
+import { isNonRetryable, isPublic, NonRetryableError, reviveThrown } from '../../../base/thrown.ts';
 import { encodeFailure, failureIn } from '../../../work/workflows/failures.ts';
 import { answersPrefix } from '../../../work/workflows/journal/rows/asked.ts';
 import { isCallable, type Message, type MessageOf, messageIdOf } from '../../../work/workflows/journal/rows/message.ts';
@@ -96,7 +96,7 @@ function redactedFailure(value: Uint8Array): Uint8Array {
   if (isQuorateError(error) && shownReasons.includes(error.data['reason']))
     return encodeFailure(new QuorateError(error.code, error.message, { reason: error.data['reason'] }));
   const cause = redacted(new QuorateError('HANDLER_FAILED', '', {}, { cause: error })).cause as Error;
-  const isFinal = isNonRetryable(error) && !isQuorateError(cause);
+  const isFinal = isNonRetryable(error) && !isQuorateError(cause) && !isPublic(cause);
   return encodeFailure(isFinal ? Object.assign(new NonRetryableError(cause.message), cause) : cause);
 }
 

@@ -51,6 +51,7 @@ export function callAcrossLinks(
     gate: {
       stateLimits: (...asked) => gate.stateLimits(...asked),
       roomOf: (...asked) => gate.roomOf(...asked),
+      logHidden: (error) => gate.logHidden(error),
       sharesCalls: (agent) => gate.sharesCalls(agent),
       onlyQueries: (...asked) => gate.onlyQueries(...asked),
       reachable(client, verb, ids) {

@@ -1,7 +1,7 @@
 /** `flow.call` and `flow.send`, and the `send`, `subscribe` and `unsubscribe` of an action. */
 
 import * as v from 'valibot';
-import { redacted } from '../../../base/access/redact.ts';
+import { errorForClient } from '../../../base/access/redact.ts';
 import { invalid } from '../../../base/checks/arguments.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { type Addressed, addressing, messaging } from '../../../base/forwarding.ts';
@@ -56,7 +56,7 @@ const messagingVerb = defineVerb({
           return await withdrawable(outcome);
         } catch (error) {
           const isHidden = isStranger(client, `${kind}/${key}`) && isQuorateError(error, 'HANDLER_FAILED');
-          throw isHidden ? redacted(error) : error;
+          throw isHidden ? errorForClient(error) : error;
         }
       },
     }),
@@ -92,7 +92,8 @@ const subscribe: ActionVerb = {
     servedCall({
       type: 'subscribe',
       fields: { name: wire.text, action: wire.text, options: v.strictObject(wire.unchecked('from')) },
-      needs: ({ name }) => [{ verb: 'read', resource: 'streams', name }],
+      // A subscriber gets every item, whoever's call has appended it.
+      needs: ({ name }) => [{ verb: 'read', resource: 'streams', name, caller: 'other' }],
       names: ({ name }) => ({ topic: name }),
       perform: ({ name, action, options }, { flow }) => subscriberOf(flow).subscribe(name, action, options),
     }),

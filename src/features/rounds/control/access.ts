@@ -22,6 +22,19 @@ export const listingRounds = {
   needs: (): [Need] => [{ verb: 'read', resource: 'rounds', name: undefined }],
 };
 
+/** Returns what the answers of others need. A site reads a round only to check it, so `read` is enough there. */
+export const auditOf = ({ peer }: Principal, name: string): Need => ({
+  verb: peer === undefined ? 'audit' : 'read',
+  resource: 'rounds',
+  name,
+});
+
+/** Without `audit`, a person sees only her own answer. A decision may quote the others. */
+export function withOwnAnswer(client: Principal, round: RoundStatus): RoundStatus {
+  if (round.answers === undefined || client.may(auditOf(client, round.id))) return round;
+  return { ...round, answers: round.answers.filter(({ subject }) => subject === client.subject), decisions: [] };
+}
+
 /** A linked site is a guest whatever its grant, because the rounds of this mesh are not its own. */
 export function readerOf(client: Principal | undefined, id: string): Reader {
   return { isGuest: client !== undefined && (client.peer !== undefined || !manages(client, id)), site: client?.peer };

@@ -3,6 +3,7 @@ import * as v from 'valibot';
 import type { Principal } from '../../../base/access/access.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { printableJson } from '../../../base/reporting/printable.ts';
+import { demand } from '../../../control/access/guard.ts';
 import { notInvited } from '../../../control/access/participants.ts';
 import type { CommandGroup } from '../../../control/command-group.ts';
 import { argument, json, oneOf, option, text, timeout, wholeFrom } from '../../../control/field.ts';
@@ -13,7 +14,7 @@ import { list, nothing } from '../../../control/replies.ts';
 import type { Mesh } from '../../../node/mesh.ts';
 import type { HomeRounds } from '../records/home-rounds.ts';
 import { forGuests } from '../records/withholding.ts';
-import { answering, listingRounds, maySee, readerOf } from './access.ts';
+import { answering, auditOf, listingRounds, maySee, readerOf, withOwnAnswer } from './access.ts';
 import * as replies from './replies.ts';
 import { id, roundPage } from './round-page.ts';
 import { describeRound, describeRounds } from './round-text.ts';
@@ -52,7 +53,11 @@ const operations: readonly Operation[] = [
   }),
   operation({
     name: 'rounds show',
-    access: needs('read', 'rounds', 'id'),
+    access: {
+      ...needs('read', 'rounds', 'id'),
+      help: '`read` on `rounds` for `id`, and `audit` for the answers of others and the decisions',
+      shownTo: withOwnAnswer,
+    },
     reply: replies.round,
     isReading: true,
     summary: 'show the question and who is missing, and after the end the answers and the outcome',
@@ -95,14 +100,17 @@ const operations: readonly Operation[] = [
 Anybody who knows the id of the mesh can check the file, without a node:
   quorate rounds export review-7/round-1 > round.json
   quorate verify round.json --mesh ID`,
-    access: needs('read', 'rounds', 'id'),
+    access: { ...needs('read', 'rounds', 'id'), help: '`read` and `audit` on `rounds` for `id`' },
     acrossLinks: ['id'],
     reply: v.object({ file: v.string() }),
     isReading: true,
     summary: "print an ended round with the validators' signatures",
     input: { id, timeoutMs },
     async run(mesh, { id: wanted, ...options }, { signal, client }) {
-      if (client !== undefined) await roundFor(client, mesh, wanted, { ...options, largeValues: false, signal });
+      if (client !== undefined) {
+        demand(client, auditOf(client, wanted));
+        await roundFor(client, mesh, wanted, { ...options, largeValues: false, signal });
+      }
       return {
         file: await (mesh.rounds as HomeRounds).exportFor(readerOf(client, wanted), wanted, { ...options, signal }),
       };

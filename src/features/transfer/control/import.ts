@@ -1,7 +1,8 @@
 /** The operation `import`, which takes one portion of lines. */
 import * as v from 'valibot';
+import { hasStoreLimits } from '../../../base/access/grant.ts';
 import { getOrInsert, keepNewest } from '../../../base/collections/maps.ts';
-import { hasStoreLimits, notGranted } from '../../../control/access/guard.ts';
+import { notGranted } from '../../../control/access/guard.ts';
 import type { CommandGroup } from '../../../control/command-group.ts';
 import { argument, flag, json, type Kind, milliseconds, option, text } from '../../../control/field.ts';
 import { attributed } from '../../../control/logged.ts';

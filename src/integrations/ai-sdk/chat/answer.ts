@@ -8,6 +8,8 @@ import {
   type UIMessage,
   type UIMessageChunk,
 } from 'ai';
+import { messageOf, rootCause } from '../../../base/errors.ts';
+import { isPublic } from '../../../base/thrown.ts';
 import { isQuorateError, QuorateError } from '../../../index.ts';
 import { durableTurn } from '../durable.ts';
 import { isRefusal, statusOf } from '../provider-errors.ts';
@@ -166,6 +168,7 @@ const isUnread = ({ before, steps }: AnswerParts): boolean =>
 function textFor(error: unknown, settings: ChatSettings | undefined, report: AnswerParts['report']): string {
   if (isStop(error)) return stoppedText;
   if (error instanceof Declined) return error.message;
+  if (isPublic(rootCause(error))) return messageOf(rootCause(error));
   report(error);
   try {
     return settings?.errorText?.(error) ?? reasonFor(error);

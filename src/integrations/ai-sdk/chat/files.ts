@@ -58,7 +58,7 @@ export class Files {
   async #put(url: string, subject: string | undefined, added: Stream<StoredFile>[]): Promise<string> {
     const stream = this.#chat.streams.get<StoredFile>(`file-${hash('sha256', url).slice(0, 32)}`, { keepMs: Infinity });
     if (!(await stream.info())?.items) {
-      await stream.append(fileIn(url), { subject });
+      await stream.append(fileIn(url), { subject, isForAll: true });
       added.push(stream);
     }
     return referenceTo(stream.name);

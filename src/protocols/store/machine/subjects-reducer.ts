@@ -41,6 +41,8 @@ const commands = v.strictObject({
   openWork: v.optional(whole(1)),
   /** The subject is a link, whose limits hold for all its users together. */
   isPooled: since(9, v.optional(v.literal(true))),
+  /** They replace no other limits. */
+  isDefault: since(12, v.optional(v.literal(true))),
 });
 const sharedThing = { sort: v.picklist(sharedSorts), name: v.string() };
 const queries = v.variant('kind', [
@@ -76,9 +78,10 @@ export class SubjectsReducer implements RowReducer<Command, Query> {
     return 'end';
   }
 
-  apply({ of: key, storedBytes, openWork, isPooled }: Command, context: RowCommandContext): Answer {
+  apply({ of: key, storedBytes, openWork, isPooled, isDefault }: Command, context: RowCommandContext): Answer {
     const { rows, time, client } = context;
-    const [former] = rows.get(limits, [key]) ?? [];
+    const [former, bytes, work] = rows.get(limits, [key]) ?? [];
+    if (isDefault && former !== undefined && (bytes !== storedBytes || work !== openWork)) return done();
     if (former !== undefined) context.unschedule({ at: former, key, kind: 'retention' });
     const [at, payer] = [time + limitsLastMs, { node: client, name: 'limits' }];
     rows.put(limits, [key], isPooled ? [at, storedBytes, openWork, true] : [at, storedBytes, openWork], payer);
