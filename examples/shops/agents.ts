@@ -1,5 +1,5 @@
 // The agents of a shop and its office. None of this code knows which devices can reach each other.
-import { type CrewGrant, defineAgent, type Mesh, type SharedDocument } from 'quorate';
+import { type CrewGrant, defineAgent, type Mesh, PublicError, type SharedDocument } from 'quorate';
 import { isPrice } from './price.ts';
 
 /** What the devices of a shop may do at each other. What they may do at the office is in grant.json. */
@@ -23,7 +23,7 @@ export const ledger = defineAgent({
   state: { sales: 0, takings: 0 },
   actions: {
     async count({ state, flow, send, key: site }, price: number) {
-      if (!isPrice(price)) throw new Error('A price must be a number, 0 or more.');
+      if (!isPrice(price)) throw new PublicError('A price must be a number, 0 or more.');
       state.sales += 1;
       state.takings += price;
       await flow.step('print', () => console.log(`${site}: ${state.sales} sold for €${state.takings}`));
@@ -57,9 +57,10 @@ export const tillIn = (mesh: Mesh, stock: SharedDocument) =>
     actions: {
       async sell({ state, flow, send, key: site }, { item, price: shown }: { item: string; price: number }) {
         const price = await flow.step('look up the price', async () => (await pricesIn(mesh).get(item))?.value);
-        if (price === undefined) throw new Error(`We do not sell ${item}.`);
-        if (!isPrice(price)) throw new Error(`${item} has no valid price. The office must set a number, such as 4.5.`);
-        if (price !== shown) throw new Error(`${item} costs €${price} now. Nothing was sold.`);
+        if (price === undefined) throw new PublicError(`We do not sell ${item}.`);
+        if (!isPrice(price))
+          throw new PublicError(`${item} has no valid price. The office must set a number, such as 4.5.`);
+        if (price !== shown) throw new PublicError(`${item} costs €${price} now. Nothing was sold.`);
 
         // An edit is not committed with the state, so a crash can run its step twice. The till therefore counts its
         // sales in the same transaction as the stock, and a second run sees that this one is in it.
