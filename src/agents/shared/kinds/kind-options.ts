@@ -57,7 +57,6 @@ const own = {
   deleteAfterIdleMs: v.optional(wholeFrom(shortestExpiryMs, longestExpiryMs)),
   retryMessages: v.optional(
     v.strictObject({ retries: wholeFrom(0, maxMessageRetries), backoffMs: v.optional(wholeFrom(1, 24 * hour), 1_000) }),
-    { retries: 3 },
   ),
   migrate: v.optional(functionOf<NonNullable<AgentKindOptions['migrate']>>()),
   publish: v.optional(functionOf<NonNullable<AgentKindOptions['publish']>>()),
@@ -125,6 +124,7 @@ export function kindConfig(name: string, options: object, newMark: () => number)
     /** How long an agent that goes on elsewhere may first finish the calls whose callers wait. */
     answerMs: config.stopTimeoutMs === undefined ? answerMs : 0,
     restart: config.restart ?? 'permanent',
+    retryMessages: config.retryMessages ?? { retries: 3, backoffMs: 1_000 },
     /** Undefined: each agent is strong from its first save on. */
     consistency: config.consistency ?? (config.merge && ('eventual' as const)),
     // The supervisor needs these two options while it runs agents of a kind that sleeps, as during a deploy.
