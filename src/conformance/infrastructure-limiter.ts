@@ -77,6 +77,16 @@ export const limiterConformance = suite<MeshSubject<LimitedNode>>({
     await failure('STOPPED', () => limiter.tryAcquire());
   },
 
+  'a reservation whose cost is missing counts as its estimate': async ({ nodes: [{ infrastructure }] }) => {
+    const limiter = infrastructure.rateLimiter({ ...here, requestsPerSecond: slowly, burst: 100 });
+    (await limiter.reserve({ tokens: 60 })).settle(undefined);
+    {
+      using unreadable = await limiter.reserve({ tokens: 30 });
+      await failure('INVALID_ARGUMENT', () => unreadable.settle(Number.NaN));
+    }
+    assert.equal(count(limiter, 200), 10);
+  },
+
   'a reservation can be settled for less, more or nothing': async ({ nodes: [{ infrastructure }] }) => {
     const limiter = infrastructure.rateLimiter({ ...here, requestsPerSecond: slowly, burst: 100 });
     const cheap = await limiter.reserve({ tokens: 60 });

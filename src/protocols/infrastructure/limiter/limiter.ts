@@ -160,10 +160,10 @@ export interface Reservation extends Disposable {
   readonly tokens: number;
   /**
    * Reports the actual cost, 0 or more. Unused tokens are freed at once. If the cost is above the estimate, later
-   * requests wait longer. Only the first call counts. Throws `INVALID_ARGUMENT`.
+   * requests wait longer. Only the first call counts. An undefined cost counts as the estimate. Throws `INVALID_ARGUMENT`.
    */
-  settle(tokens: number): void;
-  /** Returns all tokens, unless the reservation was settled. */
+  settle(tokens: number | undefined): void;
+  /** Returns all tokens, unless `settle` was called. If that has thrown, the estimate counts. */
   [Symbol.dispose](): void;
 }
 

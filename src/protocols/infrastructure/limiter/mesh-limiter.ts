@@ -140,14 +140,17 @@ export class MeshLimiter implements RateLimiter {
   async reserve(options?: Parameters<RateLimiter['acquire']>[0]): Promise<Reservation> {
     const { tokens, key } = await this.#wait('reserve', options);
     let isOpen = true;
-    const settle = (used: number): void => {
-      if (!(used >= 0 && used <= Number.MAX_SAFE_INTEGER)) {
+    let unsettled = 0;
+    const settle = (used = tokens): void => {
+      // The work was done, so a cost that cannot be read must not make it free.
+      unsettled = tokens;
+      if (!(typeof used === 'number' && used >= 0 && used <= Number.MAX_SAFE_INTEGER)) {
         throw invalid(`the number of tokens used must be at least 0, not ${String(used)}`, { limit: this.id, used });
       }
       if (isOpen) this.#settle(key, tokens, used);
       isOpen = false;
     };
-    return { tokens, settle, [Symbol.dispose]: () => settle(0) };
+    return { tokens, settle, [Symbol.dispose]: () => settle(unsettled) };
   }
 
   pause(time: number | Date | string): void {
