@@ -64,6 +64,7 @@ export const entryKeys = {
   contribution: family('c/'),
   agreedHint: family('a/'),
   agreedCopy: family('g/'),
+  keptContributions: family('kept/'),
   trials: family('t/'),
   trialSegment: family('s/'),
   trialBase: family('b/'),

@@ -80,7 +80,7 @@ export abstract class ShownValue<T> {
     const isOfHub = scope === 'cluster' && tools.mirror !== undefined;
     if (scope === 'node' || sync === 'strong' || learns || isOfHub) return;
     this.keeper = new ContributionKeeper(definition, tools, {
-      onStored: () => this.decide(),
+      onChange: () => this.decide(),
       onValidators: () => this.onValidators(),
     });
   }
@@ -210,6 +210,7 @@ export abstract class ShownValue<T> {
 
   /** Deletes this node's entry. Call it after `stop`. */
   protected forget(): void {
+    this.keeper?.withdraw();
     this.#others.withdraw();
   }
 
@@ -224,8 +225,7 @@ export abstract class ShownValue<T> {
         node !== entries.self && isInScope(entries, definition.scope, node) && hlc.observe(stampOf(entry)),
     );
     if (this.#ownEntry !== undefined) live.push([entries.self, this.#ownEntry]);
-    const isLive = new Set(live.map(([node]) => node));
-    const gone = this.keeper.merge(live).filter(([node, entry]) => !isLive.has(node) && !isWithdrawal(entry));
+    const gone = this.keeper.merge(live).filter(([, entry]) => !isWithdrawal(entry));
     if (gone.length === 0) return others;
     const kept = gone.map(([node, entry]) => [node, judgeKept(definition, hlc, node, entry)] as const);
     return new Map([...kept, ...others].sort(([a], [b]) => (a < b ? -1 : 1)));

@@ -121,7 +121,7 @@ describe('what is sent', () => {
     expect(one.shared.sent).toBe(after);
   });
 
-  it('nothing of a variable that was disposed of', async () => {
+  it('nothing by a node that has disposed of a variable, whose value stays', async () => {
     const fleet = new Fleet({ seed: 6 });
     const [one, two] = [fleet.join(), fleet.join()];
     const [mine, theirs] = [one, two].map(({ variables }) => variables.float('temperature', temperature));
@@ -129,8 +129,9 @@ describe('what is sent', () => {
     await fleet.run(100);
     mine?.[Symbol.dispose]();
     await fleet.run(100);
-    expect(theirs?.value).toBe(0.7);
-    expect([...two.shared.keys()].map((key) => [...two.shared.of(key).keys()])).toEqual([[two.shared.self]]);
+    expect(theirs?.value).toBe(1);
+    const authors = [...two.shared.keys()].flatMap((key) => [...two.shared.of(key).keys()]);
+    expect(new Set(authors)).toEqual(new Set([two.shared.self]));
     expect(mine?.value).toBe(1);
   });
 });

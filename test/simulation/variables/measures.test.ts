@@ -31,6 +31,20 @@ async function trialsOf(model: Variable<string>, count: number, request?: TrialR
 const shareOfLarge = (trials: readonly Trial<string>[]): number =>
   trials.filter(({ value }) => value === 'large').length / trials.length;
 
+it('a choice whose ratings lack a limited measure is excluded, until it has one within the limit', async () => {
+  await using sim = await simulateMesh(alone);
+  const model = modelOf(sim.nodes[0]);
+  teach(model, { small: 1 });
+  for (let round = 0; round < 40; round++) model.report({ score: 0.9, cost: undefined }, { value: 'large' });
+  await sim.advance(5_000);
+  expect(await model.get()).toBe('small');
+  expect(model.explain().measures).toMatchObject([{ name: 'cost', unmeasured: ['large'] }, { name: 'words' }]);
+  expect(findingOf(sim.nodes[0], 'measures')).toContain('large is excluded (its ratings lack cost)');
+  teach(model, { large: 1 });
+  await sim.advance(5_000);
+  expect([await model.get(), findingOf(sim.nodes[0], 'measures')]).toEqual(['large', undefined]);
+});
+
 describe('a rating', () => {
   it('replaces only what it names, and needs no score', async () => {
     await using sim = await simulateMesh(alone);

@@ -1,38 +1,46 @@
 /**
- * Keeps the contributions to one variable beyond their nodes (`kept.ts`). Each node remembers what it has seen, and one
- * stores that with the validators in the background. So `set` needs no quorum.
+ * Keeps the contributions to one variable beyond their nodes (`kept.ts`). One node stores them with the validators in
+ * the background. Until then, each node publishes the entries that it has seen of those that are gone. So nothing here
+ * needs a quorum.
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { ignoring } from '../../../base/catching.ts';
+import { attempt, ignoring } from '../../../base/catching.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
+import { type EntryKey, entryKeys } from '../../sharing/entry-keys.ts';
+import { isInScope } from '../../sharing/shared-fold.ts';
 import type { OrderingOptions } from '../../store/options.ts';
 import { isExpected } from '../../store/store.ts';
 import type { Definition } from '../definition.ts';
 import { validatorsWaitMs } from '../learning/replication/stored-entries.ts';
 import type { VariablesTools } from '../tools.ts';
-import { type Kept, keptKeyOf, type NodeEntry, nothingKept, readKept, stampOf, withKept } from './kept.ts';
+import { type Kept, keptKeyOf, type NodeEntry, nothingKept, readKept, stampOf, unite, withKept } from './kept.ts';
 
 /** The pause after a write, for each entry of the list. Every node gets the whole list, so a long one is written seldom. */
 const pauseMs = 1_000;
 
 interface Listener {
-  /** Called when the validators' list has changed. */
-  onStored(): void;
+  /** Called when the list of the validators or of a node has changed. */
+  onChange(): void;
   /** Called once, when this node may ask the validators. */
   onValidators(): void;
 }
 
+type Terms = Pick<Definition<unknown>, 'name' | 'version' | 'digest' | 'scope'>;
+
 export class ContributionKeeper {
-  readonly #definition: Pick<Definition<unknown>, 'name' | 'version' | 'digest'>;
+  readonly #definition: Terms;
   readonly #tools: VariablesTools;
   readonly #listener: Listener;
   readonly #key: string;
+  readonly #entryKey: EntryKey;
   readonly #alarm: Alarm;
+  readonly #unwatch: () => void;
   #stored: Kept;
   #present = nothingKept;
   /** `#present` while it is later than `#stored`. Otherwise the validators decide, so that a deletion takes effect. */
   #unstored = nothingKept;
+  #published = nothingKept;
   /** Whether this node is to store `#present`. */
   #isDue = false;
   #pausedUntil: number;
@@ -40,11 +48,7 @@ export class ContributionKeeper {
   #hasRead = false;
   #hasStopped = false;
 
-  constructor(
-    definition: Pick<Definition<unknown>, 'name' | 'version' | 'digest' | 'scope'>,
-    tools: VariablesTools,
-    listener: Listener,
-  ) {
+  constructor(definition: Terms, tools: VariablesTools, listener: Listener) {
     const { entries, clock, agreements } = tools;
     this.#definition = definition;
     this.#tools = tools;
@@ -53,12 +57,15 @@ export class ContributionKeeper {
     this.#stored = readKept(agreements?.copyOf(this.#key));
     this.#pausedUntil = clock.now();
     this.#alarm = new Alarm(clock, () => this.proceed());
+    this.#entryKey = entryKeys.keptContributions(definition.name);
+    this.#unwatch = entries.onKey(this.#entryKey, () => listener.onChange());
   }
 
-  /** Takes the entries of the live nodes, and returns them with those of the others that still count. */
+  /** Takes the entries of the live nodes, and returns those of the others that still count. */
   merge(live: readonly NodeEntry[]): readonly NodeEntry[] {
     const stored = this.#stored;
-    const present = withKept(live, this.#unstored.at > stored.at ? this.#unstored : stored);
+    const unstored = unite([this.#unstored, ...this.#ofOthers()]);
+    const present = withKept(live, unstored.at > stored.at ? unstored : stored);
     const isLater = present.at > stored.at;
     this.#present = present;
     this.#unstored = isLater ? present : nothingKept;
@@ -67,7 +74,10 @@ export class ContributionKeeper {
     const isOwn = author === this.#tools.entries.self;
     this.#isDue = isOwn ? !isDeepStrictEqual(present, stored) : isLater && author === undefined;
     if (this.#isDue && this.#unfollow !== undefined) this.#alarm.setBy(this.#pausedUntil);
-    return present.entries;
+    const isLive = new Set(live.map(([node]) => node));
+    const gone = present.entries.filter(([node]) => !isLive.has(node));
+    this.#publish(isLater && gone.length > 0 ? { at: present.at, entries: gone } : nothingKept);
+    return gone;
   }
 
   /** Follows the validators as soon as this node knows them, and stores what is due. */
@@ -104,12 +114,36 @@ export class ContributionKeeper {
     this.#hasStopped = true;
     this.#alarm.cancel();
     this.#unfollow?.();
+    this.#unwatch();
+  }
+
+  /** Deletes this node's entry. Call it after `stop`. */
+  withdraw(): void {
+    this.#publish(nothingKept);
+  }
+
+  #ofOthers(): Kept[] {
+    const { entries, hlc } = this.#tools;
+    return [...entries.of(this.#entryKey)]
+      .filter(([node]) => node !== entries.self && isInScope(entries, this.#definition.scope, node))
+      .map(([, list]) => readKept(list))
+      .filter(({ at }) => hlc.observe(at));
+  }
+
+  /** A list that does not fit into the feed reaches the others through the validators. */
+  #publish(list: Kept): void {
+    if (isDeepStrictEqual(list, this.#published)) return;
+    const { entries } = this.#tools;
+    const entry = { at: list.at, value: list.entries };
+    this.#published = list;
+    if (list === nothingKept) entries.delete(this.#entryKey);
+    else attempt(() => entries.set(this.#entryKey, entry), 'PAYLOAD_TOO_LARGE', 'LIMIT_EXCEEDED');
   }
 
   #onStored(stored: Kept): void {
     this.#stored = stored;
     if (stored.at >= this.#present.at) this.#pause();
-    this.#listener.onStored();
+    this.#listener.onChange();
   }
 
   #pause(): void {
