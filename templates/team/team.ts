@@ -15,7 +15,7 @@ const questions = {
 };
 const verdict = z.object({ vote: z.string(), reason: z.string() });
 /** Reads '**Yes.**' as 'yes'. A reply that is neither yes nor no counts for neither side. */
-const majority = majorityVote({ field: 'vote', candidates: ['yes', 'no'], match: 'loose', quorum: 2 });
+const majority = majorityVote({ field: 'vote', candidates: ['yes', 'no'] });
 
 export const creditsPerHour = 20;
 const creditsOf = ({ spent }: { spent: number }) => creditsPerHour - spent;

@@ -48,6 +48,7 @@ it.each<readonly [unknown, string]>([
   ['error="a b', 'quote must end'],
   ['since=5', 'must be a time'],
   ['until=2026-02-30T00:00Z', 'must be a time'],
+  ['input.due<2026-02-30', 'a day that does not exist'],
   ['open!=yes', 'true or false'],
   ['constructor=1', 'not a field'],
   [{ kind: undefined }, 'undefined'],

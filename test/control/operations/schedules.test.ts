@@ -59,6 +59,7 @@ it('sets intervals and single ticks, and deletes by prefix', async () => {
 
 it('refuses what is wrong or ambiguous', async () => {
   expect(await quorate('set', 'a', '--at', '2131-05-04T08:00', '--queue', 'q')).toMatch(/^2 .*offset/);
+  expect(await quorate('set', 'a', '--at', '2131-02-30T08:00Z', '--queue', 'q')).toMatch(/^2 .*day that exists/);
   expect(await quorate('set', 'a', '--cron', '0 0 30 2 *', '--queue', 'q')).toMatch(/^2 .*matches no time/);
   expect(await quorate('set', 'a', '--cron', '@daily')).toMatch(/^2 .*workflow or queue or agent must be given/);
   expect(await quorate('delete')).toMatch(/^2 .*either the name/);

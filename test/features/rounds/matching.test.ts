@@ -71,12 +71,12 @@ describe('loose matching', () => {
   });
 
   it('reads rankings and scores, and spoils what is ambiguous', () => {
-    const options = { candidates: ['a', 'b'], match } as const;
+    const options = { candidates: ['a', 'b'], quorum: 1 } as const;
     const outcome = { winner: 'b', spoiled: [{ cause: "it names 'a' twice" }] };
     for (const rule of [borda(options), schulze(options)])
       expect(rule.decide(votes(['B.', ['A']], ['a', 'A']))).toMatchObject(outcome);
     expect(medianScore(options).decide(votes({ A: 1, B: 2 }, { a: 9, A: 9 }))).toMatchObject(outcome);
-    const rule = plurality({ candidates: ['us', 'US'], match });
+    const rule = plurality({ candidates: ['us', 'US'], quorum: 1 });
     expect(rule.decide(votes('US', 'Us'))).toMatchObject({ winner: 'US', spoiled: [{ weight: 1 }] });
   });
 });
@@ -85,7 +85,7 @@ const candidates = ['a', 'b'];
 
 it.each([
   [plurality(), ['yes', 'Yes', 'yes\n', 'no', 'no'], "'Yes', 'yes' and 'yes\\n' differ only in case"],
-  [majorityVote({ candidates }), ['A.'], "'a' and 'A.' differ only in case"],
+  [majorityVote({ candidates, match: 'exact' }), ['A.'], "'a' and 'A.' differ only in case"],
   [schulze({ candidates }), [candidates, ['x', 'a']], "The candidates do not include 'x'."],
   [schulze({ candidates }), [candidates, ['b']], "Some answers omit 'a',"],
   [borda(), [candidates, ['b', 'x', 'y', 'a']], "omit 'x' and 'y', which counts as last place. Set 'candidates'"],
@@ -108,7 +108,8 @@ describe('majority judgment', () => {
       median: 8,
       reason: "'b' and 'a' tie with a median score of 8, and 'b' wins by majority judgment.",
     });
-    expect(rule.decide(votes({ a: 1, b: 2 }, { a: 2, b: 1 }))).toMatchObject({ winner: 'a', winners: ['a', 'b'] });
+    const { winner, winners } = rule.decide(votes({ a: 1, b: 2 }, { a: 2, b: 1 }));
+    expect([winner, winners]).toEqual([undefined, ['a', 'b']]);
   });
 
   /** The textbook's majority value: takes out the lower median again and again. A missing score is 0. */

@@ -5,30 +5,47 @@ import { borda } from '../../../src/features/rounds/rules/borda.ts';
 import { builtInRule } from '../../../src/features/rounds/rules/built-in.ts';
 import { majorityVote, plurality } from '../../../src/features/rounds/rules/first-choices.ts';
 import { medianScore } from '../../../src/features/rounds/rules/median-score.ts';
+import { lenient } from '../../../src/features/rounds/rules/options.ts';
 import { schulze } from '../../../src/features/rounds/rules/schulze.ts';
 
 const vote = (value: unknown, weight = 1): RoundAnswer => ({ agent: 'judge/1', weight, state: 'answered', value });
 const votes = (...values: unknown[]): RoundAnswer[] => values.map((value) => vote(value));
 const late: RoundAnswer = { agent: 'judge/2', weight: 1, state: 'late' };
 const failed: RoundAnswer = { agent: 'judge/3', weight: 1, state: 'failed', cause: '429' };
+const abstained: RoundAnswer = { agent: 'judge/4', weight: 1, state: 'abstained' };
 
 describe('the rules of rounds', () => {
   it('add weights exactly, and state how a tie was broken', () => {
     const answers = [vote('b', 0.1), vote('b', 0.2), vote('a', 0.3)];
-    expect(plurality().decide(answers)).toMatchObject({
+    expect(plurality().decide(answers).reason).toBe("There is no winner: 'a' and 'b' tie with 0.3 of 0.6 votes.");
+    expect(plurality({ tieBreak: 'first' }).decide(answers)).toMatchObject({
       winner: 'a',
       winners: ['a', 'b'],
       reason: "'a' and 'b' tie with 0.3 of 0.6 votes, and 'a' wins as it sorts first.",
     });
     expect(plurality({ candidates: ['b', 'a'] }).decide(answers).winner).toBe('b');
-    expect(plurality({ tieBreak: 'none' }).decide(answers)).not.toHaveProperty('winner');
+    expect(plurality({ candidates: ['b', 'a'], tieBreak: 'none' }).decide(answers)).not.toHaveProperty('winner');
     expect(majorityVote().decide(answers).winners).toEqual([]);
     expect(plurality().decide([vote('a', 1e300), vote('b', 1e300), vote('b', 5e-324)]).winners).toEqual(['b']);
   });
 
+  it('match loosely if they have candidates', () => {
+    expect(plurality({ candidates: ['yes'] }).decide(votes('Yes.')).winner).toBe('yes');
+    expect(plurality({ candidates: ['yes'], match: 'exact' }).decide(votes('Yes.')).winner).toBeUndefined();
+  });
+
+  it('count the round of a run from before format 12 as that run did', () => {
+    const answers = [...votes('b', 'a', 'B'), { ...failed }, { ...failed }, { ...failed }];
+    for (const answer of answers) lenient.add(answer);
+    expect(plurality().decide(answers).winner).toBe('B');
+    expect(plurality({ candidates: ['a', 'b'] }).decide(answers)).toMatchObject({ winner: 'a', spoiled: [{}] });
+  });
+
   it('count a failure for neither side, nor for the quorum', () => {
     const answers = [vote(true), vote(true), failed, failed, late];
-    expect(majorityVote().decide(answers).reason).toBe('true wins with 2 of 2 votes (not counted: 2 failed, 1 late).');
+    expect(majorityVote({ quorum: 2 }).decide(answers).reason).toBe(
+      'true wins with 2 of 2 votes (not counted: 2 failed, 1 late).',
+    );
     expect(majorityVote({ quorum: '40%' }).decide(answers).winner).toBe(true);
     expect(majorityVote({ quorum: '40.001%' }).decide(answers).winner).toBeUndefined();
     expect(majorityVote({ quorum: 3 }).decide(answers).reason).toContain('weigh 2, and the quorum is 3');
@@ -103,7 +120,7 @@ describe.each([
   const weight = fc.constantFrom(0.1, 0.2, 0.3, 1, 1, 2.5);
   const answer = fc.oneof(
     { weight: 6, arbitrary: fc.tuple<[unknown, number]>(value, weight).map((given) => vote(...given)) },
-    { weight: 1, arbitrary: fc.constantFrom(failed, late) },
+    { weight: 1, arbitrary: fc.constantFrom(failed, late, abstained) },
   );
   const rounds = fc.array(answer, { maxLength: 9 });
   const rules = fc
@@ -130,6 +147,13 @@ describe.each([
         });
       }),
     );
+  });
+
+  it('needs valid answers from more than half of the weight that has not abstained', () => {
+    const winnerOf = (...others: RoundAnswer[]) => make({}).decide([...votes(clear, clear), ...others]).winner;
+    expect(winnerOf(failed, abstained, abstained, abstained)).toBe('a');
+    expect(winnerOf(failed, late)).toBeUndefined();
+    expect(winnerOf(vote(null, 2))).toBeUndefined();
   });
 
   it('gives a reason whatever the answers are', async () => {

@@ -286,7 +286,7 @@ it.each(['cluster', 'home'] as const)('a run at a barrier of the %s says who is 
   await team.get('member/east/cy').hire();
   await team.mesh.agents.delete('member/east/cy');
   const participants = ['member/east/ada', 'member/east/bo', 'member/east/cy', 'typo/di'];
-  const run = await team.get('member/east/ada').meet.start({ participants, scope });
+  const run = await team.get('member/east/ada').meet.start({ participants, scope, onLost: 'proceed' });
   await team.sim.advance(settleMs);
   expect((await run.status()).delay?.message).toBe(
     "It waits for the barrier 'all'. Missing: member/east/bo, member/east/cy (deleted), typo/di (no known agent has this id).",

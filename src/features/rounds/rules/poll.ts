@@ -131,6 +131,6 @@ export function needsOf(poll: Poll, toWin: bigint): number {
   const toMissQuorum = late - toReachQuorum;
   if (late === 0n || toMissQuorum < 0n) return 0;
   if (toSettle === 0n && toReachQuorum <= 0n) return 0;
-  const needed = min(max(toSettle, toReachQuorum), min(toMissQuorum, late));
+  const needed = min(max(toSettle, toReachQuorum), min(toMissQuorum + 1n, late));
   return poll.scale.toNumber(max(needed, poll.late.reduce(min)));
 }
