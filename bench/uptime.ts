@@ -4,7 +4,7 @@
  * - `deploy`: each process stops as the chat template does, and the next follows 8 s after it is ready. Each client
  *   knows all three addresses, and queries its own agent four times a second, whether or not the last query is
  *   answered. The benchmark retries nothing itself.
- * - `year`: twelve users each have an agent with `retryQueries`, and three of those are always in a model call of 30 s.
+ * - `year`: twelve users each have an agent, and three of those are always in a model call of 30 s.
  *   15 % of the requests are actions of the other nine. The users' connections are a model of the client, which leaves
  *   a node that has been silent or without a quorum for 5 s. The events and their rates are in
  *   `test/simulation/operations/year/incidents.ts`.

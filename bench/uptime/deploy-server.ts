@@ -21,7 +21,6 @@ const assistant = defineAgent({
   },
   queries: { answers: ({ state }) => state.answers },
   clients: ['answer', 'answers'],
-  retryQueries: true,
 });
 export type Assistant = typeof assistant;
 

@@ -6,7 +6,7 @@ await workFor((mesh) => {
   const sink = mesh.ref<Sink>('sink');
   mesh.workflows.define('long', async (flow, steps: number) => {
     for (let step = 0; step < steps; step++) {
-      await flow.step(`step ${step}`, ({ key, token }) => sink.write({ key, token, node: mesh.id }));
+      await flow.step('write', ({ key, token }) => sink.write({ key, token, node: mesh.id }));
     }
   });
   // Each step does a durable commit, so both are measured at the same time, on the same machine.

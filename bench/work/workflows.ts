@@ -41,7 +41,7 @@ export async function workflowFigures(): Promise<Record<string, number | null>> 
 
   const run = await workflows.start('long', steps);
   await run.result();
-  const keys = Array.from({ length: steps }, (_, step) => `${run.id}/${step}`);
+  const keys = Array.from({ length: steps }, (_, step) => `${run.id}/write.${step}`);
   const history = await run.history();
   const nodesOf = (what: string): string[] => history.filter((event) => event.what === what).map(({ node }) => node);
   assert.deepEqual(nodesOf('lost'), sink.killed);

@@ -24,7 +24,6 @@ export function hostWriter(mesh: Mesh, model: Model): void {
   const writer = defineAgent({
     name: 'writer',
     home: 'byKey',
-    patches: [],
     state: { written: 0 },
     answers: {
       // The writer that has done the least is the cheapest.

@@ -76,9 +76,9 @@ async def test_it_names_what_a_deploy_would_break(start_node, tmp_path):
     assert code != 0, said
 
     rolled_back = APP.replace('self.flow.patched("loud")', "pass")
-    for option, problem in ("", "never asks for"), (", patches=[]", "lacks"):
+    for option in "", ", patches=[]":
         code, said = check(rolled_back.replace('"account"', f'"account"{option}'))
-        assert (code, f"the patch 'loud', which this code {problem}" in said) == (1, True), said
+        assert (code, "the patch 'loud', which this code lacks" in said) == (1, True), said
 
     code, said = check("import missing_module")
     assert code != 0

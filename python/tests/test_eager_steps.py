@@ -8,8 +8,7 @@ import pytest
 import quorate
 
 
-@pytest.mark.parametrize("named_keys", [False, True])
-async def test_a_retry_has_the_key_of_the_eager_attempt(mesh, name, named_keys):
+async def test_a_retry_has_the_key_of_the_eager_attempt(mesh, name):
     keys = {1: [], 2: []}
 
     async def flaky():
@@ -17,7 +16,7 @@ async def test_a_retry_has_the_key_of_the_eager_attempt(mesh, name, named_keys):
         keys[work.attempt].append(work.key)
         assert work.attempt == 2
 
-    @mesh.workflow(name, named_keys=named_keys)
+    @mesh.workflow(name)
     async def code(flow):
         await flow.sleep(0)
         for step in ("a", "a", "sleep", "größer", "a b", "a"):
@@ -27,7 +26,7 @@ async def test_a_retry_has_the_key_of_the_eager_attempt(mesh, name, named_keys):
         await (await mesh.workflows.start(name)).result()
     assert keys[1] == keys[2]
     assert len(set(keys[1])) == 6
-    assert keys[1][-1].endswith("/a.2" if named_keys else "/6")
+    assert keys[1][-1].endswith("/a.2")
 
 
 async def test_concurrency_holds_and_an_invalid_step_does_not_run(mesh, name):

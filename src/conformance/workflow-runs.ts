@@ -61,7 +61,7 @@ export const runCases: Cases<Subject> = {
     await failure('NOT_FOUND', run.approve(wait, true, longTimeout), { reason: 'closed' });
     await run.approve('ship', true, longTimeout);
     await run.result(longTimeout);
-    assert.equal(keys[0], 'order/0');
+    assert.equal(keys[0], 'order/charge.0');
     assert.equal(new Set(keys).size, 2);
   },
 

@@ -48,7 +48,7 @@ const cases: Cases<Subject> = {
       5,
     );
     assert.equal(await run.result(longTimeout), 6);
-    assert.deepEqual(seen, [`one 1 ${run.id}/0`]);
+    assert.deepEqual(seen, [`one 1 ${run.id}/one.0`]);
     assert.deepEqual(await told(run, 'done'), ['one', 'two']);
     assert.deepEqual(
       (await run.history({ last: 2, ...longTimeout })).map(({ name }) => name),
@@ -102,7 +102,7 @@ const cases: Cases<Subject> = {
     const { data, message } = await failure('WORKFLOW_FAILED', run.result(longTimeout), { state: 'failed' });
     assert.match(message, /no more paper/);
     assert.equal((data['error'] as { code: string }).code, 'HANDLER_FAILED');
-    assert.deepEqual([tries, undone], [3, ['announce /1/undo', 'ship /0/undo']]);
+    assert.deepEqual([tries, undone], [3, ['announce /announce.0/undo', 'ship /ship.0/undo']]);
     assert.deepEqual(await told(run, 'undone'), ['announce', 'ship']);
   },
 

@@ -193,7 +193,7 @@ export interface Mesh<Custom = Record<string, Value>, Services = Record<string, 
    */
   drain(): Promise<void>;
   /**
-   * Leaves the mesh. The node first waits up to 5 s for running tasks and workflow steps. It then rejects new calls,
+   * Leaves the mesh. The node first gives running tasks and workflow steps 40 s to finish. It then rejects new calls,
    * and waits up to 5 s for running calls. Finally it notifies the other members and closes its parts in reverse order.
    *
    * Before all that, it moves its agents as `drain` does. With an archive, it waits up to 5 s for its changes to get

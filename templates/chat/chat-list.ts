@@ -8,8 +8,6 @@ interface Entry {
 
 export const chatList = defineAgent({
   name: 'chats',
-  patches: [],
-  retryQueries: true,
   eager: true, // Saves commits. Remove it if an action has side effects outside of flow.step.
   state: { entries: [] as Entry[] },
   publish: ({ entries }) => entries,

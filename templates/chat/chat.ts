@@ -15,8 +15,6 @@ export function hostChats(mesh: Mesh, model: LanguageModel): Chats {
   const chat = defineChat({
     name: 'chat',
     // List each name that you give to flow.patched. A rollback to this release is then safe.
-    patches: [],
-    retryQueries: true, // If a process dies, another one answers its queries.
     settings: ({ key }) => ({
       model,
       instructions: 'You are a travel assistant. Be brief.',

@@ -7,7 +7,6 @@ export const agency = { ask: (_request: string): Promise<void> => setTimeout(2_5
 
 export const planner = defineAgent({
   name: 'planner',
-  patches: [],
   eager: true, // Saves commits. Remove it if an action has side effects outside of flow.step.
   actions: {
     async plan({ flow }, { city }: { city: string }) {

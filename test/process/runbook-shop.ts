@@ -9,6 +9,7 @@ const ofProvider = (file: string): string => join(process.env['PROVIDER'] as str
 
 export const payment = defineAgent({
   name: 'payment',
+  retryMessages: { retries: 0 },
   actions: {
     async charge({ flow, key }, cents: number) {
       const ask = (): void => {

@@ -15,6 +15,7 @@ export function openShop(mesh: Mesh) {
   };
   const payment = defineAgent({
     name: 'payment',
+    retryMessages: { retries: 0 },
     actions: { charge: ({ flow, key }) => flow.step('provider', () => charge(key), { retries: 0 }) },
   });
   const courier = defineAgent({ name: 'courier', actions: { collect: ({ flow }) => flow.sleep(3_600_000) } });

@@ -12,7 +12,7 @@ const mesh = await createMesh({ mode: 'cluster', mesh: name, discover: false, bo
 for await (const _found of mesh.registry.watch({ capabilities: 'sink' })) break;
 mesh.workflows.define('long', async (flow, steps: number) => {
   for (let step = 0; step < steps; step++) {
-    await flow.step(`step ${step}`, ({ key, token }) => {
+    await flow.step('write', ({ key, token }) => {
       return mesh.call('sink', { key, token, pid: process.pid } satisfies Effect);
     });
   }

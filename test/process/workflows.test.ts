@@ -43,7 +43,7 @@ it('has the effect of each step once, and a history that names who was lost', as
 
   const run = await mesh.workflows.start('long', steps);
   await run.result();
-  expect([...effects.keys()]).toEqual(Array.from({ length: steps }, (_, step) => `${run.id}/${step}`));
+  expect([...effects.keys()]).toEqual(Array.from({ length: steps }, (_, step) => `${run.id}/write.${step}`));
   const history = await run.history();
   const nodesOf = (wanted: string) => history.filter(({ what }) => what === wanted).map(({ node }) => node);
   expect(killed).toHaveLength(killsAt.length);

@@ -196,7 +196,7 @@ describe('a run', () => {
     await expect((await run.rerun({ from: 1 })).result()).rejects.toThrow(/flaky/);
     expect(await (await run.rerun({ from: 1 })).result()).toEqual(['sound', 'flaky']);
     expect(keys.map((key) => key.slice(0, 5))).toEqual(['sound', 'flaky', 'flaky', 'flaky']);
-    expect(new Set(keys).size).toBe(4);
+    expect(new Set(keys).size).toBe(2);
   });
 
   it('that replaces a stuck one starts a named child again once the former has undone its steps', async () => {

@@ -128,13 +128,21 @@ class Run(Generic[T]):
         await self._tell("resume")
 
     async def rerun(
-        self, *, from_step: str | int | None = None, id: str | None = None, ask_again: bool = False
+        self,
+        *,
+        from_step: str | int | None = None,
+        id: str | None = None,
+        ask_again: bool = False,
+        new_keys: bool = False,
     ) -> Run[T]:
         """Start a new run that reuses the steps of this ended one before `from_step`, by default the failed one.
 
         With `ask_again`, a failed run goes back to its last rounds, votes or auctions that have lacked answers.
+
+        Each step keeps its idempotency key, unless it was undone, or has succeeded and `from_step` repeats it. With
+        `new_keys` all get new ones, as a service needs that answers a known key with its stored error.
         """
-        fields = {"id": self.id, "from": from_step, "as": id, "askAgain": ask_again or None}
+        fields = {"id": self.id, "from": from_step, "as": id, "askAgain": ask_again or None, "newKeys": new_keys or None}
         again = await self._requests.ask("workflows/rerun", given(**fields))
         return Run(self._requests, again["id"], self._returns)
 

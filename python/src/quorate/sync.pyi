@@ -328,7 +328,12 @@ class Run(Generic[T]):
     def pause(self) -> None: ...
     def resume(self) -> None: ...
     def rerun(
-        self, *, from_step: str | int | None = None, id: str | None = None, ask_again: bool = False
+        self,
+        *,
+        from_step: str | int | None = None,
+        id: str | None = None,
+        ask_again: bool = False,
+        new_keys: bool = False,
     ) -> Run[T]: ...
     def delete(self) -> None: ...
 

@@ -24,7 +24,7 @@ export class KindWorkflows {
   define(config: KindConfig): () => Promise<void> {
     const { workflows, onError } = this.#parts;
     const { name: kind, patches, chain } = config;
-    const options = { replace: true, namedKeys: true, ...(patches && { patches }), ...(chain && { chain }) };
+    const options = { replace: true, ...(patches && { patches }), ...(chain && { chain }) };
     const all = { onDelete: cleanupCodeOf(this.#parts, config), background: config.background };
     const defined = Object.entries(all).flatMap(([name, code]) =>
       code === undefined ? [] : workflows.define(workflowOfKind(kind, name as keyof typeof all), code, options),

@@ -45,7 +45,7 @@ function poolOf(mesh: Mesh, manifest: Manifest): Pool {
 function define(mesh: Mesh, manifest: Manifest, workers: Workers): Undefine | Promise<Undefine> {
   if (manifest.type === 'agent') return defineAgent(mesh, manifest, workers);
   if (manifest.type === 'kind') return defineKind(mesh, manifest, workers);
-  const { type: _, name, ...options } = manifest;
+  const { type: _, namedKeys: _named, name, ...options } = manifest as Manifest<'workflow'>;
   const code = (flow: Flow, input: unknown) =>
     forwardRun(flow, workers.pick(flow.id), { of: 'workflow', start: { name, input } });
   // A chosen concurrency may protect something, so it holds for all copies together.

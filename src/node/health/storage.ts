@@ -83,12 +83,16 @@ function* ofUsage(usage: StorageUsage, now: number, nameOf: NameOf): Generator<F
 }
 
 function* ofKeys({ keysAtRisk, keyForgottenAt }: StorageUsage, now: number): Generator<Finding> {
-  const advice = `A repeat of such work runs again. Set keepMs on the kinds and workflows that need less time or must keep theirs, or ${raise}.`;
+  const advice = `A repeat of such a run is refused, and does not get its result. Set keepMs on the kinds and workflows that need less time or must keep theirs, or ${raise}.`;
   if (keyForgottenAt !== undefined && now - keyForgottenAt < dayMs) {
     const ago = duration(Math.max(0, now - keyForgottenAt));
-    yield warn('idempotency', `idempotency keys are forgotten early to make room, the last ${ago} ago`, advice);
+    yield warn(
+      'idempotency',
+      `runs with an idempotency key are deleted early to make room, the last ${ago} ago`,
+      advice,
+    );
   } else if (keysAtRisk) {
-    const found = `the oldest idempotency keys will be forgotten early once ${100 * keysShare} % of the quota is in use`;
+    const found = `the oldest runs with an idempotency key will be deleted early once ${100 * keysShare} % of the quota is in use`;
     yield warn('idempotency', found, advice);
   }
 }

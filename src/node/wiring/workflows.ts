@@ -14,6 +14,7 @@ import { guardsOf, unguarded } from '../../agents/shared/guard/guard.ts';
 import { homeSchemes, listings } from '../../agents/shared/homes/rows.ts';
 import { refused } from '../../agents/shared/policy/host-commands.ts';
 import { warnOnce } from '../../base/reporting/warn-once.ts';
+import { drainMsAfter } from '../../base/runtime/stop-budget.ts';
 import { createJournal, declared } from '../../features/journal.ts';
 import { verbs } from '../../features/verbs.ts';
 import { waitKinds } from '../../features/waits.ts';
@@ -116,14 +117,23 @@ export const workflowsService = defineService({
 
 export const workersService = defineService({
   name: 'tasks and workflows',
-  start: (
-    _,
-    { homes, entries, workflows, runStoreOf }: Needs<'homes' | 'entries' | 'workflows' | 'runStoreOf' | 'coordination'>,
-  ) => ({
-    shardWork: new ShardWork({ homes, entries, worker: workflows.root.worker, storeOf: runStoreOf }),
-  }),
-  async stop({ coordination, workflows, shardWork }) {
-    await Promise.all([coordination.drain(), workflows.stop(), shardWork.stop()]);
+  start(
+    { clock, lifecycle },
+    {
+      homes,
+      entries,
+      workflows,
+      runStoreOf,
+      coordination,
+    }: Needs<'homes' | 'entries' | 'workflows' | 'runStoreOf' | 'coordination'>,
+  ) {
+    const shardWork = new ShardWork({ homes, entries, worker: workflows.root.worker, storeOf: runStoreOf });
+    let stoppingSince: number | undefined;
+    lifecycle.signal.addEventListener('abort', () => (stoppingSince = clock.now()), { once: true });
+    lifecycle.add('tasks and workflows', async () => {
+      const drainMs = drainMsAfter(clock.now() - (stoppingSince ?? clock.now()));
+      await Promise.all([coordination.drain(drainMs), workflows.stop(drainMs), shardWork.stop(drainMs)]);
+    });
   },
   subjectData: [runData, taskData],
 });

@@ -151,7 +151,7 @@ export interface Flow {
 type Winner<RacePromise> = Awaited<RacePromise extends () => infer Returned ? Returned : RacePromise>;
 
 export interface ChildOptions<T> {
-  /** The id of the child. Default: the key that a step would have in its place. */
+  /** The id of the child. Default: one that begins with the id of this run. */
   readonly id?: string;
   /**
    * How to undo the child if it is done, and this run then fails or is cancelled. With `true` the child undoes its own
@@ -208,14 +208,13 @@ export interface StepOptions<T> {
 
 export interface StepContext {
   /**
-   * An idempotency key for the step's writes: the same in every attempt, on any node. For `undo` it ends in `/undo`.
+   * An idempotency key for the step's writes: the same in every attempt, on any node, and in a rerun unless the step was undone. For `undo` it ends in `/undo`.
    *
    * @remarks
-   * Treat it as opaque. In the call of an agent, and with `namedKeys`, it comes from the step's name and the number of
-   * earlier steps with that name, so give a step that you add a name of its own. In other workflows it comes from the
-   * position: `order-17/0` is the first call of the run `order-17`.
+   * Treat it as opaque. It comes from the step's name and the number of earlier steps with that name, as in
+   * `order-17/charge.0`. So give a step that you add a name of its own.
    *
-   * If the id may have been used before, or the run has continued as new, the key has a mark: `order-17~4711/0`. So it
+   * If the id may have been used before, or the run has continued as new, the key has a mark: `order-17~4711/charge.0`. So it
    * is never reused for other work, except in an `optimistic` run, or after the restart of a single process that keeps
    * its runs in memory.
    */

@@ -16,7 +16,6 @@ import {
   thrownIn,
 } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
-import { maxNameLength } from '../../protocols/store/declare.ts';
 import { otherVersion } from '../../protocols/store/store.ts';
 import type { Approval } from './calls.ts';
 import { maxCalls, maxUnread } from './journal/commands.ts';
@@ -251,11 +250,6 @@ export function notApproved(id: string, name: string, { by, note }: Approval): Q
 export function waitsForItself(id: string, child: string): QuorateError {
   const text = `Run '${id}' would wait for itself through its child '${child}'. Pass another id to flow.child.`;
   return new QuorateError('INVALID_ARGUMENT', text, { id, child });
-}
-
-export function childIdTooLong(): QuorateError {
-  const text = `The id of a child begins with that of its parent, and would exceed ${maxNameLength} characters. Pass a shorter id to flow.child.`;
-  return new QuorateError('INVALID_ARGUMENT', text, { limit: maxNameLength });
 }
 
 type Ended = Pick<Head, 'id' | 'workflow' | 'state' | 'rerunAs'>;

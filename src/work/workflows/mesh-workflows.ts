@@ -148,7 +148,7 @@ export class MeshWorkflows implements Omit<Workflows, keyof FeatureWorkflows> {
   }
 
   async #start(started: Child, waiting: RetryOptions, parent?: readonly [id: string, token: number]): Promise<void> {
-    const { id, workflow, input, isGenerated, isUndoable, subject, chain } = started;
+    const { id, workflow, input, isGenerated, isUndoable, subject, chain, keys } = started;
     const { client, telemetry } = this.#store;
     // A parent keeps its children, and a stand-in that is gone is replaced (`stand-in-reconciler.ts`).
     const isKeyed = !isGenerated && parent === undefined && workflow !== standInWorkflow;
@@ -173,6 +173,7 @@ export class MeshWorkflows implements Omit<Workflows, keyof FeatureWorkflows> {
       ...(dependent !== undefined && dependentField(this.#store, dependent)),
       ...(hasChain && { chain }),
       ...(isUndoable && { undoable: true }),
+      ...(keys && { keys }),
       ...(onAnswer !== undefined && { claim: true }),
     };
     const work = (): Work => ({ name: `start ${workflow}`, kind: 'producer', details: { 'quorate.run': id } });
@@ -216,7 +217,7 @@ export class MeshWorkflows implements Omit<Workflows, keyof FeatureWorkflows> {
   }
 
   /** Lets running steps finish, and hands the runs over to other nodes. */
-  stop(): Promise<void> {
-    return this.worker.stop();
+  stop(drainMs?: number): Promise<void> {
+    return this.worker.stop(drainMs);
   }
 }

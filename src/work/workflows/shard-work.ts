@@ -63,11 +63,11 @@ export class ShardWork {
   }
 
   /** Lets running steps finish, and hands the runs over to other nodes. */
-  async stop(): Promise<void> {
+  async stop(drainMs: number): Promise<void> {
     this.#isStopped = true;
     this.#alarm.cancel();
     this.#announcement.cancel();
-    await Promise.all(this.#outsiders.values().map((outsider) => outsider.stop()));
+    await Promise.all(this.#outsiders.values().map((outsider) => outsider.stop(drainMs)));
   }
 
   #updateIn(ms: number): void {

@@ -109,8 +109,8 @@ export interface WorkflowOptions {
   readonly waitingInMemory?: number;
   /**
    * How long a run and its history are kept after it has ended, in milliseconds: at least 1,000, or `Infinity`. The
-   * default is a week, and shrinks to as little as a minute when storage is short. A time that you choose is never
-   * shortened. The definition that last executed the run counts, so a run that no process ever took has the default.
+   * default is a week. When storage is short, only its id stays that long, and refuses a second start. A time that you
+   * choose is never shortened. The definition that last executed the run counts, so a run that no process ever took has the default.
    */
   readonly keepMs?: number;
   /**
@@ -129,15 +129,9 @@ export interface WorkflowOptions {
    */
   readonly optimistic?: boolean;
   /**
-   * Makes a step's `key` from its name instead of its position, as in the calls of agents. A step that a crash has
-   * interrupted then keeps its key under code that adds or removes other steps. Open runs keep the keys that they have.
-   * Default `false`.
-   */
-  readonly namedKeys?: boolean;
-  /**
    * The names of all changes that this code has or had behind `flow.patched`. A run that has taken another patch is
-   * `stuck` before this code begins, and goes on under code that lists it. Write `[]` from the first release on: it is the
-   * list of the older code that makes a rollback safe. Default: no list, and any run goes on whose calls match.
+   * `stuck` before this code begins, and goes on under code that lists it. You need the list once you have deleted the line
+   * of a patch. Default: no list, and a run is `stuck`, before any effect, at a patch that this code does not ask for.
    *
    * @remarks
    * Asking for a patch that is not in the list stops the run too. If a run with an unknown patch is cancelled, only its
@@ -146,7 +140,7 @@ export interface WorkflowOptions {
   readonly patches?: readonly string[];
   /**
    * Limits the chains of calls that pass through this workflow, so that a loop ends by itself. A run beyond a limit fails
-   * with a `NonRetryableError` whose `code` is `CHAIN_LIMIT`, before its code runs. Default: no limit.
+   * with a `NonRetryableError` whose `code` is `CHAIN_LIMIT`, before its code runs. Default: a `maxDepth` of 10,000.
    */
   readonly chain?: ChainLimits;
   /**
@@ -232,6 +226,11 @@ export interface RerunOptions extends WaitLimits {
    * a home passes it on, so the id then begins with the first two segments of its own.
    */
   readonly id?: string | undefined;
+  /**
+   * Gives all steps new idempotency keys, so other services treat them as new requests. Use it if a service answers a
+   * known key with its stored error, and you have checked that the request had no effect.
+   */
+  readonly newKeys?: boolean | undefined;
   /** The version of the new run. Default: the latest one of this node or of most nodes, whichever is higher. */
   readonly version?: number | undefined;
 }
@@ -278,7 +277,7 @@ export interface WorkflowRun<Result = Value> {
    *
    * @remarks
    * A workflow's run that has failed because it crashed its processes starts again under its id, as with `rerun`: the
-   * steps from the first undone one on run again, with new keys.
+   * steps from the first undone one on run again.
    */
   resume(options?: WaitLimits): Promise<void>;
   /**
@@ -299,8 +298,11 @@ export interface WorkflowRun<Result = Value> {
    * Throws `NOT_PERMITTED` if a step before `from` was undone, and `NOT_FOUND` if the run has no such step.
    *
    * @remarks
-   * - All steps from `from` on run again with new keys, even those that succeeded. So does an earlier call that failed
-   *   only after one of them had ended. Approvals and signals from there on are needed again.
+   * - All steps from `from` on run again, even those that succeeded. So does an earlier call that failed only after one
+   *   of them had ended. Approvals and signals from there on are needed again.
+   * - Each step keeps its idempotency key, unless it was undone. If you pass `from`, those that succeeded get new ones too.
+   * - The steps of a child or of a `flow.call` keep their keys too, if its earlier run has ended, is still kept in the same home, and
+   *   has not continued as new.
    * - `flow.child` starts new children. A child with an `id` of your own is reused if it is done. If it failed or was
    *   cancelled, a new child takes its id, and its history is dropped.
    * - If the code before `from` has changed, the new run becomes `stuck`. `flow.now` begins at the time of the rerun.

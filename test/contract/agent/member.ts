@@ -242,6 +242,7 @@ type MemberOptions = Omit<HostOptions, 'replace'> & {
 export const member = (name: string, options: MemberOptions = {}) =>
   defineAgent({
     name,
+    retryMessages: { retries: 0 },
     ...options,
     state: { total: 0, team: '', lines: [] as string[] },
     metadata: ({ team }) => ({ team }),

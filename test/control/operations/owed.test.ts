@@ -13,7 +13,11 @@ it('inspect, a ban, a cleanup, a rerun and a deletion each say what becomes of m
   onTestFinished(() => runtime.remove());
   await using mesh = await createMesh({ logger: quiet });
   await serveControl(mesh);
-  const card = defineAgent({ name: 'card', actions: { charge: () => Promise.reject(new Error('503')) } });
+  const card = defineAgent({
+    name: 'card',
+    retryMessages: { retries: 0 },
+    actions: { charge: () => Promise.reject(new Error('503')) },
+  });
   const order = defineAgent({
     name: 'order',
     actions: {

@@ -15,6 +15,7 @@ export async function openScene(options: Partial<SimulationOptions> = {}, home?:
   const provider = { isDown: false };
   const payment = defineAgent({
     name: 'payment',
+    retryMessages: { retries: 0 },
     ...(home && { home }),
     state: { charges: 0 },
     clients: ['charge'],

@@ -69,7 +69,7 @@ describe.each([
     const { result, run, names } = await replayed((flow) => ask(durable(flow, { ...base, model, tools: { weather } })));
     expect(JSON.parse(result.text)).toMatchObject([{ value: 'sun in Oslo' }, { value: 'sun in Rome' }]);
     expect(names).toEqual(['model', 'tool weather', 'tool weather', 'model']);
-    expect(keys).toEqual([`${run.id}/1`, `${run.id}/2`]);
+    expect(keys).toEqual([0, 1].map((n) => expect.stringMatching(new RegExp(`^${run.id}/~\\w+\\.${n}$`))));
     expect(countOf(model)).toBe(2);
   });
 

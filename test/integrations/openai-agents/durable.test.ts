@@ -165,7 +165,7 @@ describe('a durable run', () => {
     const model = scripted(calls(['pay'], ['pay', '{broken']), sumsUp);
     const agent = new Agent({ name: 'A', model, tools: [toolOf('pay', pay, { errorFunction: null })] });
     const { result, run } = await replayed(outputOf(agent, { tools: { pay: { retries: 1, backoffMs: 1 } } }));
-    expect(result).toMatch(new RegExp(`^${run.id}/1, .*valid JSON`));
+    expect(result).toMatch(new RegExp(`^${run.id}/~\\w+\\.0, .*valid JSON`));
   });
 
   it('runs an agent that is a tool in one step, or in steps of its own', async () => {

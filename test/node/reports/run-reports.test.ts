@@ -34,6 +34,7 @@ function provider(order: number): never {
 
 const till = defineAgent({
   name: 'till',
+  retryMessages: { retries: 0 },
   eager: true,
   state: { sold: 0 },
   actions: {

@@ -91,7 +91,7 @@ async function simulate(seed: number, isCareful: boolean) {
       },
     });
     mesh.agents.host(account);
-    mesh.workflows.define('order', (flow) => perform(flow, program), { namedKeys: true });
+    mesh.workflows.define('order', (flow) => perform(flow, program));
   };
 
   const runs: [agent: string | undefined, run: WorkflowRun<unknown>][] = [];

@@ -202,7 +202,7 @@ it('a query that ends its hosts fails after three', async () => {
       crashes += 1;
       sim.crash(node);
     };
-    return defineAgent({ name: 'bomb', queries: { read }, retryQueries: true });
+    return defineAgent({ name: 'bomb', queries: { read } });
   };
   for (const host of hosts) host.agents.host(bombOn(host));
   await sim.advance(1_000);

@@ -1,4 +1,4 @@
-/** When space is short, idempotency keys are forgotten last, and health warns before. */
+/** When space is short, runs with a key are deleted last, their keys stay, and health warns before. */
 import { describe, expect, it } from 'vitest';
 import { callKeyOf, generatedKey, runIdOf } from '../../../src/base/access/owned-ids.ts';
 import { defineAgent } from '../../../src/index.ts';
@@ -11,13 +11,15 @@ async function shop({
   home,
   accounts,
   writers,
+  skipIdle = false,
 }: {
   home?: 'zone' | 'spread';
   accounts?: number;
   writers?: number;
+  skipIdle?: boolean;
 } = {}) {
   const node = { coordination: { quotaBytes: 1 << 20 }, logLevel: 'error' } as const;
-  const sim = await simulateMesh({ nodes: [node, { ...node, ...(home && { home: 'eu' }) }], validators: 1 });
+  const sim = await simulateMesh({ nodes: [node, { ...node, ...(home && { home: 'eu' }) }], validators: 1, skipIdle });
   const [mesh, host] = sim.nodes;
   let charges = 0;
   const options = (keepMs?: number) => ({ ...(home && { home }), ...(keepMs && { keepMs }) });
@@ -88,15 +90,15 @@ it.each<[string, (t: Shop, n: number) => Promise<unknown>]>([
 });
 
 describe.each([{}, { home: 'zone' }, { home: 'spread' }] as const)('with %o', (where) => {
-  it('health warns before the first key goes, and says when it has gone', async () => {
+  it('health warns before the first result goes, and its key then refuses a repeat', async () => {
     await using t = await shop(where);
     const seen = new Set<string>();
     await t.fill(async (n) => {
-      seen.add(`${await t.pay()} ${/will be|are/.exec(`${t.warnings()}`) ?? 'well'}`);
+      seen.add(`${await t.pay().catch(({ cause }) => cause.code)} ${/will be|are/.exec(`${t.warnings()}`) ?? 'well'}`);
       await t.writer.write(undefined, { idempotencyKey: `page-${n}` });
     });
     expect([...seen].slice(0, 2)).toEqual(['1 well', '1 will be']);
-    expect([...seen].at(-1)).toBe('2 are');
+    expect([...seen].at(-1)).toBe('CONFLICT are');
     expect(t.mesh.health().ready).toBe(true);
   });
 
@@ -106,6 +108,20 @@ describe.each([{}, { home: 'zone' }, { home: 'spread' }] as const)('with %o', (w
     await t.fill((n) => t.writer.write(undefined, { idempotencyKey: `page-${n}` }));
     expect([await t.pay(), (await t.storage()).keyForgottenAt]).toEqual([1, expect.any(Number)]);
   });
+});
+
+it('the ids of runs and the keys of tasks last for their stated time, however full the storage is', async () => {
+  await using t = await shop({ skipIdle: true });
+  const print = () => t.mesh.workflows.start('print', undefined, { id: 'invoice' });
+  await Promise.all([t.pay(), print(), finishTask(t, 'mails', { key: 'receipt', input: 'Paid' })]);
+  await t.fill((n) => t.writer.write(undefined, { idempotencyKey: `page-${n}` }));
+  await expect(print()).rejects.toMatchObject({ code: 'CONFLICT', message: expect.stringContaining('not repeated') });
+  expect(await t.mesh.coordination.tasks('mails').get('receipt')).toMatchObject({ state: 'done' });
+  await t.sim.advance(6.9 * dayMs);
+  await expect(t.pay()).rejects.toMatchObject({ cause: { code: 'CONFLICT' } });
+  await t.sim.advance(0.2 * dayMs);
+  expect([await t.pay(), (await print()).id]).toEqual([2, 'invoice']);
+  expect(await t.mesh.coordination.tasks('mails').get('receipt')).toBeUndefined();
 });
 
 it("a key ends with its kind's keepMs, which is at least a minute", async () => {

@@ -71,6 +71,8 @@ describe.each(['workflow', 'action'])('the code of one %s', (form) => {
 
   it.each<[Release, Release, string]>([
     ['guarded', 'first', "has taken the patch 'cents'"],
+    ['guarded', 'firstWithoutList', "has taken the patch 'cents'"],
+    ['guarded', 'deletedWithoutList', "has taken the patch 'cents'"],
     ['retired', 'first', "has taken the patch 'cents'"],
     ['first', 'retired', 'needs the old path'],
     ['first', 'forgetful', 'not in its option patches'],
@@ -91,7 +93,6 @@ describe.each(['workflow', 'action'])('the code of one %s', (form) => {
     ['guarded', 'retired', 0],
     ['retired', 'guarded', 0],
     ['retired', 'deleted', 0],
-    ['guarded', 'deletedWithoutList', 1],
   ])('a run of %s goes on under %s, and the check counts %i', async (from, to, broken) => {
     await using t = await shop();
     await t.deploy(from);

@@ -48,7 +48,21 @@ async function stopOfBusyNode(stopWithinMs: number | undefined, fault?: 'cut off
 }
 
 it('takes most of a minute without a limit', async () => {
-  expect(await stopOfBusyNode(undefined)).toBeGreaterThan(40_000);
+  expect(await stopOfBusyNode(undefined)).toSatisfy((ms) => ms > 40_000 && ms < 60_000);
+});
+
+it('lets a task and the step of a workflow work for 40 s', async () => {
+  await using sim = await simulateMesh({ nodes: 2, validators: 1 });
+  const [mesh, worker] = sim.nodes;
+  const work = () => sim.sleep(38_000).then(() => 'done');
+  const queue = mesh.coordination.tasks<string, string>('letters');
+  const working = worker.coordination.tasks('letters').work(work);
+  const run = await worker.workflows.define('report', (flow) => flow.step('write', work)).start();
+  await queue.add({ key: 'letter', input: '' });
+  await sim.advance(1_000);
+  await Promise.all([worker.stop(), working]);
+  expect(await queue.get('letter')).toMatchObject({ state: 'done' });
+  expect(await mesh.workflows.get(run.id).steps()).toMatchObject([{ state: 'done' }]);
 });
 
 it.each([5_000, 10_000, 30_000])('lets work run, ends within %i ms, and the work ends elsewhere', async (limitMs) => {

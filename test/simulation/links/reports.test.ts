@@ -23,6 +23,7 @@ const tillOf = (actions: object) =>
   defineAgent({
     name: 'till',
     home: 'byKey',
+    retryMessages: { retries: 0 },
     actions: { sell: ({ send }) => void send(office, 'main').count(), ...actions },
   });
 const sound = tillOf({ recall() {} });

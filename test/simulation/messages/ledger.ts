@@ -23,6 +23,7 @@ export async function ledgerScene(twists: Twists = {}, traits: object = {}, opti
   const ledgerOn = (node: Mesh) =>
     defineAgent({
       name: 'ledger',
+      retryMessages: { retries: 0 },
       eager: true,
       state: { names: [] as string[] },
       ...traits,

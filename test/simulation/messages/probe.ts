@@ -25,6 +25,7 @@ export async function probing(options: Partial<SimulationOptions> = {}) {
   const codes: Record<string, Code> = {};
   const probe = defineAgent({
     name: 'probe',
+    retryMessages: { retries: 0 },
     eager: true,
     idleMs: 1_000,
     state: { count: 0 },

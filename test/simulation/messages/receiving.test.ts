@@ -8,6 +8,7 @@ import { probing, upTo } from './probe.ts';
 const ledgerWith = (options: object = {}, broken = new Set<unknown>()) =>
   defineAgent({
     name: 'ledger',
+    retryMessages: { retries: 0 },
     idleMs: 1_000,
     state: { items: [] as unknown[] },
     actions: {

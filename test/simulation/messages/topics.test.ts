@@ -9,6 +9,7 @@ type Following = SubscribeOptions & { readonly topic: string; readonly action?: 
 
 const reader = defineAgent({
   name: 'reader',
+  retryMessages: { retries: 0 },
   idleMs: 1_000,
   state: { seen: [] as unknown[] },
   actions: {

@@ -1,7 +1,9 @@
 /** Runs whose code changes: patches, keys, questions, and replays that differ. */
 import { describe, expect, it } from 'vitest';
+import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { pause } from '../../../src/base/runtime/clock.ts';
 import type { Flow } from '../../../src/work/workflows/calls.ts';
+import { Patches } from '../../../src/work/workflows/run/core/patches.ts';
 import { Scene } from './scene.ts';
 
 /** Steps that note their keys. Those in `hanging` never end. */
@@ -46,29 +48,29 @@ describe('a patch', () => {
     await scene.deploy(code('patched'));
     await past.signal('ship');
     expect(await scene.resultOf(past)).not.toBeInstanceOf(Error);
-    await scene.deploy(code('always'));
+    await scene.deploy(code('always'), { patches: ['screen'] });
     await before.signal('ship');
     expect(await scene.resultOf(before)).not.toBeInstanceOf(Error);
-    expect(seen).toEqual(['charge a/1', 'screen b/1', 'charge b/2']);
+    expect(seen).toEqual(['charge a/charge.0', 'screen b/screen.0', 'charge b/charge.0']);
     expect((await before.steps()).map(({ name, state }) => `${name} ${state}`)).toEqual(
       ['go', 'screen', 'charge', 'ship'].map((name) => `${name} done`),
     );
   });
 
   it.each([
-    [false, ['charge a/1', 'charge a/1']],
-    [true, ['charge a/charge.0', 'charge a/charge.0']],
-  ])('does not apply where a step may have begun unrecorded (namedKeys: %s)', async (namedKeys, expected) => {
+    [true, ['charge a/1', 'charge a/1']],
+    [false, ['charge a/charge.0', 'charge a/charge.0']],
+  ])('does not apply where a step may have begun unrecorded (by position: %s)', async (keysByPosition, expected) => {
     const scene = new Scene();
     const { seen, hanging, code } = order(scene);
-    await scene.deploy(code('never'), { namedKeys });
+    await scene.deploy(code('never'), { keysByPosition });
     const run = await scene.client.start('order', 0, { id: 'a' });
     hanging.add('charge');
     await run.signal('go');
     await scene.until(() => seen.length === 1);
     hanging.clear();
     // An open run keeps the keys that it has.
-    await scene.deploy(code('patched'), { namedKeys: !namedKeys });
+    await scene.deploy(code('patched'));
     await run.signal('ship');
     expect(await scene.resultOf(run)).not.toBeInstanceOf(Error);
     expect(seen).toEqual(expected);
@@ -92,7 +94,7 @@ describe('a patch', () => {
     await run.signal('ship');
     expect(await scene.resultOf(run)).not.toBeInstanceOf(Error);
     await result;
-    expect(seen).toEqual(['screen a/1', 'screen a/1', 'charge a/2']);
+    expect(seen).toEqual(['screen a/screen.0', 'screen a/screen.0', 'charge a/charge.0']);
     await run.resume(); // A program that resumes by hand may come too late.
   });
 
@@ -106,15 +108,39 @@ describe('a patch', () => {
     const again = await run.rerun({ from: 'charge', id: 'b' });
     await again.signal('ship');
     expect(await scene.resultOf(again)).not.toBeInstanceOf(Error);
-    expect(seen).toEqual(['screen a/1', 'charge a/2', 'charge b/2']);
+    expect(seen).toEqual(['screen a/screen.0', 'charge a/charge.0', 'charge b/charge.0']);
   });
+});
+
+it('a failed step with a key by position keeps that in its rerun, and no added step takes it', async () => {
+  const scene = new Scene();
+  const { seen, step } = stepsOf(scene);
+  const charge = (flow: Flow) =>
+    flow.step('charge', ({ key }) =>
+      seen.push(`charge ${key}`) === 1 ? Promise.reject(new Error('lost')) : undefined,
+    );
+  await scene.deploy({ work: charge }, { keysByPosition: true });
+  const run = await scene.client.start('work', 0, { id: 'a' });
+  expect(await scene.resultOf(run)).toBeInstanceOf(Error);
+  await scene.deploy({ work: (flow: Flow) => step(flow, 'screen').then(() => charge(flow)) });
+  expect(await scene.resultOf(await run.rerun({ id: 'b' }))).not.toBeInstanceOf(Error);
+  expect(seen).toEqual(['charge a/0', 'screen b/screen.0', 'charge a/0']);
+});
+
+it.each([
+  [3, { name: 'screen', is: 'unknown' }],
+  [true, undefined],
+])('code without a list stops at a patch whose note has its call, and not at an older one: %s', (value, conflict) => {
+  const patches = new Patches(undefined);
+  patches.learn({ kind: 'began', at: 0, node: '', name: 'patch screen', value: encodeValue(value) }, 1);
+  expect([patches.conflictBefore(2), patches.conflictBefore(3)]).toEqual([undefined, conflict]);
 });
 
 it('named keys tell repeats apart, and fit into a header whatever the name', async () => {
   const scene = new Scene();
   const { seen, step } = stepsOf(scene);
   const names = ['mail', 'mail', 'mail.0', 'grüße\r\n', 'x'.repeat(200)];
-  await scene.deploy({ work: (flow: Flow) => flow.map(names, (name) => step(flow, name)) }, { namedKeys: true });
+  await scene.deploy({ work: (flow: Flow) => flow.map(names, (name) => step(flow, name)) });
   expect(await scene.resultOf(await scene.client.start('work', 0, { id: 'a' }))).not.toBeInstanceOf(Error);
   const keys = seen.map((line) => line.split(' ').at(-1));
   expect(new Set(keys).size).toBe(names.length);
@@ -136,7 +162,7 @@ describe('a replay that differs has no effect', () => {
     await run.resume();
     await scene.pass(100);
     expect(await run.status()).toMatchObject({ state: 'stuck', waitsFor: [] });
-    expect(seen).toEqual(['charge a/0', 'mail a/1']);
+    expect(seen).toEqual(['charge a/charge.0', 'mail a/mail.0']);
   });
 
   it('if the code throws at an old result, and says so', async () => {

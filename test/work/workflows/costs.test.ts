@@ -103,7 +103,7 @@ describe('a run that its starter executes', () => {
       await run.delete();
       await expect(run.result()).rejects.toMatchObject({ code: 'NOT_FOUND' });
     }
-    expect([keys[0], keys[3]]).toEqual(['a/0', expect.stringMatching(/^a~\d+\/0$/)]);
+    expect([keys[0], keys[3]]).toEqual(['a/step.0', expect.stringMatching(/^a~\d+\/step\.0$/)]);
   });
 
   it.each(['after', 'later'] as const)(

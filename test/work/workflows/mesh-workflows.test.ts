@@ -263,7 +263,7 @@ it('a cancelled step that ignores its signal keeps its place from others for sec
   expect(begun).toEqual(['first', 'second']);
   expect(shared.clock.now() - cancelledAt).toBeLessThan(10_000);
   const stopped = workflows.stop();
-  await shared.clock.advance(10_000);
+  await shared.clock.advance(41_000);
   await stopped;
 });
 
@@ -401,14 +401,14 @@ it('a run that has ended leaves no alarm, which would keep its journal in memory
   expect(waiting.size).toBeLessThan(10);
 });
 
-it('a made-up id of a run is valid, or the error says what to do', async () => {
+it('a made-up id of a run is valid, however long the names are', async () => {
   const shared = new SharedOrder([createJournal()]);
   const workflows = new MeshWorkflows(shared.node());
   const name = `a${'😀'.repeat(110)}`;
   const child = workflows.define(name, () => 1);
   const parent = workflows.define('parent', (flow) => flow.child(name));
   const run = await parent.start(undefined, { id: 'x'.repeat(256) });
-  expect(await outcomeOf(shared, run.result())).toMatchObject({ message: expect.stringContaining('a shorter id') });
+  expect(await outcomeOf(shared, run.result())).toBe(1);
   expect(await outcomeOf(shared, (await child.start()).result())).toBe(1);
   await workflows.stop();
 });
@@ -433,7 +433,7 @@ it('a step whose key is given as undefined gets the default key', async () => {
   await using mesh = await createMesh();
   const options = { key: undefined } as never;
   mesh.workflows.define('pay', (flow) => flow.step('pay', ({ key }) => key, options));
-  expect(await (await mesh.workflows.start('pay', null, { id: 'order' })).result()).toBe('order/0');
+  expect(await (await mesh.workflows.start('pay', null, { id: 'order' })).result()).toBe('order/pay.0');
 });
 
 it('a node that stops lets an undo end, so that the next node does not repeat it', async () => {

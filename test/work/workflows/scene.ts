@@ -19,10 +19,17 @@ export class Scene {
   isAlive = false;
   #kill = (_how: Death): void => undefined;
 
-  /** Starts a process, after killing the last one. */
-  async deploy(codes: Record<string, Code>, options?: WorkflowOptions): Promise<void> {
+  /** Starts a process, after killing the last one. With `keysByPosition`, it offers its workflows as earlier releases did. */
+  async deploy(
+    codes: Record<string, Code>,
+    { keysByPosition, ...options }: WorkflowOptions & { keysByPosition?: boolean } = {},
+  ): Promise<void> {
     this.kill();
     const store = this.shared.node();
+    const submit = store.client.submit.bind(store.client);
+    if (keysByPosition)
+      store.client.submit = (command, within) =>
+        submit(command.kind === 'journal.attend' ? { ...command, namedKeys: [] } : command, within);
     const { clock } = store;
     const never = () => new Promise<never>(() => undefined);
     let isDead = false;

@@ -101,7 +101,7 @@ it('a key stays for the same work, and never comes again for other work', async 
   await scene.resultOf(run);
   await run.delete();
   await scene.resultOf(await scene.client.start('work', 1, { id: 'nightly' }));
-  expect(keys.slice(0, 3)).toEqual(['nightly/0', 'nightly/0', 'nightly/0']);
+  expect(keys.slice(0, 3)).toEqual(Array(3).fill('nightly/charge.0'));
   expect([keys.length, new Set(keys).size]).toEqual([8, 6]);
 });
 

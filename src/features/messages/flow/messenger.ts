@@ -91,7 +91,9 @@ export class Messenger {
       signal,
       open: (call) => {
         const waits = { kind: 'waits', call: call.number, name: label, timeoutMs: waitMs } as const;
-        const send = (): void => this.#send(call, { ...waits, message: this.#traced('call', sent) });
+        const keys = call.keptKeys;
+        const send = (): void =>
+          this.#send(call, { ...waits, message: this.#traced('call', keys ? { ...sent, keys } : sent) });
         // Later messages must not wait for a slow schema. If that refuses, the failure cancels the callee.
         if (misfit instanceof Promise) void misfit.then((error) => error && this.#fail(call, error));
         if (misfit instanceof Error) this.#fail(call, misfit);

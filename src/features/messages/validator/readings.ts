@@ -8,6 +8,7 @@
 
 import { table } from '../../../protocols/store/declare.ts';
 import { discardRun } from '../../../work/workflows/journal/agent-changes.ts';
+import { maxMessageRetries } from '../../../work/workflows/journal/commands.ts';
 import { isDropped } from '../../../work/workflows/journal/owners.ts';
 import type { Change } from '../../../work/workflows/journal/rows/change.ts';
 import { setTurn } from '../../../work/workflows/journal/rows/fair-queue.ts';
@@ -15,8 +16,9 @@ import { firstInInbox, laneOf } from '../../../work/workflows/journal/rows/inbox
 import type { MessageOf } from '../../../work/workflows/journal/rows/message.ts';
 import { dated, expiryOf, hasExpired, type Reading } from '../../../work/workflows/journal/rows/reading.ts';
 import { hasStopped, isOutOfQueue, payerOf, payerWith, type Run } from '../../../work/workflows/journal/rows/run.ts';
+import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import { countDropped, type DropReason, slotOf, timerOf } from '../channels/reading-rows.ts';
-import { asReading } from './rows.ts';
+import { asReading, failedTries } from './rows.ts';
 
 const latest = table<[slot: string], number>('journal.latestReading');
 
@@ -35,6 +37,8 @@ export function admitReading(change: Change, run: Run, message: MessageOf<'call'
   const { since, expiresInMs } = dated(message.reading as Reading, context);
   const slot = slotOf(message);
   asReading.set(run, { slot, since, expiresInMs });
+  // A retry could come after a newer reading, or after the expiry.
+  if (context.follows(journalRules.keptKeys)) failedTries.set(run, maxMessageRetries);
   runs.saveOne(run);
   if (slot !== undefined) {
     const earlier = rows.get(latest, [slot]);

@@ -18,10 +18,11 @@ import { firstInInbox, joinQueue } from '../../../work/workflows/journal/rows/in
 import { isFromHome, type MessageOf, replyTo } from '../../../work/workflows/journal/rows/message.ts';
 import { isOneWay, type Run } from '../../../work/workflows/journal/rows/run.ts';
 import { spent } from '../../../work/workflows/journal/rows/tables.ts';
-import { createCall, isCancelledAtStart, revive } from '../../../work/workflows/journal/starts.ts';
+import { createCall, isCancelledAtStart, keepKeys, revive } from '../../../work/workflows/journal/starts.ts';
 import { signerOf } from './hooks.ts';
 import { postResult } from './post.ts';
 import { admitReading, dropsOnArrival } from './readings.ts';
+import { callees } from './rows.ts';
 import { watchUnknown } from './unknown-agents.ts';
 
 export interface Arrival {
@@ -57,6 +58,8 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
   run.isBeside = isQuestion;
   if (home !== sender.home) run.home = home;
   add(rows, run, { kind: 'started', at: date, node, name: trace, value: input });
+  const asked = sender.home === home && sender.call ? rows.get(callees, [...sender.call]) : undefined;
+  if (asked?.id === id) keepKeys(change, run, asked.keys);
   if (message.ended !== undefined || isOfEndedWork(change.context, subject, sender.since))
     cancelOnArrival(change, run, message);
   else if (subject !== undefined && !mayNameSubject(rows, message))

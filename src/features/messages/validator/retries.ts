@@ -14,14 +14,14 @@ import { chainOf, isStopped } from '../../chains/validator/chains.ts';
 import { failedTries } from './rows.ts';
 
 /** If the rerun is refused, as for the award of an allocation, the message stays owed. */
-export function retryMessage(change: Change, failed: Run, { retries, backoffMs, reused }: Retry): void {
+export function retryMessage(change: Change, failed: Run, { retries, backoffMs, reused, keys }: Retry): void {
   const { id, number, agent = '', workflow, subject, sender, starter } = failed;
   const retried = failedTries.of(failed);
   if (failed.ended !== 'failed' || !isOwed(failed) || retried >= retries) return;
   if (isOfEndedWork(change.context, subject, sender?.since) || isStopped(change.rows, chainOf(failed))) return;
   const as = `${runIdOf(agent, workflow.slice(agent.indexOf('/') + 1), `retry-${number}`)}~m`;
   const dueDate = change.date + backoffDelay(retried, backoffMs, Math.max(backoffMs, longestBackoffMs));
-  const command = { kind: 'journal.rerun', id, as, reused, generated: true } as const;
+  const command = { kind: 'journal.rerun', id, as, reused, keys, generated: true } as const;
   rerun(change, starter, failed, command, (run) => {
     Object.assign(run, { dueDate, sender });
     failedTries.set(run, retried + 1);

@@ -101,7 +101,7 @@ const queries = Object.fromEntries(
  * the same. If nothing helps, they leave out only this turn, or the outputs of its last tools. So they do with a file or a
  * long text whose first model call fails otherwise, but for status 401 and those above 500. `regenerate` sends it again.
  *
- * **A reload, a message and Stop** are tried again if their host is lost. `retryQueries` adds your own queries.
+ * **A reload, a message and Stop** are tried again if their host is lost. `retryQueries` applies only to your own queries.
  *
  * **A tool** has no time limit but Stop, unless `toolSteps` gives it one.
  *
@@ -161,7 +161,7 @@ export function defineChat<
 }
 
 /** The queries of every chat can be repeated. `defineAgent` checks the option. */
-function withOwnQueries(given: unknown = false): unknown {
+function withOwnQueries(given: unknown): unknown {
   if (given === false) return Object.keys(queries);
   return Array.isArray(given) ? [...given, ...Object.keys(queries)] : given;
 }

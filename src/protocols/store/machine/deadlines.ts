@@ -13,6 +13,8 @@ export const deadlineQueues = {
   spare: table<DeadlineKey>('due.spare'),
   /** The `spare` deadlines that were passed over when space was short, because they would forget an idempotency key. */
   keyed: table<DeadlineKey>('due.keyed'),
+  /** Those among them that never come early, because their reducer cannot keep a key without its work. */
+  kept: table<DeadlineKey>('due.kept'),
 };
 type Queue = keyof typeof deadlineQueues;
 const queues = Object.keys(deadlineQueues) as Queue[];
@@ -55,7 +57,9 @@ export class Deadlines {
     const at = Math.ceil(deadline.at);
     rows.delete(deadlineQueues[queue], [at, reducer, deadline.key]);
     if (this.#first[queue] === at) this.#first[queue] = undefined;
-    if (queue === 'spare' && this.#firstIn('keyed') <= at) this.delete(rows, reducer, deadline, 'keyed');
+    if (queue !== 'spare') return;
+    for (const later of ['keyed', 'kept'] as const)
+      if (this.#firstIn(later) <= at) this.delete(rows, reducer, deadline, later);
   }
 
   /** Call it when rows were taken back or replaced. */
@@ -77,7 +81,7 @@ export class Deadlines {
     if (queue === undefined || first === undefined) return undefined;
     const [[at, reducer, key]] = first;
     const isKeyed = queue === 'keyed';
-    return { reducer, deadline: { at, key, kind: isKeyed ? 'spare' : queue }, isKeyed };
+    return { reducer, deadline: { at, key, kind: isKeyed || queue === 'kept' ? 'spare' : queue }, isKeyed };
   }
 
   /** Returns the queue whose first deadline comes early, because space is short. */

@@ -18,7 +18,7 @@ export const mostQuotaBytes = 1024 * 1024 * 1024 * 1024 * 1024;
 export const spareShare = 0.75;
 /** Above this share, health warns. */
 export const warningShare = 0.8;
-/** Above this share, idempotency keys are forgotten early too. Only the application can free what remains above it. */
+/** Above this share, runs with an idempotency key are deleted early too, except for that key. Only the application can free what remains above it. */
 export const keysShare = 0.85;
 /** Above this share, budgets and strict rates take no new keys. */
 const rateKeysShare = 0.88;

@@ -128,11 +128,14 @@ export class RowMachine {
   #expire({ deadline, isKeyed }: Due, reducer: AnyRowReducer, context: RowContext): void {
     const { rows, time, date, follows } = context;
     if (deadline.at > time) {
-      const payer = follows(storeRules.keysLast) && !isKeyed ? reducer.payerOfKey?.(deadline, context) : undefined;
-      if (payer !== undefined) {
-        this.#deadlines.add(rows, reducer.name, deadline, payer, 'keyed');
+      const guardsKey = follows(isKeyed ? storeRules.keysStay : storeRules.keysLast);
+      const payer = guardsKey ? reducer.payerOfKey?.(deadline, context) : undefined;
+      const staysWhole = follows(storeRules.keysStay) && reducer.keepKey === undefined;
+      if (payer !== undefined && (staysWhole || !isKeyed)) {
+        this.#deadlines.add(rows, reducer.name, deadline, payer, staysWhole ? 'kept' : 'keyed');
         return;
       }
+      if (payer !== undefined) reducer.keepKey?.(deadline, context);
       this.store.totals.forgotten += 1;
       this.store.totals.forgottenAt = time;
       if (isKeyed) this.store.totals.keyForgottenAt = date;

@@ -100,8 +100,10 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
    * `deadline.at` is after `context.time`. What must stay then needs another kind of deadline, or none.
    */
   expire?(deadline: RowDeadline, context: RowContext): void;
-  /** Returns who pays for a `spare` deadline if it would forget an idempotency key. It then comes early only as a last resort. */
+  /** Returns who pays for a `spare` deadline if it would forget an idempotency key. It then comes early only as a last resort, and after `keepKey`. */
   payerOfKey?(deadline: RowDeadline, context: RowContext): Payer | undefined;
+  /** Stores what refuses the key of such a deadline until `deadline.at`. Without this, the deadline never comes early. */
+  keepKey?(deadline: RowDeadline, context: RowContext): void;
   /** Called at least once for each `timer` after the date was corrected. One that waits for a date must be moved. */
   redate?(deadline: RowDeadline, context: RowContext): void;
   /** Returns true if a process holds a lease on something outside the store, which the store cannot fence. */

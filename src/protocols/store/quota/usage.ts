@@ -47,9 +47,9 @@ export interface StorageUsage {
   readonly forgotten: number;
   /** When the last of those was forgotten, in milliseconds since 1970. */
   readonly forgottenAt: number | undefined;
-  /** Set from 80 % of the quota, if ended work with idempotency keys is all that is left to forget. That begins at 85 %. */
+  /** Set from 80 % of the quota, if ended runs with idempotency keys are all that is left to delete. That begins at 85 %. */
   readonly keysAtRisk?: true;
-  /** When an idempotency key was last forgotten early, in milliseconds since 1970. */
+  /** When such a run was last deleted early, in milliseconds since 1970. Its key stays, and refuses a repeat. */
   readonly keyForgottenAt?: number;
   /** When a write was last refused for lack of room, in milliseconds since 1970. */
   readonly refusedAt: number | undefined;

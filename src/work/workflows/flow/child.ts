@@ -7,6 +7,7 @@ import { rootName, unitOf } from '../../homes/names.ts';
 import { kindAbove } from '../../host-lists.ts';
 import type { ChildOptions, StepContext } from '../calls.ts';
 import { decoded } from '../failures.ts';
+import { childIdOf } from '../run/core/calls.ts';
 import type { Execution } from '../run/execution.ts';
 import { hasHome, type Undo } from '../run/tenure.ts';
 import type { Caller } from './waits.ts';
@@ -24,7 +25,7 @@ export function callChild(
   const { id: chosenId, undo = false } = options;
   const name = `run ${workflow}`;
   if (chosenId !== undefined) requireSameHome(execution, chosenId);
-  const idOf = (number: number): string => chosenId ?? caller.keyOf(number, name);
+  const idOf = (number: number): string => chosenId ?? childIdOf(caller.keyOf(number, name));
   const input = encodeInput('The input of a workflow', given); // The code may change it before the child starts.
   const shownOf = (number: number) => ({
     child: idOf(number),
@@ -39,7 +40,8 @@ export function callChild(
     begin(number) {
       const id = idOf(number);
       execution.run.store.services?.deadlocks.onWait(execution);
-      const started = { id, isGenerated: chosenId === undefined, workflow, input, isUndoable: undo === true };
+      const keys = execution.state.calls.keptBelow(number);
+      const started = { id, isGenerated: chosenId === undefined, workflow, input, isUndoable: undo === true, keys };
       const run = ({ signal }: StepContext): Promise<Value> => execution.children.run(started, signal);
       execution.perform(number, { name, run, options: {}, isChild: true, shown: shownOf(number) });
     },

@@ -5,7 +5,6 @@ import type { Rule } from '../../../protocols/store/declare.ts';
 import type { ChildOptions } from '../calls.ts';
 import type { Written } from '../journal/commands.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
-import type { OwnPatch } from '../run/core/patches.ts';
 import type { RunStore, Step, Undo } from '../run/tenure.ts';
 import type { OpenCall } from './open-call.ts';
 import type { Wait, WaitSpec, Waits } from './waits.ts';
@@ -40,11 +39,6 @@ export interface FlowRun {
    * next, or has no further call and all validators have the rule. The call must store an entry when it begins.
    */
   mayInsert(name: string, rule: Rule): boolean;
-  /**
-   * Returns whether the run follows a change of the library's behaviour. It does unless it has passed this point without.
-   * The first answer holds for the whole run. A verb asks just before the first call whose meaning depends on it.
-   */
-  follows(patch: OwnPatch): boolean;
   /** Stores an entry that belongs to no call, with the next command that the run sends anyway. */
   piggyback(entry: Written): void;
   /** Lets a verb add to the entry that ends the run well. If `complete` rejects, the run fails. */

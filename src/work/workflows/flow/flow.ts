@@ -13,7 +13,6 @@ import type { ChildOptions, Flow } from '../calls.ts';
 import { calledInStep, replaysForever } from '../failures.ts';
 import type { Written } from '../journal/commands.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
-import type { OwnPatch } from '../run/core/patches.ts';
 import { beganAt } from '../run/core/state.ts';
 import type { Execution } from '../run/execution.ts';
 import { markSending } from '../run/spans.ts';
@@ -165,11 +164,6 @@ class ExecutedRun implements CoreRun, Caller {
   mayInsert(name: string, rule: Rule): boolean {
     const { ahead, made } = this.execution.state.calls;
     return ahead.size > 0 ? ahead.get(made)?.name === name : this.store.client.isKnownToSupport(rule);
-  }
-
-  follows(name: OwnPatch): boolean {
-    this.execution.tell({ type: 'ownPatch', name });
-    return this.execution.state.patches?.answers.get(name) === true;
   }
 
   piggyback(entry: Written): void {

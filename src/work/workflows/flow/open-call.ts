@@ -26,6 +26,11 @@ export class OpenCall {
     return this.#execution.state.calls.waitingSince(this.number) !== undefined;
   }
 
+  /** The encoded keys that the call's callee keeps from an earlier try. */
+  get keptKeys(): Uint8Array | undefined {
+    return this.#execution.state.calls.keptBelow(this.number);
+  }
+
   write(entries: readonly Written[]): void {
     for (const entry of entries) void this.#execution.write(entry);
   }

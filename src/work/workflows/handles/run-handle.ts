@@ -29,11 +29,13 @@ import { decoded, type EndOf, resultOf } from '../failures.ts';
 import { type Control, isCleanup, runTopic } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
 import type { Head } from '../journal/replies.ts';
+import { journalRules } from '../journal/rules.ts';
 import { hasHome, untilStored } from '../run/tenure.ts';
 import type { RerunOptions, WorkflowRun, WorkflowStatus } from '../workflows.ts';
 import { eventsIn } from './history.ts';
 import { entriesOf, type ReadPage, readJournal, valueAt } from './journal-pages.ts';
 import { RerunPlan } from './rerun.ts';
+import { type NextTry, RerunKeys } from './rerun-keys.ts';
 import { answerQuestion } from './run-approval.ts';
 import { isQueued, noSuchRun, type RunReader } from './run-reader.ts';
 import { stepsArguments, stepsIn } from './steps.ts';
@@ -66,6 +68,7 @@ const rerunArguments = v.object({
   askAgain: v.optional(v.boolean('must be true or false')),
   from: v.optional(v.union([v.string(), positive], 'must be the name of a step, or its number counted from 1')),
   id: v.optional(givenName),
+  newKeys: yesOrNo,
   version: v.optional(positive),
   ...orderingOptions,
 });
@@ -270,7 +273,7 @@ function idOfRerun({ store, newId }: HandleParts, { id, workflow }: Head, given:
 
 /** Returns the id of the new run. With `resumes`, it takes the place of the original. */
 async function rerun(parts: HandleParts, id: string, options: RerunOptions, resumes = false): Promise<string> {
-  const { askAgain, from, id: given, version, ...waiting } = options;
+  const { askAgain, from, id: given, newKeys, version, ...waiting } = options;
   if (askAgain && from !== undefined)
     throw invalid(`Run '${id}' cannot be run again`, { askAgain: 'cannot be combined with from' });
   const { client } = parts.store;
@@ -284,6 +287,8 @@ async function rerun(parts: HandleParts, id: string, options: RerunOptions, resu
   // The validators refuse an open run, whatever the step.
   const isOpen = head.endedAt === undefined && head.state !== 'stuck';
   const reused = isOpen ? 0 : askAgain ? plan.reusedBeforeOutage() : plan.reusedBefore(from);
+  const keys =
+    newKeys || isOpen ? undefined : await keptKeys(parts, id, { reused, repeatsDone: from !== undefined }, waiting);
   const command = {
     kind: 'journal.rerun',
     id,
@@ -292,6 +297,7 @@ async function rerun(parts: HandleParts, id: string, options: RerunOptions, resu
     version,
     generated: given === undefined || undefined,
     ...(resumes && { resumes }),
+    ...(keys && { keys }),
   };
   const whyNot = ({ reason, parent, step }: ErrorData): string => {
     if (reason === 'open')
@@ -314,14 +320,27 @@ async function rerun(parts: HandleParts, id: string, options: RerunOptions, resu
   return as;
 }
 
+async function keptKeys(
+  { store, reader }: HandleParts,
+  id: string,
+  next: NextTry,
+  options: OrderingOptions,
+): Promise<Uint8Array> {
+  const { client } = store;
+  if (await client.supports(journalRules.keptKeys, options))
+    return new RerunKeys(client, reader.kinds, options).after(id, next);
+  const text = `Run '${id}' cannot be run again with its idempotency keys until all validators are upgraded. Finish the upgrade. If a repeated effect does no harm, rerun it with newKeys: true, or --new-keys.`;
+  throw new QuorateError('NOT_PERMITTED', text, { id });
+}
+
 /** The debt of a message has passed to its rerun. Returns the id of that, or runs it again if it has had no effect. */
 async function followRerun(parts: HandleParts, id: string, options: RerunOptions): Promise<string> {
-  const { askAgain: _, from, id: given, version, ...waiting } = options;
+  const { askAgain: _, from, id: given, newKeys, version, ...waiting } = options;
   const { rerunAs = '' } = (await parts.reader.find(id, waiting)).head;
   const next = (await parts.reader.find(rerunAs, waiting).catch(ignoring('NOT_FOUND')))?.head;
   if (next?.rerunOf === id) {
     if (next.state === 'failed' || next.state === 'cancelled') return rerun(parts, next.id, options);
-    if ((from ?? given ?? version) === undefined) return next.id;
+    if ((from ?? given ?? version) === undefined && !newKeys) return next.id;
   }
   const text = `Message '${id}' was run again already, and takes effect only once. Its status names that run.`;
   throw new QuorateError('NOT_PERMITTED', text, { id, reason: 'was-rerun' });

@@ -24,6 +24,7 @@ import {
   dependent,
   homeName,
   inChain,
+  keptKeys,
   outgoing,
   sends,
   terms,
@@ -104,11 +105,12 @@ export const longestBackoffMs = 60_000;
  * @limit Agents
  */
 export const maxMessageRetries = 1_000;
-/** How a failed message is tried again. `reused` is as in `journal.rerun`. */
+/** How a failed message is tried again. `reused` and `keys` are as in `journal.rerun`. */
 const retry = v.strictObject({
   retries: whole(0, maxMessageRetries),
   backoffMs: whole(1, 2 ** 40),
   reused: whole(0, maxCalls),
+  keys: keptKeys,
 });
 export type Retry = v.InferOutput<typeof retry>;
 
@@ -216,6 +218,14 @@ export const beginningNote = 'beginning';
 export const isBeginningNote = ({ kind, call, name }: Entry): boolean =>
   kind === 'began' && call === undefined && name === beginningNote;
 
+export const keysNote = 'keys';
+/** Names the calls of a failed run that have no entry of their own. */
+export const unendedNote = 'unended';
+
+/** Returns whether an entry has the keys that a run keeps (`run/core/kept-keys.ts`). It is then the second. */
+export const isKeysNote = ({ kind, call, name }: Entry): boolean =>
+  kind === 'began' && call === undefined && name === keysNote;
+
 /** Returns the messages that an entry carries, if it has any. */
 export function messagesIn(entry: Written): readonly Committed[] | undefined {
   if ('sends' in entry) return typeof entry.sends === 'number' ? [] : entry.sends;
@@ -233,6 +243,7 @@ export function bytesOfEntry(entry: Written): number {
   const messages = messagesIn(entry);
   return (
     (entry.value?.length ?? 0) +
+    (('retry' in entry && entry.retry?.keys?.length) || 0) +
     (messages === undefined ? 0 : bytesOfMessages(messages)) +
     (forPartIn(entry)?.bytes ?? 0)
   );
@@ -313,6 +324,8 @@ export const startCommand = v.strictObject({
   keptFor: since(9, v.optional(v.strictObject({ dependent, home: homeName }))),
   /** The parent may undo this child after it has ended. */
   undoable: flag,
+  /** For the child of a rerun. */
+  keys: keptKeys,
   /** If the sender gets the run, the answer says so in the place of an event. It wins a tie with other nodes. */
   claim: flag,
   /** For a durable method: its agent, the token with which the sender holds that, and the version of its code. */
@@ -378,6 +391,7 @@ const otherCommands = v.variant('kind', [
     generated: flag,
     /** The new run takes the place of the original, which has failed. `as` is then `id`. */
     resumes: since(8, flag),
+    keys: keptKeys,
   }),
   ...workerCommands.options,
   v.strictObject({

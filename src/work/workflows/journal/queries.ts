@@ -69,7 +69,9 @@ export function answerTo(query: JournalQuery, rows: RowReader, declared: Declare
   }
   const last = run.ended === undefined ? run.refusal : run.length - 1;
   const outcome = last === undefined ? firstInQueue(rows, declared, run) : shownAt(rows, run, last);
-  return done({ head: headOf(rows, declared, run, query), ...(outcome !== undefined && { outcome }) });
+  const head = headOf(rows, declared, run, query);
+  if (query.keys) head.keys = [run.isMarked ? run.number : undefined, run.hasNamedKeys];
+  return done({ head, ...(outcome !== undefined && { outcome }) });
 }
 
 function shownAt(rows: RowReader, run: Run, index: number): Value {

@@ -22,7 +22,7 @@ const links = since(9, flag);
 const uses = since(10, flag);
 
 export const journalQueries = v.variant('kind', [
-  v.strictObject({ kind: v.literal('journal.get'), id: name, details: flag, links, uses }),
+  v.strictObject({ kind: v.literal('journal.get'), id: name, details: flag, links, uses, keys: since(12, flag) }),
   v.strictObject({ kind: v.literal('journal.read'), ...reading }),
   /** Like `journal.read`, but gives only the size of all but the shortest values. */
   v.strictObject({ kind: v.literal('journal.outline'), ...reading }),

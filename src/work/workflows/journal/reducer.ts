@@ -75,7 +75,7 @@ import { previewOf } from './preview.ts';
 import { answerTo } from './queries.ts';
 import { type JournalQuery, journalQueries } from './query-schemas.ts';
 import { refused, tooMany } from './refusals.ts';
-import { expire, forget, hasKey, isAwaited, unschedule } from './retention.ts';
+import { expire, forget, hasKey, isAwaited, keepKey, unschedule, usedKeyPrefix } from './retention.ts';
 import { Change, type Declared, type JournalPart, maxRunsAtOnce } from './rows/change.ts';
 import {
   add,
@@ -93,7 +93,7 @@ import { linePrefix, parkedPrefix } from './rows/holds.ts';
 import { noteTerms, stepAside } from './rows/inboxes.ts';
 import { takesLarge } from './rows/large-runs.ts';
 import { findRun, hasStopped, hostedUnder, isOneWay, payerOf, type Run, readRun } from './rows/run.ts';
-import { spent } from './rows/tables.ts';
+import { spent, usedKeys } from './rows/tables.ts';
 import { events, labelOf } from './rows/waits.ts';
 import { journalRules } from './rules.ts';
 import { share } from './sharing.ts';
@@ -239,6 +239,10 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
     return run && hasKey(run) ? payerOf(run) : undefined;
   }
 
+  keepKey({ key, at }: RowDeadline, context: RowContext): void {
+    keepKey(context, readRun(context.rows, key as number) as Run, at);
+  }
+
   /** The key of a deadline is a number for a run, and otherwise text that begins with its purpose. */
   expire({ key, kind }: RowDeadline, context: RowContext): void {
     changing(this.declared, context, (change) => {
@@ -258,6 +262,7 @@ function onNamedTimer(change: Change, key: string): void {
   if (added !== undefined) added(change, subject);
   else if (key.startsWith(droppedPrefix)) dropSomeRuns(change, subject);
   else if (key.startsWith(spentPrefix)) change.rows.delete(spent, [subject]);
+  else if (key.startsWith(usedKeyPrefix)) change.rows.delete(usedKeys, [subject]);
   else if (key.startsWith(linePrefix)) change.lines.add(subject);
   else if (key.startsWith(parkedPrefix)) unpark(change, change.runs.get(Number(subject)));
   else if (key.startsWith(timeoutPrefix)) {

@@ -10,6 +10,8 @@ export const { accepted, refusalError, refused, tooMany } = defineRefusals({
     cleanup: 'only the deletion of an agent starts its onDelete; to repeat one that has failed, rerun it',
     'agent-paused': "the run's agent or kind is paused, and 'quorate agents unpause' ends that",
     'workflow-paused': "the run's workflow is paused, and 'quorate workflows resume --whole' ends that",
+    'result-deleted':
+      'a run with this key has ended, and was deleted early because storage was short; it is not repeated, so look up its effect, and use a new key only if it had none',
     'later-session': 'a later session of this node has begun',
     'not-undoable': 'the run was not started as a child that can be undone',
   },

@@ -42,6 +42,8 @@ export const headSchema = v.strictObject({
   origin: v.optional(v.string()),
   depth: v.optional(integer),
   askedBy: v.optional(v.string()),
+  /** With `keys`: the mark of the run's keys, and whether they are named. */
+  keys: v.optional(v.strictTuple([v.optional(integer), v.boolean()])),
 });
 export type Head = v.InferOutput<typeof headSchema>;
 

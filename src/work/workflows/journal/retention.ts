@@ -1,19 +1,22 @@
 /** How long an ended run is kept. */
 
+import { hash } from 'node:crypto';
 import type { Dependent } from '../../../base/dependent.ts';
-import type { RowDeadline, RowReader, Rows } from '../../../protocols/store/declare.ts';
+import type { Answer, RowContext, RowDeadline, RowReader, Rows } from '../../../protocols/store/declare.ts';
 import { corrected, timeOfDate } from '../../../protocols/store/declare.ts';
 import type { Store } from '../../../protocols/store/store.ts';
 import { forEver, isCleanup } from './commands.ts';
+import { refused } from './refusals.ts';
 import type { Head } from './replies.ts';
 import { bitsOf } from './rows/bloom.ts';
 import { type Change, letterOf } from './rows/change.ts';
-import { isOwed, mayReopen, payerOf, type Run } from './rows/run.ts';
-import { children, part, usedIds } from './rows/tables.ts';
+import { isOwed, mayReopen, payerOf, payerWith, type Run } from './rows/run.ts';
+import { children, part, usedIds, usedKeys } from './rows/tables.ts';
 import { journalRules } from './rules.ts';
+import { standInWorkflow } from './stand-in-commands.ts';
 import { successorOf } from './successors.ts';
 
-/** The default retention, in milliseconds of agreed time. It ends earlier if the space is needed. */
+/** The default retention, in milliseconds of agreed time. If the space is needed, only a key stays that long. */
 export const keptMs = 7 * 24 * 3_600_000;
 /** The shortest retention when space is needed, so that those who wait for the run can read its result. */
 const readMs = 60_000;
@@ -26,6 +29,23 @@ const maxAncestors = 16;
 
 /** Whether a caller may rely on the id of this run to prevent a second one. */
 export const hasKey = (run: Run): boolean => (run.agent === undefined ? !run.isGenerated : !run.isKeyless);
+
+export const usedKeyPrefix = 'key ';
+const digestOf = (id: string): string => hash('sha256', id, 'base64url').slice(0, 22);
+
+/** Keeps the id of a run that goes early in use until `at`. A stand-in that is gone is replaced under its id. */
+export function keepKey({ rows, schedule }: RowContext, run: Run, at: number): void {
+  if (run.workflow === standInWorkflow) return;
+  const digest = digestOf(run.id);
+  rows.put(usedKeys, [digest], true, payerWith(run));
+  schedule({ at, key: usedKeyPrefix + digest, kind: 'retention' }, payerWith(run));
+}
+
+/** Refuses the id of a run of which only the key is left. A group without such keys saves the digest. */
+export const refusalOfUsedKey = (rows: RowReader, id: string): Answer | undefined =>
+  rows.first(usedKeys, []) !== undefined && rows.has(usedKeys, [digestOf(id)])
+    ? refused('CONFLICT', { id, reason: 'result-deleted' })
+    : undefined;
 
 /** Returns what would be lost with an ended run, besides its history. */
 export function keptFor(run: Run): Head['keptFor'] {

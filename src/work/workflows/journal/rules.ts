@@ -14,8 +14,6 @@ export const journalRules = defineRules({
   catalogs: 10,
   /** The backlogs of links and of senders are counted, and held to the free room. */
   fairBacklogs: 10,
-  /** The end of a failed message can start its retry. */
-  messageRetries: 10,
   /** A rerun copies the date at which its original began, if it reuses outcomes that may depend on that. */
   beginnings: 10,
   /** One command can start several calls of an agent, or end several that are stored. */
@@ -34,4 +32,6 @@ export const journalRules = defineRules({
   successors: 11,
   /** The lowest turn has no row in its lane. */
   fewerLanes: 11,
+  /** A rerun or retry, and its children and callees, can keep the keys of an earlier try. A reading has no retry. */
+  keptKeys: 12,
 });

@@ -10,13 +10,21 @@ import { isDeleted, newcomers, noteUse, tombstones } from '../../gone.ts';
 import { holderToken, recordLeaseMs } from '../../holds.ts';
 import { workRules } from '../../rules.ts';
 import { dropRun } from './agent-changes.ts';
-import { type BriefEnd, isCleanup, type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
+import {
+  type BriefEnd,
+  isCleanup,
+  type JournalCommand,
+  keysNote,
+  nodeTopic,
+  runTopic,
+  type Written,
+} from './commands.ts';
 import { cancel, cancelChildren } from './deferred-work.ts';
 import { type Attends, noteInvitation } from './invitations.ts';
 import { assign, end, enqueue, isCovered, isDropped, release, tellOwner } from './owners.ts';
 import { refused } from './refusals.ts';
 import { refuseReserved, reservedAs } from './reserved.ts';
-import { forget, isAwaited, keep, keepFor, mayBeUndone, mayHaveBeenUsed } from './retention.ts';
+import { forget, isAwaited, keep, keepFor, mayBeUndone, mayHaveBeenUsed, refusalOfUsedKey } from './retention.ts';
 import { isAnswer } from './rows/asked.ts';
 import type { Change } from './rows/change.ts';
 import { add, entryAt, watchTimeouts } from './rows/entries.ts';
@@ -64,7 +72,8 @@ export function start(change: Change, node: NodeId, command: Start): Answer {
   if (reservedAs(change, workflow) && !command.bulk) return refuseReserved(id);
   if (isCleanup(workflow) && change.context.follows(journalRules.cleanups))
     return refused('INVALID_ARGUMENT', { id, reason: 'cleanup' });
-  const claimant = command.claim && node;
+  // The answer to a claim stands for a journal without notes.
+  const claimant = command.keys === undefined ? command.claim && node : undefined;
   const [parentId, token] = command.parent ?? [];
   const parent = parentId === undefined ? undefined : findKept(change, parentId);
   const known = findKept(change, id);
@@ -81,6 +90,8 @@ export function start(change: Change, node: NodeId, command: Start): Answer {
     if (claimant !== undefined && known.owner === claimant) change.context.emit(nodeTopic(claimant), id);
     return done();
   }
+  const used = known === undefined && !generated ? refusalOfUsedKey(rows, id) : undefined;
+  if (used !== undefined) return used;
   // The child would outlive a parent that has ended or is being undone.
   const isOrphan = parent?.owner !== node || parent.token !== token || parent.undoing !== undefined;
   if (parentId !== undefined && isOrphan) return refused('STALE_TOKEN', { id: parentId, token: token ?? 0 });
@@ -102,11 +113,19 @@ export function start(change: Change, node: NodeId, command: Start): Answer {
     rows.put(children, [parent.number, part.child, run.number], true, payerOf(run));
   }
   add(rows, run, { kind: 'started', at: date, node, name: trace, value: input });
+  keepKeys(change, run, command.keys);
   if (endsAtStart(change, run, command)) return done();
   const previous = claimant && change.workers.get(claimant)?.latest;
   assign(change, run, { claimant });
   if (claimant === undefined || run.owner !== claimant) return done();
   return claimed(change, run, previous, date);
+}
+
+/** Adds the note of the keys that a run keeps, directly behind its start. */
+export function keepKeys({ rows, date }: Change, run: Run, keys: Uint8Array | undefined): void {
+  if (keys === undefined) return;
+  run.hasNamedKeys = true;
+  add(rows, run, { kind: 'began', at: date, node: run.starter, name: keysNote, value: keys });
 }
 
 export function noteAsked(change: Change, run: Run, asked: Asked): void {
@@ -152,7 +171,7 @@ export function startCall(
   }
   if (rows.has(spent, [id])) return refused('NOT_FOUND', { id });
   if (holderToken(rows, agent) !== token) return refused('STALE_TOKEN', { id: agent, token });
-  const held = change.crowdedMail?.refusalOfStart(change, workflow, agent);
+  const held = refusalOfUsedKey(rows, id) ?? change.crowdedMail?.refusalOfStart(change, workflow, agent);
   if (held !== undefined) return held;
   const run = createCall(change, node, command, mayHaveBegun(change, agent, command) ? command.at : date);
   if (!run.isBeside) revive(change, agent);
@@ -234,7 +253,7 @@ export function recordCalls(
     const { id, subject, hasBegun } = start;
     if (start.agent === undefined || subject !== calls[0]?.start.subject) return refused('INVALID_ARGUMENT', { id });
     const [agent, hold] = start.agent;
-    const isNew = findKept(change, id) === undefined && !rows.has(spent, [id]);
+    const isNew = findKept(change, id) === undefined && !rows.has(spent, [id]) && !refusalOfUsedKey(rows, id);
     const isInTurn = holderToken(rows, agent) === hold && mayHaveBegun(change, agent, start);
     const isAllowed = subject === undefined || hasBegun || mayOpenWork(rows, subject);
     if (!isNew || !isInTurn || !isAllowed || isCancelledAtStart(change, start)) return refused('CONFLICT', { id });
@@ -357,7 +376,7 @@ export function rerun(
   change: Change,
   node: NodeId,
   source: Run,
-  { id, as, reused, version = 0, generated, resumes }: JournalCommand & { kind: 'journal.rerun' },
+  { id, as, reused, version = 0, generated, resumes, keys }: JournalCommand & { kind: 'journal.rerun' },
   /** Changes the new run before it is queued. */
   adjust?: (run: Run) => void,
 ): Answer {
@@ -376,6 +395,8 @@ export function rerun(
   if (hasPassedOnItsDebt && change.context.follows(workRules.debts))
     return refused('NOT_PERMITTED', { id, reason: 'was-rerun' });
   if (known !== undefined) return refused('ALREADY_EXISTS', { id: as, workflow: known.workflow });
+  const used = resumes ? undefined : refusalOfUsedKey(rows, as);
+  if (used !== undefined) return used;
   const isOpen = source.ended === undefined;
   if (isOpen && (source.refusal === undefined || source.undoing !== undefined)) {
     return refused('NOT_PERMITTED', { id, reason: 'open' });
@@ -401,6 +422,7 @@ export function rerun(
   adjust?.(run);
   takeTurn(change.context, run);
   add(rows, run, { kind: 'started', at: date, node, value: entryAt(rows, source, 0).value });
+  keepKeys(change, run, keys);
   const hasNoRetention = isOwed(source);
   source.rerunAs = as;
   if (hasNoRetention) keep(change, source);

@@ -91,7 +91,7 @@ export function defineStandIn(homes: Homes, workflows: Workflows): void {
     });
   }
 
-  workflows.define(standInWorkflow, code, { concurrency: 10_000, namedKeys: true });
+  workflows.define(standInWorkflow, code, { concurrency: 10_000 });
 }
 
 async function isGone(client: CommandClient, run: string, options: OrderingOptions): Promise<boolean> {

@@ -10,6 +10,12 @@ import { accepted } from '../journal/refusals.ts';
 import type { Standing } from '../journal/replies.ts';
 import type { Tenure } from './tenure.ts';
 
+/**
+ * The depth of a chain of calls for which no definition sets `maxDepth`. The next run fails with `CHAIN_LIMIT`.
+ * @limit Workflows
+ */
+const defaultMaxDepth = 10_000;
+
 const limit = v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER));
 export const chainOption = v.optional(
   v.pipe(
@@ -27,8 +33,10 @@ export function checkChain(tenure: Tenure, standing: Standing): Promise<void> | 
   // A limit that a deploy has added must not fail a run that is half done.
   if (standing.depth === 0 || standing.isExempt || tenure.state.calls.nextRecorded !== undefined) return undefined;
   const { limits } = tenure.run;
-  const { maxDepth = Infinity, maxCalls = Infinity } = stricter(standing, limits);
-  if (standing.depth > maxDepth) throw beyond('maxDepth', maxDepth);
+  const { maxDepth, maxCalls = Infinity } = stricter(standing, limits);
+  // The default stops a chain once. One that is deeper was let through by a rerun, or began without that default.
+  const isTooDeep = maxDepth === undefined ? standing.depth === defaultMaxDepth + 1 : standing.depth > maxDepth;
+  if (isTooDeep) throw beyond('maxDepth', maxDepth ?? defaultMaxDepth);
   if (needsCount(standing, limits))
     return count(tenure).then((ordinal) => checkChain(tenure, { ...standing, ordinal }));
   if ((standing.ordinal ?? 0) > maxCalls) throw beyond('maxCalls', maxCalls);

@@ -4,17 +4,8 @@ import type { Chain } from '../../../base/chain.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import { pause } from '../../../base/runtime/clock.ts';
 import type { Value } from '../../../base/value.ts';
-import { maxNameLength } from '../../../protocols/store/declare.ts';
 import { parseReply } from '../../../protocols/store/store.ts';
-import {
-  childIdTooLong,
-  decoded,
-  type EndOf,
-  isUnstorable,
-  type RunEnd,
-  resultOf,
-  waitsForItself,
-} from '../failures.ts';
+import { decoded, type EndOf, isUnstorable, type RunEnd, resultOf, waitsForItself } from '../failures.ts';
 import { runTopic } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
 import { foundSchema } from '../journal/replies.ts';
@@ -30,6 +21,8 @@ export interface Child {
   readonly input: Uint8Array;
   /** The parent may undo the child after it is done. */
   readonly isUndoable: boolean;
+  /** The encoded keys that it keeps from an earlier try. */
+  readonly keys?: Uint8Array | undefined;
   readonly subject?: string | undefined;
   readonly chain?: Chain | undefined;
 }
@@ -44,7 +37,7 @@ export interface ParentRun extends OwnedRun {
 /** Delay before asking again after the validators have refused, in milliseconds. */
 const refusedMs = 5_000;
 /** The refusals that the code has caused. */
-const startMistakes: readonly string[] = ['ALREADY_EXISTS', 'INVALID_ARGUMENT', 'PAYLOAD_TOO_LARGE'];
+const startMistakes: readonly string[] = ['ALREADY_EXISTS', 'CONFLICT', 'INVALID_ARGUMENT', 'PAYLOAD_TOO_LARGE'];
 const undoMistakes: readonly string[] = ['NOT_FOUND', 'INVALID_ARGUMENT'];
 const retryForever = { withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
 
@@ -66,7 +59,6 @@ export class Children {
    */
   async run(child: Child, ending: AbortSignal): Promise<Value> {
     const { id, startChild, childrenOf } = this.#parent;
-    if (child.id.length > maxNameLength) throw childIdTooLong();
     const over = this.#over.share();
     this.awaited.add(child.id);
     try {

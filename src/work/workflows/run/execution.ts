@@ -24,7 +24,7 @@ import {
   stepFailed,
   tooManyCalls,
 } from '../failures.ts';
-import { type Entry, isLargeValue, type Written } from '../journal/commands.ts';
+import { type Entry, isKeysNote, isLargeValue, type Written } from '../journal/commands.ts';
 import type { Head } from '../journal/replies.ts';
 import type { Pending } from '../reporter.ts';
 import { Attempts } from './attempts.ts';
@@ -32,6 +32,7 @@ import { checkChain } from './chain-limits.ts';
 import { Children } from './children.ts';
 import { ClientCode } from './client-control.ts';
 import { lossNote } from './core/crashes.ts';
+import { keptKeysIn } from './core/kept-keys.ts';
 import { nextDelivery, plainEndOf, step } from './core/machine.ts';
 import type { Input, Opened, Output, Settled } from './core/messages.ts';
 import {
@@ -321,6 +322,9 @@ export class Execution implements Tenure {
     const journal = this.journal;
     if (entries !== undefined) journal.learn(0, entries);
     else await journal.read(1);
+    const second = this.state.entries[1];
+    if (second !== undefined && isKeysNote(second))
+      this.tell({ type: 'kept', keys: keptKeysIn(decoded(await journal.valueAt(1))) });
     await journal.writeKept();
     const { crashes } = this.state;
     if (crashes !== undefined && !this.run.isDry) {

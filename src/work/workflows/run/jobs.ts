@@ -6,8 +6,9 @@ import type { Clock } from '../../../base/runtime/clock.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import type { StepContext } from '../calls.ts';
 import { causeIn, codeHasChanged, crashedTooOften, decoded, encodeFailure, isUnstorable } from '../failures.ts';
-import type { Written } from '../journal/commands.ts';
+import { unendedNote, type Written } from '../journal/commands.ts';
 import { type Attempts, abandoned, type Job, noteAfterMs, type Tried } from './attempts.ts';
+import type { UnendedCalls } from './core/kept-keys.ts';
 import { stepsToUndo } from './core/machine.ts';
 import { mayPassOn } from './core/repeats.ts';
 import type { CrashIsolation } from './crash-isolation.ts';
@@ -88,7 +89,7 @@ export class Jobs {
     const { calls } = this.#tenure.state;
     const { slowSteps, store } = this.#tenure.run;
     const unwanted = isUndo ? this.#tenure.over : this.#tenure.halted;
-    const key = `${options.key ?? calls.keyOf(call, name)}${isUndo ? '/undo' : ''}`;
+    const key = `${options.key ?? calls.stepKeyOf(call, name)}${isUndo ? '/undo' : ''}`;
     let since: number | undefined;
     const elapsedMs = (): number => Math.round(store.clock.now() - (since ?? 0));
     const note = (): void => {
@@ -132,6 +133,7 @@ export class Jobs {
     const unreached = hasCodeRun ? codeHasChanged() : crashedTooOften(state.crashes?.count ?? 0);
     await this.#attempts.idle();
     await journal.written();
+    this.#noteUnended();
     const callees = this.#undos && this.#tenure.pass('undo');
     if (callees !== undefined) await within(this.#tenure.run.store.clock, calleesMs, callees);
     for (const { call, name, isReached, result } of stepsToUndo(state, [...journal.kept])) {
@@ -145,6 +147,18 @@ export class Jobs {
     const { retryOf } = this.#tenure.run;
     const retry = hasFailed && retryOf && (await retryOf(end.value));
     await journal.write(hasFailed && retry ? { ...end, retry } : end);
+  }
+
+  /** A rerun needs the names of all calls to tell which keys were undone, and the ids of all children. */
+  #noteUnended(): void {
+    const { calls, entries } = this.#tenure.state;
+    if (calls.open.size === 0) return;
+    const recorded = new Set(entries.map(({ call }) => call));
+    const unended: UnendedCalls = [...calls.open]
+      .filter(([number]) => !recorded.has(number))
+      .map(([number, call]) => [number, calls.nameOf(number), call.shown?.(number)?.child]);
+    if (unended.length === 0) return;
+    void this.#journal.write({ kind: 'began', name: unendedNote, value: encodeLarge('The calls of a run', unended) });
   }
 
   async #undo(call: number, name: string, undo: Undo, result: Uint8Array | undefined): Promise<void> {

@@ -138,7 +138,7 @@ export interface Tenure extends Pick<WaitingRun, 'rest'>, Pick<ReportedRun, 'pen
   readonly run: OwnedRun;
   /** The release of the code: that of this node, or of the client that serves it. */
   readonly release: string | undefined;
-  readonly state: Readonly<RunState>;
+  readonly state: Readonly<RunState<Call>>;
   readonly clock: RunClock;
   /** Whether the run is a durable call. */
   readonly isOfAgent: boolean;

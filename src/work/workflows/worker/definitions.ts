@@ -22,7 +22,6 @@ export interface Definition {
   readonly since: number;
   readonly keepMs: number | undefined;
   readonly optimistic: boolean;
-  readonly namedKeys: boolean;
   readonly patches: PatchList;
   readonly limits: ChainLimits | undefined;
   readonly slots: Semaphore;
@@ -53,7 +52,6 @@ const definitionArguments = v.object({
   waitingInMemory: v.optional(wholeFrom(1, 1_000_000), defaultWaitingInMemory),
   keepMs: v.optional(v.custom<number>(isRetention, 'must be a whole number of at least 1000, or Infinity')),
   optimistic: v.optional(v.boolean('must be true or false'), false),
-  namedKeys: v.optional(v.boolean('must be true or false'), false),
   patches: patchList,
   chain: chainOption,
   replace: v.optional(v.boolean('must be true or false'), false),
@@ -94,7 +92,7 @@ export class Definitions {
   /** Returns the new definition, and those that it has replaced. */
   add(name: string, code: Definition['code'], options: WorkflowOptions): readonly [Definition, readonly Definition[]] {
     const given = checkCall('define', definitionArguments, options, { name, code });
-    const { version, since = version, concurrency, keepMs, optimistic, namedKeys, patches, replace } = given;
+    const { version, since = version, concurrency, keepMs, optimistic, patches, replace } = given;
     checked(v.object({ since: wholeFrom(1, version) }), { since });
     const others = this.versionsOf(name);
     if (forwarded in code && others.some((one) => !(forwarded in one.code)))
@@ -117,7 +115,6 @@ export class Definitions {
       since,
       keepMs,
       optimistic,
-      namedKeys,
       patches,
       limits: given.chain,
       code,

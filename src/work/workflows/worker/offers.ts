@@ -126,7 +126,6 @@ export class Offers {
   }
 
   #listing(served: readonly Definition[], spare: readonly number[]): Sent {
-    const named = served.flatMap(({ namedKeys }, index) => (namedKeys ? [index] : []));
     return {
       ...this.#parts.attendance(),
       serves: served.map(({ name, since, version, keepMs }) =>
@@ -134,7 +133,7 @@ export class Offers {
       ),
       spare,
       limits: served.map(this.#parts.limitOf),
-      ...(named.length > 0 && { namedKeys: named }),
+      namedKeys: served.map((_, index) => index),
     };
   }
 }

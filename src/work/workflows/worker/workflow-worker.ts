@@ -6,6 +6,7 @@ import type { Fill } from '../../../base/reporting/caps.ts';
 import { drainClockOf } from '../../../base/runtime/drain-clock.ts';
 import { OwnContext } from '../../../base/runtime/own-context.ts';
 import { Semaphore } from '../../../base/runtime/semaphore.ts';
+import { drainMsAfter } from '../../../base/runtime/stop-budget.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import { Turns } from '../../../base/runtime/yielding.ts';
 import type { Value } from '../../../base/value.ts';
@@ -70,8 +71,7 @@ type Hosting = Pick<Definition, 'code' | 'slots' | 'optimistic' | 'patches' | 'l
     readonly changes?: () => Value;
   };
 
-/** At shutdown: the time that running steps get to finish, and the timeout for notifying the validators. */
-const drainMs = 5_000;
+/** At shutdown: the timeout for notifying the validators. */
 const leaveMs = 1_000;
 
 export class WorkflowWorker {
@@ -310,13 +310,13 @@ export class WorkflowWorker {
   }
 
   /** Lets running steps finish, and hands the runs over to other nodes. */
-  async stop(): Promise<void> {
+  async stop(drainMs = drainMsAfter(0)): Promise<void> {
     const { store, stopping } = this.#parts;
     this.#isLeaving = true;
     this.#rescue.stop();
     if (this.#registration.hasBegun) {
       this.#registration.announceLeaving(leaveMs);
-      await this.#drain();
+      await this.#drain(drainMs);
     }
     stopping.abort(stopped());
     this.#workers.delete(this);
@@ -340,7 +340,7 @@ export class WorkflowWorker {
     return wasIdle;
   }
 
-  async #drain(): Promise<void> {
+  async #drain(drainMs: number): Promise<void> {
     await within(
       drainClockOf(this.#parts.store.clock),
       drainMs,

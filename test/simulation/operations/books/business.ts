@@ -33,6 +33,7 @@ export class Business {
 
   readonly ledger = defineAgent({
     name: 'ledger',
+    retryMessages: { retries: 0 },
     state: { booked: {} as Record<string, number> },
     actions: {
       book({ state }, item: string) {

@@ -134,7 +134,7 @@ const notOwed =
 
 const rerun: Verb<SelectedRun> = {
   source,
-  options: { again: flag, askAgain: flag, from: v.optional(givenName) },
+  options: { again: flag, askAgain: flag, from: v.optional(givenName), newKeys: flag },
   async prepare({ order: { askAgain, from } }, _scan, isDry) {
     if (askAgain && from !== undefined)
       throw invalid('Nothing was run again', { askAgain: 'cannot be combined with from' });
@@ -157,8 +157,8 @@ const rerun: Verb<SelectedRun> = {
     return owed || open ? done() : done(notOwed);
   },
   async apply(run, context) {
-    const { from, askAgain } = context.order;
-    const again = await context.workflows.get(run.id).rerun({ id: rerunIdOf(run), from, askAgain });
+    const { from, askAgain, newKeys } = context.order;
+    const again = await context.workflows.get(run.id).rerun({ id: rerunIdOf(run), from, askAgain, newKeys });
     return outcomeOfRun(again, run.agent, context);
   },
 };

@@ -61,9 +61,6 @@ import type {
 } from './tasks.ts';
 import { WorkerPool } from './worker-pool.ts';
 
-/** Time that running tasks get to finish at shutdown. Workflow steps get the same. */
-const drainMs = 5_000;
-
 interface Abortable {
   readonly signal?: AbortSignal | undefined;
 }
@@ -125,11 +122,11 @@ export class OrderedTasks implements TaskQueues {
     return listQuestions(this.#store.client, prefix, options);
   }
 
-  /** Stops taking tasks, and waits up to `drainMs` for workers to finish their current ones. */
-  async drain(): Promise<void> {
+  /** Stops taking tasks, and waits up to `withinMs` for workers to finish their current ones. */
+  async drain(withinMs: number): Promise<void> {
     this.#draining.abort(stopped());
     const worked = [...this.#held].filter(([, isWorked]) => isWorked);
-    await within(drainClockOf(this.#store.clock), drainMs, Promise.all(worked.map(([task]) => task.over)));
+    await within(drainClockOf(this.#store.clock), withinMs, Promise.all(worked.map(([task]) => task.over)));
   }
 
   async queues(options?: ReadOptions, prefix = ''): Promise<readonly TaskQueueStatus[]> {

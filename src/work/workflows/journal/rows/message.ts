@@ -38,6 +38,9 @@ export const chain = v.strictObject({
 /** The place of the run that is asked for. With the depth 0 it begins a new chain, unless this one was stopped. */
 export const inChain = since(10, v.optional(chain));
 
+/** The encoded keys that a new run takes over from an earlier try of its work (`run/core/kept-keys.ts`). */
+export const keptKeys = since(12, v.optional(storedValue));
+
 /** Set for a call from a link: its id on the other side, and the origin of the group that has sent it. */
 const far = v.optional(v.strictObject({ id: name, origin: name }));
 
@@ -184,6 +187,8 @@ export const outgoing = v.strictObject({
   /** After this long the callee is cancelled, and the wait stays open for its result. */
   recallMs: since(10, v.optional(whole(1, 2 ** 48))),
   reading: since(10, v.optional(readingTerms)),
+  /** For the `flow.call` of a rerun. They do not leave the group. */
+  keys: keptKeys,
 });
 export type Outgoing = v.InferOutput<typeof outgoing>;
 
@@ -215,7 +220,7 @@ export type Terms = v.InferOutput<typeof terms>;
 export const bytesOfMessages = (all: readonly Committed[]): number =>
   all.reduce((sum, one) => {
     const text = ('topic' in one ? one.topic : one.agent) + ('method' in one ? one.method : '');
-    const inputBytes = 'input' in one ? one.input.length : 0;
+    const inputBytes = 'input' in one ? one.input.length + (one.keys?.length ?? 0) : 0;
     const readingBytes = 'reading' in one ? 48 + Buffer.byteLength(one.reading?.key ?? '') : 0;
     return sum + 144 + inputBytes + readingBytes + Buffer.byteLength(text + one.route.from + (one.route.to ?? ''));
   }, 0);

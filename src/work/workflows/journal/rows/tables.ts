@@ -132,6 +132,8 @@ export const dropping = table<[agent: string], number>('journal.dropping');
 export const droppedAsIdle = table<[agent: string]>('journal.droppedAsIdle');
 /** The ids of a deleted agent's recent calls, so that a caller who sends one again does not bring the agent back. */
 export const spent = table<[id: string]>('journal.spent');
+/** The ids of the runs with a key that were deleted to make room. A digest is short, and names no user. */
+export const usedKeys = table<[digest: string]>('journal.usedKey');
 
 // Messages. See `features/messages/validator`.
 

@@ -3,12 +3,14 @@
  * With that, a new owner continues each wait and retry where the last owner was.
  *
  * A step may have taken effect although the journal says nothing of it, so its key must be the same under the code of the
- * next deploy. A key by name is. A key by position moves when a step is added.
+ * next deploy. A key by name is. Only runs that began under an earlier release have keys by position.
  */
 
 import { hash } from 'node:crypto';
+import { maxNameLength } from '../../../../protocols/store/declare.ts';
 import type { Entry } from '../../journal/commands.ts';
 import type { Head } from '../../journal/replies.ts';
+import { type KeptKeys, keptKeyOf } from './kept-keys.ts';
 
 export interface KeyScheme extends Pick<Head, 'id'> {
   /** A number that sets the keys apart, if an earlier run may have had this id. */
@@ -52,15 +54,23 @@ export const isOutcome = ({ kind }: { readonly kind: string }): boolean => kind 
 const spelled = (name: string): string =>
   /^[\w-]{1,24}$/.test(name) ? name : `~${hash('sha256', name, 'hex').slice(0, 16)}`;
 
+/** Returns the id of a child for the key of its call. A long one keeps its start, which says where the run belongs. */
+export const childIdOf = (key: string): string =>
+  key.length <= maxNameLength
+    ? key
+    : `${key.slice(0, maxNameLength - 33).toWellFormed()}~${hash('sha256', key, 'hex').slice(0, 32)}`;
+
 export class Calls<Call> {
   /** How many calls the code has made. */
   made = 0;
   mark: KeyScheme['mark'];
+  /** Set if the run repeats the work of another. */
+  kept: KeptKeys | undefined;
   /** The calls whose outcomes the code has not received. */
   readonly open = new Map<number, Call>();
   /** The calls that are in the journal and that the code has not made yet. */
   readonly ahead = new Map<number, { readonly name: string; readonly stage: 'begun' | 'waits' | 'settled' }>();
-  /** With named keys: how many calls have each name, and for each call its name and how many earlier ones had that. */
+  /** How many calls have each name, and for each call its name and how many earlier ones had that. */
   #named: { readonly counts: Map<string, number>; readonly names: string[]; readonly repeats: number[] } | undefined;
   #progress: Map<number, Progress> | undefined;
   /** For each entry that was added while the run had no owner, the date at which the run got one. It is sparse. */
@@ -75,13 +85,11 @@ export class Calls<Call> {
 
   /** Takes the next number for a call of this name. */
   take(name: string): number {
-    if (this.#scheme.hasNamedKeys) {
-      this.#named ??= { counts: new Map(), names: [], repeats: [] };
-      const earlier = this.#named.counts.get(name) ?? 0;
-      this.#named.counts.set(name, earlier + 1);
-      this.#named.names.push(name);
-      this.#named.repeats.push(earlier);
-    }
+    this.#named ??= { counts: new Map(), names: [], repeats: [] };
+    const earlier = this.#named.counts.get(name) ?? 0;
+    this.#named.counts.set(name, earlier + 1);
+    this.#named.names.push(name);
+    this.#named.repeats.push(earlier);
     this.ahead.delete(this.made);
     return this.made++;
   }
@@ -155,15 +163,35 @@ export class Calls<Call> {
     return this.mark === undefined ? `${id}/` : `${id}~${this.mark}/`;
   }
 
+  nameOf(call: number): string {
+    return this.#named?.names[call] ?? '';
+  }
+
+  /** Returns the part of a named key that names the call. With `shift`, it names a later call of that name. */
+  stepOf(call: number, name: string, shift = 0): string {
+    return `${spelled(name)}.${(this.#named?.repeats[call] ?? 0) + shift}`;
+  }
+
+  /** Returns the idempotency key of a step, which it may share with the same step in other tries of the run. */
+  stepKeyOf(call: number, name: string): string {
+    return this.kept ? keptKeyOf(this.kept, this.stepOf(call, name), this.keyPrefix) : this.keyOf(call, name);
+  }
+
+  /** Returns the encoded keys that the child or callee of a call keeps. */
+  keptBelow(call: number): Uint8Array | undefined {
+    return this.kept?.below[this.stepOf(call, this.nameOf(call))];
+  }
+
+  /** Returns a key that no call of any other run has. */
   keyOf(call: number, name: string): string {
-    if (this.#scheme.hasNamedKeys) return `${this.keyPrefix}${spelled(name)}.${this.#named?.repeats[call]}`;
+    if (this.#scheme.hasNamedKeys) return this.keyPrefix + this.stepOf(call, name);
     // Other steps may have begun in the place of this one, before the code was changed.
     const names = this.#progress?.get(call)?.names ?? [];
     const predecessors = names.includes(name) ? names.indexOf(name) : names.length;
     return `${this.keyPrefix}${call}${predecessors === 0 ? '' : `~${predecessors}`}`;
   }
 
-  /** With named keys, returns the names of the calls from this number on, each with how many calls have it in all. */
+  /** Returns the names of the calls from this number on, each with how many calls have it in all. */
   countsSince(call: number): [name: string, count: number][] {
     const named = this.#named;
     return [...new Set(named?.names.slice(call))].map((name) => [name, named?.counts.get(name) ?? 0]);

@@ -42,7 +42,7 @@ import {
 const maxKeptBytes = 128;
 const maxThrownLength = 300;
 /** Steps and code may go on for a moment after the execution is over. Only these of their inputs still count. */
-const lateInputs: ReadonlySet<Input['type']> = new Set(['performed', 'patch', 'ownPatch', 'recall']);
+const lateInputs: ReadonlySet<Input['type']> = new Set(['performed', 'patch', 'recall']);
 
 /** Handles one input. The driver carries out the outputs in order, and then looks at the `gates` at which work waits. */
 export function step<Call extends CallTerms>(state: RunState<Call>, input: Input<Call>): Output<Call>[] {
@@ -50,12 +50,12 @@ export function step<Call extends CallTerms>(state: RunState<Call>, input: Input
   if (state.phase === 'over' && !lateInputs.has(input.type)) return out;
   if (input.type === 'entry') onEntry(state, out, input.entry);
   else if (input.type === 'loaded') onLoaded(state, out, input.isAssigned);
+  else if (input.type === 'kept') state.calls.kept = input.keys;
   else if (input.type === 'assigned') onAssigned(state, out, input.mark);
   else if (input.type === 'needsAssignment') onNeedsAssignment(state, out);
   else if (input.type === 'poisoned') onPoisoned(state, out, input.value);
   else if (input.type === 'call') onCall(state, out, input);
   else if (input.type === 'patch') onPatch(state, out, input);
-  else if (input.type === 'ownPatch') patchesOf(state).answer(input.name, state.calls.ahead.size > 0);
   else if (input.type === 'premise') state.premise = input.note;
   else if (input.type === 'beginning') onBeginning(state);
   else if (input.type === 'recall') onRecall(state, out, input.call);
@@ -266,7 +266,8 @@ function onPatch(state: RunState, out: Output[], { name, isRetired, isTaken }: P
 }
 
 /** A recalled call without an outcome leaves its number vacant. */
-function onRecall({ calls }: RunState, out: Output[], call: CallTerms): void {
+function onRecall({ calls, patches }: RunState, out: Output[], call: CallTerms): void {
+  patches?.skip(calls.made);
   const recorded = calls.ahead.get(calls.made);
   const number = calls.take(recorded?.name ?? '');
   if (recorded?.stage === 'settled') calls.open.set(number, call);

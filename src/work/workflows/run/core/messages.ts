@@ -3,7 +3,7 @@
 import type { StuckReason } from '../../failures.ts';
 import type { Entry, Written } from '../../journal/commands.ts';
 import type { CallTerms } from './calls.ts';
-import type { OwnPatch } from './patches.ts';
+import type { KeptKeys } from './kept-keys.ts';
 import type { Outcome } from './state.ts';
 
 export interface CallInput<Call> {
@@ -31,6 +31,8 @@ export type Input<Call = CallTerms> =
   | { readonly type: 'entry'; readonly entry: Entry }
   /** The journal is read, so the code may begin. */
   | { readonly type: 'loaded'; readonly isAssigned: boolean }
+  /** The journal has a note of the keys that the run keeps. This comes before the code begins. */
+  | { readonly type: 'kept'; readonly keys: KeptKeys | undefined }
   /** The validators have stored the start of a tentative run, and have given it to this node. */
   | { readonly type: 'assigned'; readonly mark: number | undefined }
   /** The code asks for the run's token or for a key. */
@@ -39,8 +41,6 @@ export type Input<Call = CallTerms> =
   | { readonly type: 'poisoned'; readonly value: Uint8Array | undefined }
   | CallInput<Call>
   | PatchInput
-  /** A verb asks for a patch of the library. Unlike a step, its next call is stored before it has an effect. */
-  | { readonly type: 'ownPatch'; readonly name: OwnPatch }
   /** The code depends on something besides its input. This makes the note of it, once a call needs that. */
   | { readonly type: 'premise'; readonly note: () => Written }
   /** The code reads the date at which it began. */

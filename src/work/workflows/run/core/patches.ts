@@ -3,8 +3,6 @@
  * beyond the line that asks for it. A patch that applies is stored with the next call, before that call begins. It takes
  * no number, so the line can be deleted in the end. Only a list of patches then tells that code from code that is older
  * than the change. So code that neither lists a patch nor has asked for it by that call cannot go on.
- *
- * The library changes its own verbs with patches too (`FlowRun.follows`). No list names those.
  */
 
 import { encodeValue } from '../../../../base/encoding/codec.ts';
@@ -12,20 +10,11 @@ import { decoded } from '../../failures.ts';
 import { type Entry, patchPrefix, type Written } from '../../journal/commands.ts';
 import type { PatchConflict, PatchList } from '../../patches.ts';
 
-/** The patches of the library, each with what it changes. A name is stored, and never changes. */
-const ownPatches = [
-  /** A vote needs a quorum, and a tie has no winner. */
-  '$quorum',
-] as const;
-export type OwnPatch = (typeof ownPatches)[number];
-
-export const isOwnPatch = (name: string): boolean => ownPatches.includes(name as OwnPatch);
-
 interface Recorded {
   /** The highest call that was recorded before the patch. */
   readonly after: number;
   /** The call with which it was stored. A note that has none stops only code with a list. */
-  readonly call: number | undefined;
+  call: number | undefined;
 }
 
 export class Patches {
@@ -52,6 +41,11 @@ export class Patches {
     return this.unstored
       .splice(0)
       .map((name) => ({ kind: 'began', name: patchPrefix + name, value: encodeValue(call) }));
+  }
+
+  /** The code that has led to this call does not run again, so it cannot ask for its patches. */
+  skip(call: number): void {
+    for (const patch of this.recorded.values()) if (patch.call === call) patch.call = undefined;
   }
 
   /** `wasPassed` says whether earlier code has gone past the line that asks for the patch. */
@@ -86,8 +80,7 @@ export class Patches {
   }
 
   #lastUnknown(isDue: (patch: Recorded) => boolean): string | undefined {
-    const isKnown = (name: string): boolean =>
-      this.answers.has(name) || isOwnPatch(name) || this.#listed?.includes(name) === true;
+    const isKnown = (name: string): boolean => this.answers.has(name) || this.#listed?.includes(name) === true;
     return [...this.recorded].findLast(([name, patch]) => isDue(patch) && !isKnown(name))?.[0];
   }
 }

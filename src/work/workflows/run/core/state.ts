@@ -215,5 +215,6 @@ export function mayBeginUnasked(state: RunState): boolean {
   const { calls, patches, crashes } = state;
   if (isHalted(state) || state.stay !== 'staying' || state.isPaused || gates.step(state) !== 'go') return false;
   const owesNotes = (state.premise ?? state.beginning?.note) !== undefined || Boolean(patches?.unstored.length);
-  return calls.open.size === 0 && calls.made < maxCalls && !owesNotes && !crashes?.count;
+  // A client cannot foresee the keys that the run has kept.
+  return calls.open.size === 0 && calls.made < maxCalls && !owesNotes && !crashes?.count && calls.kept === undefined;
 }

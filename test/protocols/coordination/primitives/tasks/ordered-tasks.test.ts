@@ -84,7 +84,7 @@ it.each([1, 3])(
 );
 
 it.each(['work', 'worker'] as const)(
-  'a process that stops lets tasks end for 5 s, and then gives them back: %s',
+  'a process that stops lets tasks end in the time that it has, and then gives them back: %s',
   async (how) => {
     const { queue, tasks, shared, until } = worker();
     const ends = Promise.withResolvers<void>();
@@ -104,7 +104,7 @@ it.each(['work', 'worker'] as const)(
     const byHand = await queue.take({ wait: false });
     const from = shared.clock.now();
     let drainedAt = 0;
-    void tasks.drain().then(() => {
+    void tasks.drain(5_000).then(() => {
       drainedAt = shared.clock.now();
     });
     await shared.clock.advance(1_000);
