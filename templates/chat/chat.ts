@@ -14,7 +14,6 @@ const ownerOf = (key: string) => key.split('/')[0]!;
 export function hostChats(mesh: Mesh, model: LanguageModel): Chats {
   const chat = defineChat({
     name: 'chat',
-    // List each name that you give to flow.patched. A rollback to this release is then safe.
     settings: ({ key }) => ({
       model,
       instructions: 'You are a travel assistant. Be brief.',
