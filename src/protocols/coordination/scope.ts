@@ -12,6 +12,7 @@ import type { Rng } from '../../base/runtime/clock.ts';
 import type { ExclusiveNames } from '../registry/exclusive-names.ts';
 import { newId } from '../store/store.ts';
 import type { Coordination } from './coordination.ts';
+import { locks } from './primitives/locks/primitive.ts';
 import { scopedMethods } from './primitives.ts';
 
 export interface Scopes {
@@ -50,9 +51,15 @@ export function scoped(scopes: Scopes): Coordination {
   const widest = scopes.isRootless ? ofZone : ofCluster;
   const all = [...new Set([widest, ownerOf(prefixes.home)])];
   const listed = [...new Set([widest, ofZone])];
+  const groups = { prefixes, newId: () => newId({ rng }), all, ownerOf };
+  // A node may have a home's name as its zone without belonging to that home. What it has stored for its zone stays in
+  // the root, but a lock has one group that grants it.
+  const granterOf = (name: unknown): Coordination =>
+    (typeof name === 'string' && name.startsWith(prefixes.zone) && homeOf?.(zone)) || ownerOf(name);
   return {
     ...ofCluster,
-    ...scopedMethods({ prefixes, newId: () => newId({ rng }), all, ownerOf }),
+    ...scopedMethods(groups),
+    ...locks.scoped({ ...groups, ownerOf: granterOf }),
     ...{ [routing]: ownerOf },
     [latest]: async (options) => (await Promise.all(listed.map((one) => one[latest]?.(options) ?? []))).flat(),
     storage: (options) => ownerOf(prefixes[options?.scope ?? 'cluster']).storage(options),

@@ -48,3 +48,16 @@ it("scope: 'home' is the home's on a node whose zone has another name, and the z
   const vote = await eu.coordination.propose({ proposal: 1, participants: ['voter'], scope: 'home' });
   expect(vote.outcome).toBe('accepted');
 });
+
+it("a node whose zone has a home's name shares that home's locks, and keeps what it has stored", async () => {
+  await using sim = await simulateMesh({ nodes: [{ zone: 'eu' }, { home: 'eu' }], validators: 1 });
+  const [office, eu] = sim.nodes;
+  await office.coordination.counter('sold', { scope: 'zone' }).add(5);
+  const held = await eu.coordination.lock('drawer', { scope: 'home' });
+  const take = () => office.coordination.lock('drawer', { scope: 'zone', wait: false });
+  await expect(take()).rejects.toMatchObject({ code: 'TIMED_OUT' });
+  await held.release();
+  expect((await take()).token).toBeGreaterThan(held.token);
+  sim.partition([eu]);
+  expect(await office.coordination.counter('sold', { scope: 'zone' }).get()).toBe(5);
+});
