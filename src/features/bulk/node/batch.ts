@@ -8,7 +8,7 @@ import { type Clock, delay } from '../../../base/runtime/clock.ts';
 import { widestOf } from '../../../work/homes/homes.ts';
 import { noOperator } from '../../selections/node/changes.ts';
 import { nameOf, type Progress } from './order.ts';
-import { failed, type Outcome, withItem } from './outcomes.ts';
+import { changedEarlier, failed, type Outcome, withItem } from './outcomes.ts';
 import { skipFor } from './verbs/runs.ts';
 import { type Context, type Item, reasonOf } from './verbs/verb.ts';
 import { verbs } from './verbs/verbs.ts';
@@ -46,13 +46,18 @@ export class Batch {
     this.#clock = widestOf(parts.homes).store.clock;
   }
 
-  async change(items: readonly Item[]): Promise<Pick<Progress, 'groups' | 'perSecond'>> {
+  /** `wasDue` says whether an interrupted attempt was to change an item. */
+  async change(
+    items: readonly Item[],
+    wasDue: (item: Item) => boolean,
+  ): Promise<Pick<Progress, 'groups' | 'perSecond'>> {
     const { order, signal } = this.#parts;
     const plans = await Promise.all(items.map((item) => this.#withRetries(() => this.#plan(item))));
     const gapMs = 1_000 / this.#before.perSecond;
     let scheduled = 0;
     const changes = items.map(async (item, index) => {
       const plan = plans[index];
+      if (plan?.outcome === 'skipped' && wasDue(item)) return changedEarlier;
       if (plan?.outcome !== 'done') return plan;
       await delay(this.#clock, gapMs * scheduled++, signal);
       return this.#withRetries(() => this.#apply(item, plan));
@@ -64,10 +69,10 @@ export class Batch {
     return { groups, perSecond: nextPace(this.#before.perSecond, order.perSecond, this.#hasRetried) };
   }
 
-  /** Resolves with the items that `change` would not skip now. */
+  /** Resolves with the items that `change` would change now. */
   async due(items: readonly Item[]): Promise<Item[]> {
     const plans = await Promise.all(items.map((item) => this.#plan(item).catch(outcomeOfError)));
-    return items.filter((_, index) => plans[index]?.outcome !== 'skipped');
+    return items.filter((_, index) => plans[index]?.outcome === 'done');
   }
 
   async #plan(item: Item): Promise<Outcome> {

@@ -45,4 +45,5 @@ export function totalsOf(groups: readonly BulkGroup[]): Pick<BulkReport, BulkGro
   return { ...totals, groups };
 }
 
+export const changedEarlier = done('it was changed just before an interruption');
 export const stillUndoing = 'it was still being undone after a second';

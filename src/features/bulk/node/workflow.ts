@@ -17,7 +17,7 @@ import type { MeshFlow } from '../../../work/workflows/mesh-flow.ts';
 import { Batch, type BatchParts } from './batch.ts';
 import { readBulkFacts } from './facts.ts';
 import { nameOf, type Progress } from './order.ts';
-import { done, withGroup, withUnreadable } from './outcomes.ts';
+import { changedEarlier, withGroup, withUnreadable } from './outcomes.ts';
 import { type BulkInput, digestOf, idOf } from './run-id.ts';
 import type { BulkParts, Item } from './verbs/verb.ts';
 import { selectionOf } from './verbs/verbs.ts';
@@ -107,13 +107,6 @@ async function isRepeat({ workflows, id, signal }: BatchParts): Promise<boolean>
   return !since.includes('resume') && (since.includes('taken') || since.includes('failing'));
 }
 
-/** Resolves with the digests of the items that an interrupted attempt at this page has changed. */
-async function changedBefore(parts: BatchParts, before: Progress, items: readonly Item[]): Promise<Set<string>> {
-  const { due, after } = before;
-  if (due === undefined || due.after !== after || !(await isRepeat(parts))) return new Set();
-  return new Set(due.items).difference(new Set((await new Batch(parts, before).due(items)).map(markOf)));
-}
-
 export async function advance(parts: BatchParts, before: Progress, attempt: number): Promise<Progress> {
   const { signal } = parts;
   const absent = new Set(before.absent);
@@ -124,11 +117,13 @@ export async function advance(parts: BatchParts, before: Progress, attempt: numb
     signal,
     onAbsent: isPatient ? undefined : (home) => void absent.add(home),
   });
-  const earlier = absent.size === 0 ? await changedBefore(parts, before, items) : new Set();
-  const changed = await new Batch(parts, before).change(items.filter((item) => !earlier.has(markOf(item))));
+  const { due, after } = before;
+  const isAgain = due !== undefined && due.after === after && absent.size === 0 && (await isRepeat(parts));
+  const wasDue = new Set(isAgain ? due.items : []);
+  const changed = await new Batch(parts, before).change(items, (item) => wasDue.has(markOf(item)));
   // A cancelled change still reports its last items. Any other abort must not move the cursor past the rest.
   if (!isQuorateError(signal.reason, 'WORKFLOW_FAILED')) signal.throwIfAborted();
-  const recovered = { ...done('it was changed just before an interruption'), count: earlier.size, examples: [] };
-  const groups = withUnreadable(earlier.size > 0 ? withGroup(changed.groups, recovered) : changed.groups, unreadable);
+  const gone = { ...changedEarlier, count: wasDue.difference(new Set(items.map(markOf))).size, examples: [] };
+  const groups = withUnreadable(gone.count > 0 ? withGroup(changed.groups, gone) : changed.groups, unreadable);
   return { ...before, ...changed, groups, after: next, absent: [...absent] };
 }
