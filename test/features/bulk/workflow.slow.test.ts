@@ -61,6 +61,7 @@ test.each([1, 2])('each agent is called once through the end of a script and of 
   if (seed === 1) sim.crash(script);
   else await script.stop();
   expect(await until(id, mesh, ({ done }) => done >= 6)).toMatchObject({ state: 'running' });
+  await sim.advance(250); // The next step has made its first call.
   for (const node of validators) sim.crash(node);
   const [back] = (await Promise.all(validators.map((node) => sim.restart(node)))) as [Mesh];
   await sim.advance(15_000); // The change goes on before the kind has a host again.

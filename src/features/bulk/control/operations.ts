@@ -214,6 +214,7 @@ const bulkOnRuns: readonly Operation[] = [
   onRuns('cancel'),
   onRuns('rerun', {
     askAgain: option('--ask-again', 'repeat the last rounds, votes or auctions that lacked answers', flag),
+    newKeys: option('--new-keys', 'give all steps new idempotency keys, which may repeat an effect', flag),
     again: option('--again', 'also rerun the reruns of earlier bulk changes', flag),
     from: option(
       '--from <step>',
