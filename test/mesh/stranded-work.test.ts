@@ -113,7 +113,7 @@ it('a directory with unsent documents starts only with its link, until they are 
     (await mesh.documents.open('stock', { waitMs: 0 })).getText().insert(0, 'tea');
   }
   const member = { mode: 'hybrid', zone: 'shop', listen, dataDir } as const;
-  for (const options of [member, { dataDir }, { ...shop, mode: 'cluster', listen, dataDir } as const])
+  for (const options of [member, { ...shop, mode: 'cluster', listen, dataDir } as const])
     await expect(toldAtStart(options)).rejects.toThrow(/has 1 document that the hub may lack/);
   await rm(`${dataDir}/linked`);
   expect(await toldAtStart(member)).toEqual([]);

@@ -19,7 +19,8 @@ export interface SubjectDataOptions extends SubjectOptions {
   /**
    * The kinds whose agents `KIND/SUBJECT` and `KIND/SUBJECT/…` belong to the user, besides those in which the user has
    * called such an agent. One in which another user has stored anything is kept in any case.
-   * Default: all kinds. For a subject of digits only it is none, because `order/42` is not user 42's.
+   * Default: all, except those in which the user has called only agents with other names, such as `shop/main`.
+   * For a subject of digits only it is none, because `order/42` is not user 42's.
    */
   readonly kinds?: readonly string[] | undefined;
 }

@@ -108,12 +108,16 @@ export class Inventory {
   /** Yields the agents that the subject has used, and those that are named after it. */
   async *agents(): AsyncGenerator<Found, void> {
     const used = await Array.fromAsync(this.things('agent'), ([id]) => id);
-    const ownKinds = this.#kinds && new Set([...this.#kinds, ...used.filter((id) => this.isNamesake(id)).map(kindOf)]);
+    const ownKinds = new Set([...(this.#kinds ?? []), ...used.filter((id) => this.isNamesake(id)).map(kindOf)]);
+    // Who has used `shop/main` and not `shop/ada` shows that shops are not named after users.
+    const usedKinds = new Set(used.map(kindOf));
+    const isOwnKind = (kind: string): boolean =>
+      ownKinds.has(kind) || (this.#kinds === undefined && !usedKinds.has(kind));
     // The used ones come last. If an erasure is cut off, they still tell its repeat the kinds.
     const unused = new Set(await Array.fromAsync(this.#namesakes(used))).difference(new Set(used));
     for (const name of [...unused, ...used]) {
       const item = { type: 'agent', name } as const;
-      const isNamed = this.isNamesake(name) && (ownKinds?.has(kindOf(name)) ?? true);
+      const isNamed = this.isNamesake(name) && isOwnKind(kindOf(name));
       const belongings = isNamed && (await this.#belongingsOf(name));
       const isOwn = belongings && !(await this.isShared(item, ...belongings));
       yield isOwn ? { item, isOwn, belongings } : { item, isOwn: false };
