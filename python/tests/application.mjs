@@ -13,7 +13,12 @@ export default async function register(mesh) {
         throw new Error('overdrawn');
       },
     }),
-    { idleMs: 30_000, initialState: { total: 0 }, publish: ({ total }) => total },
+    {
+      idleMs: 30_000,
+      initialState: { total: 0 },
+      methods: { pay: {}, count: {}, fail: {} },
+      publish: ({ total }) => total,
+    },
   );
   mesh.agents.host(
     defineAgent({

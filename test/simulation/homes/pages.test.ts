@@ -22,7 +22,12 @@ const till = defineAgent({
   publish: ({ sold }) => sold,
 });
 const own = [{ prefix: 'zone/shop/' }];
-const cashier = { subject: 'ada', agents: [{ prefix: 'till/shop/' }], counters: own, votes: own };
+const cashier = {
+  subject: 'ada',
+  agents: [{ prefix: 'till/shop/' }],
+  counters: [{ prefix: 'zone/shop/', can: ['read', 'write'] as const }],
+  votes: own,
+};
 const chain = () => simulateMesh({ nodes: [{}, { mode: 'hybrid', zone: 'shop' }], validators: 1 });
 
 const poster = (mesh: Mesh, token: string) => {

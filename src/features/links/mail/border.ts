@@ -12,7 +12,7 @@
 import * as v from 'valibot';
 import type { ClientLimits, Need } from '../../../base/access/access.ts';
 import { agentInIds } from '../../../base/access/owned-ids.ts';
-import { redacted } from '../../../base/access/redact.ts';
+import { errorForClient, redacted } from '../../../base/access/redact.ts';
 import { decodeInert } from '../../../base/encoding/codec.ts';
 import { maxLargeValueBytes, storedApart } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
@@ -34,6 +34,8 @@ export const largestValue = ({ maxBytes, storedBytes = Number.POSITIVE_INFINITY 
   Math.min(maxBytes, storedBytes / 2, maxLargeValueBytes);
 
 export interface Departure {
+  /** This mesh is a partner, so its hub gets only the errors that a client would. */
+  readonly isPartner?: boolean;
   /** The name of the sending group. */
   readonly home: string;
   /** The size limits of the grant that the peer has given this mesh. */
@@ -56,7 +58,7 @@ export function exportBatch({ after, end, envelopes, gapUntil }: Batch, departur
 
 function exportMessage(
   message: Message,
-  { home, limits }: Departure,
+  { home, limits, isPartner = false }: Departure,
   pack: (value: Uint8Array) => Uint8Array | number,
 ): WireMessage | RefusalReason {
   switch (message.kind) {
@@ -75,7 +77,7 @@ function exportMessage(
     case 'result': {
       const { kind, id, far, state, value, attestation } = message;
       if ((value?.length ?? 0) > largestValue(limits)) return 'too-large';
-      const shown = value && (state === 'failed' ? redactedFailure(value) : pack(value));
+      const shown = value && (state === 'failed' ? redactedFailure(value, isPartner) : pack(value));
       return { kind, id, ...far, state, ...withoutUndefined({ value: shown, attestation }) };
     }
     case 'cancel':
@@ -90,12 +92,13 @@ function exportMessage(
   }
 }
 
-/** A peer learns of a failure what a client would, and whether the agent has declined or another attempt is useless. */
-function redactedFailure(value: Uint8Array): Uint8Array {
+/** Redacts a failure. It still tells whether the agent has declined, or another attempt is useless. */
+function redactedFailure(value: Uint8Array, isPartner: boolean): Uint8Array {
   const error = reviveThrown(failureIn(value));
   if (isQuorateError(error) && shownReasons.includes(error.data['reason']))
     return encodeFailure(new QuorateError(error.code, error.message, { reason: error.data['reason'] }));
-  const cause = redacted(new QuorateError('HANDLER_FAILED', '', {}, { cause: error })).cause as Error;
+  const shown = (isPartner ? errorForClient : redacted)(new QuorateError('HANDLER_FAILED', '', {}, { cause: error }));
+  const cause = (shown.cause ?? new Error(shown.message)) as Error;
   const isFinal = isNonRetryable(error) && !isQuorateError(cause) && !isPublic(cause);
   return encodeFailure(isFinal ? Object.assign(new NonRetryableError(cause.message), cause) : cause);
 }
