@@ -75,7 +75,7 @@ const voteRows: Row[] = [
     { outcome: 'expired', seconds: 2 },
   ],
   [{ participants: [{ agent: 'm/yes', weight: 10 }, 'm/no'] }, heavy],
-  [{ participants: [{ id: 'm/yes', kind: 'm', custom: {}, weight: 10 }, 'm/no'] }, heavy],
+  [{ participants: [{ id: 'm/yes', kind: 'm', capacity: {}, weight: 10 }, 'm/no'] }, heavy],
   [{ participants: [{ ...silent, weight: 10 }, 'm/no'] }, { outcome: 'expired', tally: { total: 11 } }],
   [
     {
@@ -84,11 +84,11 @@ const voteRows: Row[] = [
         { id: 'm/no', weight: 2.5 },
       ],
     },
-    { tally: { total: 2 }, ...warns('whole numbers') },
+    refused,
   ],
-  [{ participants: [{ id: 'm/yes', wieght: 3 }] }, warns("'wieght'")],
-  [{ participants: [{ ...silent, node: 'any' }] }, warns("'node'")],
-  [{ participants: [{ id: 'm/yes', weight: 3 }], rule: { quorum: 1 } }, warns('ignores weights')],
+  [{ participants: [{ id: 'm/yes', wieght: 3 }] }, refused],
+  [{ participants: [{ ...silent, node: 'any' }] }, refused],
+  [{ participants: [{ id: 'm/yes', weight: 3 }], rule: { quorum: 1 } }, refused],
   [{ participants: ['m/unsure'] }, warns("'confidence'")],
   [{ participants: ['m/contrary'] }, warns('ballot that rejects')],
   [{ participants: ['m/wordy'] }, warns('128 characters')],
@@ -109,7 +109,7 @@ const auctionRows: Row[] = [
   [over(sealed, { reserve: 60 }), { price: 60 }],
   [over(sealed, { bidMs: 2_000, bidders: [silent] }), { sold: false, seconds: 2 }],
   [over(sealed, { revealMs: 1, bidders: ['plain'] }), { unrevealed: [{ agent: 'plain' }] }],
-  [over(sealed, { bidders: [{ id: 'm/50', budget: 10 }] }), warns("'budget'")],
+  [over(sealed, { bidders: [{ id: 'm/50', budget: 10 }] }), refused],
   [over(sealed, { bidders: ['m/0.95'] }), warns('rounds each bid down')],
   [over(sealed, { increment: 5 }), refused],
   [over(english, { startPrice: 95 }), { sold: false }],
@@ -127,7 +127,7 @@ const auctionRows: Row[] = [
 const pair = { participants: 2, deadlineMs: 2_000 };
 const barrierRows: Row[] = [
   [{ participants: 1 }, { arrived: 1 }],
-  [{ participants: [{ id: 'a', weight: 2 }], as: 'a' }, warns("'weight'")],
+  [{ participants: [{ id: 'a', weight: 2 }], as: 'a' }, refused],
   [{ as: 'b', participants: ['a'] }, { code: 'NOT_PERMITTED' }],
   [{ perZone: { default: 1 } }, { arrived: 1 }],
   [over(pair, { deadlineMs: 3_000 }), { code: 'BARRIER_BROKEN', seconds: 3 }],
@@ -179,9 +179,9 @@ describe.each(calls)('%s', (_, call, names, base, rows) => {
   });
 });
 
-it('coordination.barrier warns of a weight', async () => {
+it('coordination.barrier refuses a weight', async () => {
   const open: Call = (_, mesh, options) => mesh.coordination.barrier(options);
-  expect(await observe(open, { id: 'b', participants: [{ id: 'a', weight: 2 }] })).toMatchObject(warns("'weight'"));
+  expect(await observe(open, { id: 'b', participants: [{ id: 'a', weight: 2 }] })).toMatchObject(refused);
 });
 
 it("a vote whose step fails gives that step's own error as its reason", async () => {

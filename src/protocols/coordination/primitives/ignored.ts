@@ -1,28 +1,28 @@
-/** Warns of what votes, auctions and barriers cannot honour. Released programs may pass it, so it cannot be refused. */
+/**
+ * Refuses what votes, auctions and barriers cannot honour, because they would decide without it. A run checks this only
+ * before it stores its wait, so a replay goes on with a wait that is stored.
+ */
+import { invalid } from '../../../base/checks/arguments.ts';
 import { didYouMean } from '../../../base/checks/known-names.ts';
-import type { Store } from '../../store/store.ts';
 
-export type Warning = Pick<Store, 'warn'>;
-
-/** The fields that look like a participant's terms. The others of a found agent only describe it. */
+/** The fields that look like a participant's terms. Other fields, and objects as in a found agent, only describe it. */
 const termNames = ['weight', 'capacity', 'budget'];
 
 const advice = {
-  'A vote': "Its participants can have a 'weight' and a 'zone'.",
-  'An auction': 'It treats all bidders alike. For capacities and budgets, use flow.allocate.',
-  'A barrier': 'It counts each participant once.',
+  'A vote': "Its participants can have a 'weight' and a 'zone'",
+  'An auction': 'It treats all bidders alike. For capacities and budgets, use flow.allocate',
+  'A barrier': 'It counts each participant once',
 };
 
-/** Warns of the fields of participants that have no effect. */
-export function warnOfFields({ warn }: Warning, what: keyof typeof advice, participants: unknown): void {
+/** Throws `INVALID_ARGUMENT` for a term of a participant that would have no effect. */
+export function refuseIgnoredFields(what: keyof typeof advice, participants: unknown): void {
   if (!Array.isArray(participants)) return;
-  const honoured = what === 'A vote' ? ['subject', 'weight', 'zone'] : ['subject'];
   for (const participant of participants) {
     if (typeof participant !== 'object' || participant === null) continue;
     for (const [field, value] of Object.entries(participant)) {
-      if (value === undefined || honoured.includes(field)) continue;
-      if ('subject' in participant || didYouMean(field, termNames) !== '')
-        warn?.(`${what} ignores the field '${field}' of a participant. ${advice[what]}`);
+      if (value === undefined || typeof value === 'object' || (what === 'A vote' && field === 'weight')) continue;
+      if (didYouMean(field, termNames) !== '' || ('subject' in participant && field === 'node'))
+        throw invalid(`${what} cannot be opened`, { [field]: `is no field of a participant. ${advice[what]}` });
     }
   }
 }

@@ -9,7 +9,7 @@ import { Deadline, firstOf, untilAborted, within } from '../../../../base/runtim
 import type { AgentId } from '../../../../base/value.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import { namesIn, newId, orderingArguments, type Store } from '../../../store/store.ts';
-import { warnOfFields } from '../ignored.ts';
+import { refuseIgnoredFields } from '../ignored.ts';
 import { idOf, invite, learnKinds, nodeOf, refuseLinked, roams } from '../voices.ts';
 import { configFrom, stateFrom, viewFrom } from './answers.ts';
 import type { Auction, AuctionOptions, AuctionState, AuctionSummary, Auctions, BidAnswer, Bidder } from './auctions.ts';
@@ -60,7 +60,7 @@ export class OrderedAuctions implements Auctions {
     refuseUnknown('auction', options, auctionNames);
     const { id = newId(this.#store), bidders } = options;
     requireId(id);
-    warnOfFields(this.#store, 'An auction', bidders);
+    refuseIgnoredFields('An auction', bidders);
     const { signal, timeoutMs } = options;
     const { clock, client } = this.#store;
     const ids = bidders?.map(idOf) ?? [];

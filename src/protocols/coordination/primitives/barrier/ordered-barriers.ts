@@ -7,7 +7,7 @@ import { checkCall, invalid, type OptionNames, refuseUnknown, wholeFrom } from '
 import { QuorateError, stopped } from '../../../../base/errors.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import { orderingArguments, orderingOptions, type Store } from '../../../store/store.ts';
-import { warnOfFields } from '../ignored.ts';
+import { refuseIgnoredFields } from '../ignored.ts';
 import { isAway, isPerson, refuseLinked, requireHost, roams } from '../voices.ts';
 import type {
   ArriveOptions,
@@ -100,7 +100,7 @@ export class OrderedBarriers implements Barriers {
     const how = { timeoutMs: options.timeoutMs, signal: options.signal };
     checkCall('barrier', orderingArguments, how);
     checkId(options.id);
-    warnOfFields(this.#store, 'A barrier', options.participants);
+    refuseIgnoredFields('A barrier', options.participants);
     const config = configFromOptions(options);
     if (config.who.kind === 'list') refuseLinked(this.#store, config.who.agents);
     const known = new BarrierView(options.id, config, this.#group, this.#store);

@@ -23,7 +23,7 @@ import { type Decided, toDecided, toProposal } from './decisions.ts';
 import type { Decision, Proposal, Proposals, ProposeOptions, Voter } from './proposals.ts';
 import { errorMessages, fetchRecord, listOpen, requireRecord } from './queries.ts';
 import { accepted } from './refusals.ts';
-import { checkTerms, invitedBy, openingOf, proposeNames } from './terms.ts';
+import { checkTerms, invitedBy, openingOf, proposeNames, refuseIgnoredTerms } from './terms.ts';
 import { castBallot, checkBallot, requireElector, Voters } from './voters.ts';
 
 const voteNames = { as: true, accept: true, value: true, reason: true, timeoutMs: true, signal: true } as const;
@@ -43,7 +43,8 @@ export class OrderedProposals implements Proposals {
     signal?.throwIfAborted();
     const deadlineMs = this.#store.client.timeoutOf(options.deadlineMs);
     const id = options.id ?? newId(this.#store);
-    const terms = checkTerms(this.#store, { ...options, id, deadlineMs });
+    const terms = checkTerms({ ...options, id, deadlineMs });
+    refuseIgnoredTerms(options, terms);
     const unplaced = terms.participants.flatMap(({ agent, node }) => (node === undefined ? agent : []));
     refuseLinked(this.#store, unplaced);
     const learning = learnKinds(this.#store, unplaced);

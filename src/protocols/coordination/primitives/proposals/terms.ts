@@ -6,7 +6,7 @@ import { isNodeId, type NodeId, noNode } from '../../../../base/identity/node-id
 import type { AgentId } from '../../../../base/value.ts';
 import { maxValueBytes } from '../../../store/declare.ts';
 import { encodedWithin, givenName, namesIn, type Store } from '../../../store/store.ts';
-import { type Warning, warnOfFields } from '../ignored.ts';
+import { refuseIgnoredFields } from '../ignored.ts';
 import type { Invitee } from '../invitee.ts';
 import { idOf, nodeOf, roams } from '../voices.ts';
 import { maxDeadlineMs, maxParticipants, maxWeight, maxZones, type OpenCommand, ruleSchema } from './commands.ts';
@@ -22,17 +22,16 @@ type Weighted = Exclude<Invitee, string> & { readonly zone?: unknown; readonly w
 const isInvitee = (given: unknown): given is Weighted =>
   typeof given === 'object' && given !== null && !('agent' in given);
 
+const canWeigh = (participants: readonly unknown[]): boolean =>
+  participants.filter(isInvitee).every((one) => v.is(weight, one.weight));
+
 /** Gives found agents and people the form `{ agent }`. The node of a found agent must not bind its vote. */
-function asSpecs({ warn }: Warning, participants: unknown): unknown {
+function asSpecs(participants: unknown): unknown {
   if (!Array.isArray(participants)) return participants;
-  // To count only some of the weights would distort the vote more than to count none.
-  const canWeigh = participants.filter(isInvitee).every((one) => v.is(weight, one.weight));
-  if (!canWeigh)
-    warn?.(
-      `A vote ignores the weights of found agents and people unless all are whole numbers from 1 to ${maxWeight}. For other weights, use flow.ask.`,
-    );
+  // `refuseIgnoredTerms` refuses other weights, but a replay must get past them.
+  const isWeighed = canWeigh(participants);
   return participants.map((one) =>
-    isInvitee(one) ? { agent: idOf(one), zone: one.zone, weight: canWeigh ? one.weight : undefined } : one,
+    isInvitee(one) ? { agent: idOf(one), zone: one.zone, weight: isWeighed ? one.weight : undefined } : one,
   );
 }
 
@@ -72,13 +71,19 @@ export const proposeNames = { ...namesIn(termsSchema), proposal: true, signal: t
 export type Terms = v.InferOutput<typeof termsSchema> & { readonly proposal: Uint8Array };
 
 /** Throws `INVALID_ARGUMENT` and `PAYLOAD_TOO_LARGE`. */
-export function checkTerms(store: Warning, options: ProposeOptions): Terms {
-  const terms = checked(termsSchema, { ...options, participants: asSpecs(store, options.participants) });
-  warnOfFields(store, 'A vote', options.participants);
+export function checkTerms(options: ProposeOptions): Terms {
+  const terms = checked(termsSchema, { ...options, participants: asSpecs(options.participants) });
+  return { ...terms, proposal: encodedWithin(maxValueBytes, 'A proposal', options.proposal) };
+}
+
+/** Throws `INVALID_ARGUMENT` if the vote would not count as its participants say. See `ignored.ts`. */
+export function refuseIgnoredTerms({ participants }: ProposeOptions, terms: Terms): void {
+  const refusal = (problem: string): Error => invalid('A vote cannot be opened', { weight: problem });
+  refuseIgnoredFields('A vote', participants);
+  if (!canWeigh(participants)) throw refusal(`must be a whole number from 1 to ${maxWeight}. For others, use flow.ask`);
   const countsHeads = terms.zones.length === 0 && typeof terms.rule === 'object' && !('weighted' in terms.rule);
   if (countsHeads && terms.participants.some((one) => (one.weight ?? 1) !== 1))
-    store.warn?.("A vote ignores weights if its rule is { quorum } or { byzantine }. Use 'majority' or { weighted }.");
-  return { ...terms, proposal: encodedWithin(maxValueBytes, 'A proposal', options.proposal) };
+    throw refusal("has no effect under the rule { quorum } or { byzantine }. Use 'majority' or { weighted }");
 }
 
 /** Looks the participants up. Throws `NOT_FOUND` for those that are unknown. */

@@ -11,7 +11,7 @@ import {
 } from '../../../../protocols/coordination/primitives/barrier/config.ts';
 import { barrierError } from '../../../../protocols/coordination/primitives/barrier/group-client.ts';
 import { barrierNames, passageOf } from '../../../../protocols/coordination/primitives/barrier/ordered-barriers.ts';
-import { warnOfFields } from '../../../../protocols/coordination/primitives/ignored.ts';
+import { refuseIgnoredFields } from '../../../../protocols/coordination/primitives/ignored.ts';
 import { isAway, refuseLinked, requireHost, roams } from '../../../../protocols/coordination/primitives/voices.ts';
 import { parseReply, type Store } from '../../../../protocols/store/store.ts';
 import type { RunArriveOptions } from '../../mesh-flow.ts';
@@ -63,6 +63,7 @@ async function arrive(run: FlowRun, name: string, options: RunArriveOptions): Pr
   const isForOther = standsInZone === undefined && config.who.kind === 'list' && as !== run.agent;
   const needsHost = isForOther && roams(store, as) && isAway(store, as);
   const check: Claim['check'] = async (within) => {
+    refuseIgnoredFields('A barrier', terms.participants);
     if (config.who.kind === 'list') refuseLinked(store, config.who.agents);
     if (needsHost) await requireHost(store, id, as, within);
   };
@@ -79,8 +80,7 @@ async function arrive(run: FlowRun, name: string, options: RunArriveOptions): Pr
   return passageOf({ id }, parseReply(outcomeSchema, outcome));
 }
 
-function warnOfArrival(store: Store, { participants, leaseMs, strategy }: RunArriveOptions): void {
-  warnOfFields(store, 'A barrier', participants);
+function warnOfArrival(store: Store, { leaseMs, strategy }: RunArriveOptions): void {
   const advice = 'Leave it out, unless others arrive at this barrier through coordination.barrier.';
   if (leaseMs !== undefined) store.warn?.(`flow.arrive has no lease, so 'leaseMs' does not apply to it. ${advice}`);
   if (strategy === 'hierarchical')

@@ -12,7 +12,7 @@ import { auctionNames, locateBidder } from '../../../../protocols/coordination/p
 import { refusalError as auctionError } from '../../../../protocols/coordination/primitives/auctions/refusals.ts';
 import { readAuctionCertificate } from '../../../../protocols/coordination/primitives/auctions/statement.ts';
 import { nameSchema } from '../../../../protocols/coordination/primitives/barrier/config.ts';
-import { warnOfFields } from '../../../../protocols/coordination/primitives/ignored.ts';
+import { refuseIgnoredFields } from '../../../../protocols/coordination/primitives/ignored.ts';
 import { readDecisionCertificate } from '../../../../protocols/coordination/primitives/proposals/decisions.ts';
 import { errorMessages } from '../../../../protocols/coordination/primitives/proposals/queries.ts';
 import { refusalError as proposalError } from '../../../../protocols/coordination/primitives/proposals/refusals.ts';
@@ -21,6 +21,7 @@ import {
   invitedBy,
   openingOf,
   proposeNames,
+  refuseIgnoredTerms,
 } from '../../../../protocols/coordination/primitives/proposals/terms.ts';
 import { idOf, invite, learnKinds, refuseLinked } from '../../../../protocols/coordination/primitives/voices.ts';
 import { type Certificate, isComplete, requireComplete } from '../../../../protocols/store/certificates/certificate.ts';
@@ -44,6 +45,8 @@ interface Gathering {
   readonly kind: typeof voteWait | typeof auctionWait;
   readonly what: 'propose' | 'auction';
   readonly agents: readonly AgentId[];
+  /** Throws for the terms that it would disregard. */
+  readonly refuseIgnored: () => void;
   readonly command: (id: string) => ReturnType<Claim['command']>;
   readonly errorOf: Claim['errorOf'];
   /** The kind of the query whose answer is certified. */
@@ -61,7 +64,7 @@ export const proposeVerb = defineVerb({
     return { name, options };
   },
   async perform(run, { name, options }) {
-    const terms = checkTerms(run.store, {
+    const terms = checkTerms({
       ...options,
       id: options?.id ?? name,
       deadlineMs: options?.deadlineMs ?? defaultDeadlineMs,
@@ -70,6 +73,7 @@ export const proposeVerb = defineVerb({
       what: 'propose',
       kind: voteWait,
       agents: invitedBy(terms),
+      refuseIgnored: () => refuseIgnoredTerms(options, terms),
       certified: 'proposals.decision',
       command: (id) => openingOf(run.store, { ...terms, id }),
       errorOf: (refusal) => proposalError(refusal, errorMessages),
@@ -107,7 +111,6 @@ export const auctionVerb = defineVerb({
   },
   async perform(run, { name, options }) {
     const { scope: _scope, ...unscoped } = options;
-    warnOfFields(run.store, 'An auction', options.bidders);
     const agents = options.bidders?.map(idOf);
     const terms = auctions.configFrom(
       unscoped,
@@ -118,6 +121,7 @@ export const auctionVerb = defineVerb({
       what: 'auction',
       kind: auctionWait,
       agents: agents ?? [],
+      refuseIgnored: () => refuseIgnoredFields('An auction', options.bidders),
       certified: 'auction.inspect',
       command: (id) => ({ kind: 'auction.open', id, terms: { ...terms, ...located() } }),
       errorOf: (refusal) => auctionError(refusal, auctions.errorMessages),
@@ -187,7 +191,7 @@ async function gather(
   run: FlowRun,
   name: string,
   { signal, scope, ...options }: Patience & InScope & { readonly id?: string | undefined },
-  { what, kind, agents, command, errorOf, certified }: Gathering,
+  { what, kind, agents, refuseIgnored, command, errorOf, certified }: Gathering,
 ): Promise<Certificate> {
   const { store } = run;
   const label = labelOf(kind, name);
@@ -196,10 +200,13 @@ async function gather(
   const to = what === 'propose' ? 'vote' : 'bid';
   checked(v.object({ id: v.optional(nameSchema), ...patience.entries }), { id: chosen, signal });
   if (!placeOf(run, chosen ?? '', scope).isHere)
-    return delegate(run, kind, { what, name, options }, { signal }).outcome<Certificate>(storing);
+    return delegate(run, kind, { what, name, options }, { signal }, async () => refuseIgnored()).outcome<Certificate>(
+      storing,
+    );
   const idAt = (call: number): string =>
     placeOf(run, chosen ?? generatedIdPrefix(name) + hashOfCall(run, call, label).slice(0, 16), scope).id;
   const check: Claim['check'] = async (within) => {
+    refuseIgnored();
     refuseLinked(store, agents);
     const learning = learnKinds(store, agents);
     if (learning !== undefined) await untilAborted(learning, within.signal);
