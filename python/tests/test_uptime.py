@@ -155,7 +155,7 @@ async def test_a_draining_process_answers_queries(node, mesh, name):
 async def test_a_query_outlives_its_process(node, mesh, name):
     first, tries, begun = await node.connect(), count(1), asyncio.Event()
 
-    @quorate.agent(name, retry_queries=True)
+    @quorate.agent(name)
     class Job(quorate.Agent):
         @quorate.query
         async def read(self):

@@ -25,9 +25,6 @@ function reviewerWith(model: Model) {
   const reviewer = defineAgent({
     name: 'reviewer',
     capabilities: ['review'],
-    // List each name that you give to flow.patched. A rollback to this release is then safe.
-    patches: [],
-    retryQueries: true, // If a process dies, another one answers its queries.
     eager: true, // Saves commits. Remove it if an action has side effects outside of flow.step.
     state: { question: '', spent: 0 },
     queries: { credits: ({ state }) => creditsOf(state) },
@@ -88,5 +85,5 @@ export async function hostTeam(mesh: Mesh, provider: Model) {
   mesh.variables.float('temperature', { min: 0, max: 2, default: 0.7, learn: true });
   const reviewers = mesh.agents.host(reviewerWith(model));
   await Promise.all(Object.entries(questions).map(([key, question]) => reviewers.get(key).hire.start(question)));
-  return { reviewers, review: mesh.workflows.define('review', review, { patches: [] }) };
+  return { reviewers, review: mesh.workflows.define('review', review) };
 }

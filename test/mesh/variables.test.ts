@@ -6,7 +6,7 @@ import { pollUntil } from './poll.ts';
 
 const temperature = { min: 0, max: 2, default: 0.7, resolve: 'median' } as const;
 
-test('what nodes contribute is one value for all, and who leaves takes its contribution along', async () => {
+test('what nodes contribute is one value for all, and that of a node that leaves counts until the next set', async () => {
   const nodes = [await node()];
   nodes.push(await beside(nodes), await beside(nodes));
   await meet(...nodes);
@@ -15,7 +15,10 @@ test('what nodes contribute is one value for all, and who leaves takes its contr
   for (const variable of variables) await pollUntil(() => variable.contributions().length === 3);
   expect(variables.map(({ value }) => value)).toEqual([0.4, 0.4, 0.4]);
   await nodes[2]?.stop();
-  await pollUntil(() => variables[0]?.contributions().length === 2);
+  await pollUntil(() => nodes[0]?.status().members.alive === 2 && nodes[1]?.status().members.alive === 2);
+  expect(variables[0]?.contributions()).toHaveLength(3);
+  await variables[0]?.set(0.3);
+  await pollUntil(() => variables[1]?.contributions().length === 2);
   expect(variables[0]?.value).toBeCloseTo(variables[1]?.value ?? 0);
   expect(nodes[0]?.status().variables).toMatchObject([{ name: 'temperature', contributions: 2 }]);
 });

@@ -118,7 +118,7 @@ export const variables: readonly Operation[] = [
     name: 'variables set',
     help: `
 This and 'variables coordinate' also work through a node that does not define
-the variable. That node then contributes until it stops, or until you run
+the variable. That node then contributes until you run
 'variables withdraw'. A variable whose definition includes code, such as a
 composite, needs a node that defines it.`,
     access: needs('write', 'variables', 'name'),

@@ -4,6 +4,7 @@ import { attempt, ignoring } from '../../base/catching.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { ReleasedLogs, releasedTrialsMap } from '../../migrate/trial-lists/released-logs.ts';
 import { requireUpgraded, unheeding } from '../../migrate/unheeded-brakes.ts';
+import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
 import { isExpected } from '../../protocols/store/store.ts';
 import { AgreementCopies } from '../../protocols/variables/agreed/agreement-copies.ts';
 import { MapAgreements } from '../../protocols/variables/agreed/map-agreements.ts';
@@ -83,6 +84,9 @@ async function start(
     former,
   );
   const definedBy = clock.now() + definingMs;
+  const own = former.filter(({ store, author }) => store === 'variables' && author === self);
+  const isKept = (key: string): boolean =>
+    [entryKeys.contribution, entryKeys.keptContributions].some(({ prefix }) => key.startsWith(prefix));
   const writes = new Set<unknown>();
   const variables = new MeshVariables({
     entries,
@@ -92,7 +96,12 @@ async function start(
     agreements,
     mirror,
     definitions,
-    keeping: { knowsValidators, writes },
+    keeping: {
+      knowsValidators,
+      former: new Map(own.flatMap((feed) => [...feed.entries]).filter(([key]) => isKept(key))),
+      settled: () => parts.platform.settled(),
+      writes,
+    },
     learning: { logs, coordination, budget: new FitBudget(clock), braking, choosing, seals, rng, caller: callerInRun },
     onError,
     onConflict: (name, error) => {

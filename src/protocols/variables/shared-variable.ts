@@ -221,7 +221,9 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     }
     const at = this.#tools.hlc.now();
     this.contribute({ node: this.#tools.entries.self, value: taken, weight, performance: undefined, at });
-    return { value: taken, version: this.version, acknowledged: [], unacknowledged: [] };
+    const { version } = this;
+    if (this.keeper !== undefined) await this.#tools.keeping?.settled();
+    return { value: taken, version, acknowledged: [], unacknowledged: [] };
   }
 
   report(performance: number | MeasuredRating<number>, trial?: TrialOptions<T>): void {

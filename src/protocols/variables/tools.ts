@@ -3,6 +3,7 @@
 import type { QuorateError } from '../../base/errors.ts';
 import type { Clock, Rng } from '../../base/runtime/clock.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
+import type { Value } from '../../base/value.ts';
 import type { Atoms } from '../coordination/primitives/atoms/atoms.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 import type { AffectedNotifierTools } from './affected/affected-notifier.ts';
@@ -46,6 +47,10 @@ export interface VariablesTools {
     | {
         /** A node that asks for validators which it does not know is not ready. */
         readonly knowsValidators: () => boolean;
+        /** This node's entries when it last ran. Each is taken once. */
+        readonly former: Map<string, Value>;
+        /** Resolves when this node's entries are sent, and on its disk. */
+        readonly settled: () => Promise<void>;
         /** The writes under way, for which a stop waits. */
         readonly writes: Set<unknown>;
       }

@@ -201,11 +201,12 @@ export interface Variable<T> extends Brakes<T>, Extensible, Disposable {
   /**
    * Sets this node's contribution, or the value of a strong variable.
    *
-   * A contribution counts on this node immediately, and on others within milliseconds. It has no performance until the
-   * next `report`. A strong variable is set through the validators, and the promise resolves when the affected agents
+   * A contribution counts on this node immediately, and on others within milliseconds. The promise resolves when it is
+   * on this node's disk. It has no performance until the next `report`.
+   * A strong variable is set through the validators, and the promise resolves when the affected agents
    * have acknowledged or the timeout expires.
    *
-   * Throws `OUT_OF_RANGE`, `DEFINITION_CONFLICT`, `INVALID_ARGUMENT`, `STOPPED`, and for composites
+   * Throws `OUT_OF_RANGE`, `DEFINITION_CONFLICT`, `INVALID_ARGUMENT`, `STOPPED`, `DATA_DIR_UNUSABLE`, and for composites
    * `PAYLOAD_TOO_LARGE`. Strong variables also throw `CONFLICT`, `NO_VALIDATORS`, `NO_QUORUM`, `UNKNOWN_OUTCOME`.
    *
    * @example

@@ -1,5 +1,6 @@
 /** Terms speak of a state as the newest code sees it, also for agents that have slept through the deploy. */
 import { expect, it } from 'vitest';
+import type { StateShape } from '../../../src/agents/shared/states/stored-form.ts';
 import { migrationOf } from '../../../src/control/serving/client-state.ts';
 import { stateForTerms } from '../../../src/features/selections/node/scanners/shapes.ts';
 import { defineAgent } from '../../../src/index.ts';
@@ -55,7 +56,7 @@ it('every node gives a sleeping agent the default of a newer field', async () =>
 
 it('a state is left out if a client migrates it, or if its defaults are too large to describe', () => {
   const shape = { stateVersion: 2, isDefined: true };
-  const own = { name: 'chat', initialState: { cents: 0 }, ...shape, ...migrationOf(shape) };
+  const own = { name: 'chat', initialState: { cents: 0 }, ...shape, ...migrationOf(shape) } as StateShape;
   expect(() => stateForTerms('chat', { own, described: shape }, { euros: 1 }, [])).toThrow('not migrated');
   const described = { stateVersion: 1, isDefined: true, lacksDefaults: true };
   const read = (field: string) => stateForTerms('chat', { described }, { euros: 1 }, [['state', field]]);

@@ -33,7 +33,6 @@ it.each([
 it('outlasts a restart of all nodes, also with another default, until its node withdraws it', async () => {
   await using sim = await simulateMesh(three);
   await limitAt(sim.nodes[0]).set(50);
-  await sim.advance(100);
   for (const node of sim.nodes) sim.crash(node);
   const nodes = await Promise.all(sim.nodes.map((node) => sim.restart(node)));
   const limits = nodes.map((node) => limitAt(node, { default: 600 }));

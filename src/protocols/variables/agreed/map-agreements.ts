@@ -97,6 +97,10 @@ export class MapAgreements {
     return copy && this.#tools.hlc.observe(copy.at) ? copy : undefined;
   }
 
+  dropCopy(name: string): void {
+    this.#tools.copies?.set(name, undefined);
+  }
+
   /** Resolves with the current agreement, which the name's listener also gets if it is news. Throws as a read does. */
   async read(name: string, options?: OrderingOptions): Promise<Agreed | undefined> {
     const found = await this.#map.get(name, options);

@@ -12,6 +12,7 @@ import { isInScope } from '../../sharing/shared-fold.ts';
 import type { OrderingOptions } from '../../store/options.ts';
 import { isExpected } from '../../store/store.ts';
 import type { Definition } from '../definition.ts';
+import { contributionKey } from '../entries.ts';
 import { validatorsWaitMs } from '../learning/replication/stored-entries.ts';
 import type { VariablesTools } from '../tools.ts';
 import { type Kept, keptKeyOf, type NodeEntry, nothingKept, readKept, stampOf, unite, withKept } from './kept.ts';
@@ -58,6 +59,7 @@ export class ContributionKeeper {
     this.#pausedUntil = clock.now();
     this.#alarm = new Alarm(clock, () => this.proceed());
     this.#entryKey = entryKeys.keptContributions(definition.name);
+    this.#unstored = this.#takeFormer();
     this.#unwatch = entries.onKey(this.#entryKey, () => listener.onChange());
   }
 
@@ -117,9 +119,22 @@ export class ContributionKeeper {
     this.#unwatch();
   }
 
-  /** Deletes this node's entry. Call it after `stop`. */
+  /** Deletes this node's entries. Call it after `stop`. */
   withdraw(): void {
     this.#publish(nothingKept);
+    if (this.#unfollow !== undefined) this.#tools.agreements?.dropCopy(this.#key);
+  }
+
+  /** Returns what this node had published when it last ran, which a crash may have kept from the validators. */
+  #takeFormer(): Kept {
+    const { keeping, entries, hlc } = this.#tools;
+    const [own, gone] = [contributionKey(this.#definition.name), this.#entryKey].map((key) => {
+      const entry = keeping?.former.get(key);
+      keeping?.former.delete(key);
+      return entry;
+    });
+    const former = withKept(own === undefined ? [] : [[entries.self, own]], readKept(gone));
+    return hlc.observe(former.at) ? former : nothingKept;
   }
 
   #ofOthers(): Kept[] {
