@@ -12,6 +12,7 @@ from conftest import CLI, ROOT
 
 import quorate
 from quorate import _command, _nodejs, _starting
+from quorate._local import LocalNodes
 
 pytest_plugins = ["quorate.pytest_plugin"]
 
@@ -115,6 +116,8 @@ async def test_an_unnamed_mesh_refuses_another_project(quorate_machine, monkeypa
         enter("game")
         with pytest.raises(quorate.InvalidArgumentError, match='Add mesh="game"'):
             await quorate.connect(start=True)
+        with pytest.raises(quorate.NotDeliveredError):
+            await LocalNodes(None, start=True).scout(None, 0)
 
 
 async def test_the_command_of_a_node_starts_no_other(quorate_machine, monkeypatch, starts):

@@ -28,7 +28,7 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    * strong id that begins with `zone/<zone>/` is decided in that zone. While the node is offline, `agents.team` waits
    * for two minutes, and `agents.start` of a strong kind for one. In the other modes, the mesh's validators decide for
    * every zone.
-   * @defaultValue `'local'`, or `'hybrid'` with a `link`
+   * @defaultValue `'local'`, or `'hybrid'` with a `link`. In production, `'local'` must be given
    */
   readonly mode?: 'local' | 'cluster' | 'hybrid';
   /**

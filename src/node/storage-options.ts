@@ -2,6 +2,7 @@
 import { isAbsolute, relative, resolve, sep } from 'node:path';
 import * as v from 'valibot';
 import { custom, type Problems, problemOf, problemsIn, unknownIn } from '../base/checks/arguments.ts';
+import { mustKeepData } from '../base/hosting.ts';
 import type { Logger } from '../base/reporting/log.ts';
 import { archiveFolder, archiveVariable, problemWithArchiveUrl } from '../storage/archive-url.ts';
 import { stateDirectory } from '../storage/state-directory.ts';
@@ -42,6 +43,13 @@ export function storageProblems(options: StorageOptions, env: NodeJS.ProcessEnv)
   const keys = [encryptionKey].flat();
   if (encryptionKey !== undefined && (keys.length === 0 || keys.some((key) => typeof key !== 'string'))) {
     problems['encryptionKey'] = 'must be a key (quorate keygen --encryption), or a list with the newest key first';
+  }
+  if (isLocal(options) && mustKeepData(env)) {
+    if (options.mode === undefined)
+      problems['mode'] =
+        "is needed in production. Add mode: 'cluster' to keep the data, or mode: 'local' to lose it with the process";
+    else if (given === undefined && env[archiveVariable])
+      problems[archiveVariable] = `has no effect ${inLocalMode}, or archive: false`;
   }
   const archive = archiveOf(options, env);
   if (archive === undefined) return problems;

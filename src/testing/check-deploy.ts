@@ -73,7 +73,7 @@ export async function checkDeploy(
 ): Promise<DeployReport> {
   const all = checkCall('checkDeploy', checkArguments, options, { code: [code].flat() }).code;
   const run = async (readers: readonly StateReader[]): Promise<DeployReport> => {
-    await using own = await createMesh();
+    await using own = await createMesh({ mode: 'local', archive: false });
     const deploys = deploysOf(own) as Deploys;
     deploys.collect();
     for (const one of all) {

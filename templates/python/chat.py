@@ -32,8 +32,7 @@ def assistant() -> pydantic_ai.Agent[None, str]:
     return pydantic_ai.Agent(choose_model(), instructions="Answer briefly, in plain text.")
 
 
-# List each name that you give to flow.patched. A rollback to this release is then safe.
-@quorate.agent("chat", patches=[], retry_queries=True)
+@quorate.agent("chat")
 class Chat(quorate.Agent[Usage]):
     @quorate.action
     async def ask(self, question: Question) -> str:

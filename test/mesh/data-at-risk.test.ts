@@ -33,6 +33,9 @@ describe.skipIf(!existsSync('/dev/shm'))('data in memory', () => {
     const named: MeshOptions = { discover: false, dataDir: inMemory(), coordination: { validators: ['self'] } };
     await expect(started('', named)).rejects.toThrow(refusal);
     await expect(started('', { mode: 'hybrid' })).rejects.toThrow('would be in memory');
+    await expect(
+      started(await directory(), { coordination: { durable: false }, dataDir: await directory() }),
+    ).rejects.toThrow('Leave out');
     vi.stubEnv('QUORATE_THROWAWAY', 'true');
     const { mesh, warnings } = await started(inMemory());
     expect([warnings, mesh.health().findings]).toEqual([[], []]);

@@ -41,6 +41,16 @@ it('needs none on loopback, or for the port of links', () => {
   expect(() => refuseOpenMesh(resolved({ listen, acceptLinks: ['0.0.0.0:4710'] }))).not.toThrow();
 });
 
+it('keeps its data in memory in production only if it is told to', () => {
+  const env = { NODE_ENV: 'production' };
+  expect(() => resolveOptions({}, env)).toThrow("Add mode: 'cluster'");
+  expect(resolveOptions({ mode: 'local' }, env).mode).toBe('local');
+  expect(resolveOptions({}, { ...env, QUORATE_THROWAWAY: 'true' }).mode).toBe('local');
+  const withArchive = { ...env, QUORATE_ARCHIVE: 's3://backups' };
+  expect(() => resolveOptions({ mode: 'local' }, withArchive)).toThrow('QUORATE_ARCHIVE: has no effect');
+  expect(resolveOptions({ mode: 'local', archive: false }, withArchive).archive).toBeUndefined();
+});
+
 const inBraces = (name: string): string => `$\{${name}}`;
 
 it.each([

@@ -47,12 +47,13 @@ class LocalNodes:
         self._mesh = self._own or mesh
         self._name = mesh
         self._is_project = is_project
-        self._may_be_foreign = mesh is None
+        self._may_be_foreign = start and mesh is None
         self.first_attempts = 4 if start else 3
 
     async def dial(self, token: str | None) -> ClientConnection:
         # The command of `quorate up -- COMMAND` lives and ends with that node.
         if self._own is None or self._own == os.environ.get("_QUORATE_PARENT_MESH"):
+            self._may_be_foreign = False
             return await self._join(token)
         starter = Starter(self._name, _control_directory(), is_project=self._is_project)
         deadline = monotonic() + _START_SECONDS
@@ -77,6 +78,8 @@ class LocalNodes:
         raise NotDeliveredError(text, {"reason": "offline"})
 
     async def scout(self, token: str | None, ahead: int) -> ClientConnection:
+        if self._may_be_foreign:  # A scout must not overtake a slow check.
+            raise NotDeliveredError("The project of this machine's mesh is not checked yet.", {"reason": "offline"})
         return await self._join(token)
 
     def skip(self, ahead: int) -> None:

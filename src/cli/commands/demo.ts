@@ -48,6 +48,8 @@ index the folder, and one of their processes is killed halfway through.`,
 
 async function run(options: Input<typeof input>, context: CommandContext): Promise<number> {
   const { terminal, interrupted, json, typed } = context;
+  // The demo's data is temporary, also in a container that is set up for production. Its processes inherit this.
+  process.env['QUORATE_THROWAWAY'] = 'true';
   // `kill` is true unless --no-kill was typed.
   const { kill, ...others } = typed;
   const isAlone = !json && kill !== false && Object.values(others).every((word) => word === undefined);

@@ -1,17 +1,15 @@
 /** `/livez` and `/readyz`. */
 import { type Finding, type NodeHealth, unready } from '../../base/reporting/finding.ts';
-import { hasToken } from './requests.ts';
 import type { WebOptions } from './server.ts';
 
-/** With `?verbose`, a response also names the checks that have findings. Their text quotes users' data, so it needs `token`. */
-export function healthRoutes(health: () => NodeHealth, token?: string): WebOptions['routes'] {
+/** With `?verbose`, a response also names the checks that have findings. Their text quotes users' data, so only a trusted request gets it. */
+export function healthRoutes(health: () => NodeHealth, isTrusted = (_: Request) => false): WebOptions['routes'] {
   const answer = (word: 'alive' | 'ready', request: Request): Response => {
     const { [word]: isWell, findings } = health();
     const isVerbose = new URL(request.url).searchParams.has('verbose');
-    const isTrusted = token !== undefined && hasToken(request.headers.get('authorization'), token);
     const lines = [
       isWell ? word : `not ${word}`,
-      ...new Set(isVerbose ? findings.map(isTrusted ? describe : nameOf) : []),
+      ...new Set(isVerbose ? findings.map(isTrusted(request) ? describe : nameOf) : []),
     ];
     return new Response(`${lines.join('\n')}\n`, { status: isWell ? 200 : 503 });
   };

@@ -8,6 +8,7 @@ import { isProduction } from '../../base/hosting.ts';
 import type { Kind } from '../../control/field.ts';
 import type { Mesh } from '../../index.ts';
 import { healthRoutes } from './health.ts';
+import { hasToken } from './requests.ts';
 import { serveWeb, type WebOptions, type WebServer } from './server.ts';
 
 /** Where a server listens. */
@@ -75,8 +76,11 @@ export async function serveMounts(
   try {
     for (const together of places.values()) {
       const token = together.find((mount) => mount.token !== undefined)?.token;
+      const secret = token ?? process.env['QUORATE_DASHBOARD_TOKEN'];
+      const isTrusted = ({ headers }: Request) =>
+        secret !== undefined && hasToken(headers.get('authorization'), secret);
       const routes = Object.assign(
-        healthRoutes(() => mesh.health(), token ?? process.env['QUORATE_DASHBOARD_TOKEN']),
+        healthRoutes(() => mesh.health(), isTrusted),
         ...together.map((mount) => mount.routes),
       );
       const [{ at }] = together as [Mount];

@@ -28,13 +28,14 @@ async function risksOf(dataDir: string | undefined, options: Options): Promise<F
 
 /** Checks the directory of a validator that has nobody to join, before it founds anything. Throws `INVALID_OPTIONS`. */
 export async function requireLastingData(dataDir: string | undefined, options: Options): Promise<void> {
-  if (!mustKeepData(process.env) || !options.coordination.durable) return;
+  if (!mustKeepData(process.env)) return;
   const refusal = (found: string, advice = ''): QuorateError => {
     const message = `This node does not start in production, because ${found}. ${advice} ${orThrowaway}`;
     return new QuorateError('INVALID_OPTIONS', message, { fields: { dataDir: found } });
   };
-  if (dataDir === undefined)
-    throw refusal('the only copy of the data would be in memory', 'Set dataDir to a directory that lasts.');
+  const inMemory = 'the only copy of the data would be in memory';
+  if (!options.coordination.durable) throw refusal(inMemory, 'Leave out coordination.durable: false.');
+  if (dataDir === undefined) throw refusal(inMemory, 'Set dataDir to a directory that lasts.');
   const [risk] = await risksOf(dataDir, options);
   if (risk !== undefined) throw refusal(risk.found, risk.advice);
   if (options.archive?.takeOver === true) return;

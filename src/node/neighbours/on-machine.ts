@@ -21,7 +21,6 @@ import { readDirectoryKey } from '../../storage/encryption/directory-key.ts';
 import { type EncryptionKeys, readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { isSyncForbidden } from '../../storage/file-system.ts';
 import { loadOrCreateIdentity } from '../../storage/key-file.ts';
-import { projectOfProcess } from '../../storage/project.ts';
 import { lacksStateDirectory, stateDirectory, stateDirectoryIn } from '../../storage/state-directory.ts';
 import { unusable } from '../../storage/whole-file.ts';
 import { assemble } from '../assemble.ts';
@@ -47,6 +46,7 @@ import {
   type Seat,
 } from './neighbourhood.ts';
 import { requireOwnHome } from './own-home.ts';
+import { findProject, projectOfProcess } from './project.ts';
 import { realHost } from './real-host.ts';
 import { shareKeysBeside } from './shared-keys.ts';
 import { type SecondNode, StandbyValidator } from './standby-validator.ts';
@@ -128,8 +128,14 @@ export async function assembleOnMachine<Custom>(
     await takeOver(options.dataDir).finally(() => lock.release());
   }
   const choosesValidators = options.discover && !isForgetful && !isHybrid && !isTold;
-  // The node is not refused, because its registry and its messages need no directory.
-  if (choosesValidators && lacksStateDirectory(options.dataDir)) options.logger.warn(noHomeDirectory);
+  if (choosesValidators && lacksStateDirectory(options.dataDir)) {
+    if (mustKeepData(process.env))
+      throw wrongOptions({
+        dataDir: 'is needed in production, because this user has no home directory. Set it, or QUORATE_STATE_DIR',
+      });
+    // The registry and messages need no directory.
+    options.logger.warn(noHomeDirectory);
+  }
   if (!looksAround) return assembleApart(assembly, keys);
   const local = Promise.all(isHybrid ? [] : options.bootstrap.map((address) => isOfThisMachine(address)));
   const dialsOut = (await untilAborted(local, options.signal)).includes(false);
@@ -276,7 +282,8 @@ async function openUsable<Custom>(
     }
     if (await holdsIdentity(state, options)) throw error;
     // On its own, this node could never acquire a lock. Fail now rather than at the first attempt.
-    if ((bootstrap.length === 0 && role.mayDecide) || coordination.found === 'now') throw nowhereToKeep(error);
+    const isOnItsOwn = (bootstrap.length === 0 && role.mayDecide) || coordination.found === 'now';
+    if (isOnItsOwn || mustKeepData(process.env)) throw nowhereToKeep(error);
     logger.warn(
       `${error.message} Until it starts with a directory that it can use, this node stores nothing, finds no others on this machine, and cannot be a validator: locks, votes and shared data need validators elsewhere.`,
     );
@@ -407,4 +414,4 @@ export async function checkProject(): Promise<void> {
   if (state !== undefined) await claimRunningMesh(state, projectOfProcess());
 }
 
-export { checkAddresses };
+export { checkAddresses, findProject };

@@ -7,9 +7,9 @@ import { readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { wrongOptions } from '../../base/checks/arguments.ts';
 import { checksummed, hasChecksum, verified } from '../../storage/checksum.ts';
-import type { Project } from '../../storage/project.ts';
 import { replaceWhole } from '../../storage/whole-file.ts';
 import { ifPresent, nodesIn } from '../files/stored-nodes.ts';
+import type { Project } from './project.ts';
 
 const fileIn = (root: string): string => join(root, 'project');
 

@@ -1,9 +1,9 @@
 /** Finds the project that this process belongs to. */
 import { readFileSync, realpathSync } from 'node:fs';
 import { dirname, join, sep } from 'node:path';
-import { attempt, isSystemError } from '../base/catching.ts';
-import { fieldOf } from '../base/thrown-fields.ts';
-import { homeDirectory } from './state-directory.ts';
+import { attempt, isSystemError } from '../../base/catching.ts';
+import { fieldOf } from '../../base/thrown-fields.ts';
+import { homeDirectory } from '../../storage/state-directory.ts';
 
 export interface Project {
   readonly folder: string;
