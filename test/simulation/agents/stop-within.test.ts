@@ -54,13 +54,14 @@ it('takes most of a minute without a limit', async () => {
 it('lets a task and the step of a workflow work for 40 s', async () => {
   await using sim = await simulateMesh({ nodes: 2, validators: 1 });
   const [mesh, worker] = sim.nodes;
-  const work = () => sim.sleep(38_000).then(() => 'done');
+  const { promise, resolve } = Promise.withResolvers<string>();
+  const work = () => promise;
   const queue = mesh.coordination.tasks<string, string>('letters');
   const working = worker.coordination.tasks('letters').work(work);
   const run = await worker.workflows.define('report', (flow) => flow.step('write', work)).start();
   await queue.add({ key: 'letter', input: '' });
   await sim.advance(1_000);
-  await Promise.all([worker.stop(), working]);
+  await Promise.all([worker.stop(), working, sim.advance(38_000).then(() => resolve('done'))]);
   expect(await queue.get('letter')).toMatchObject({ state: 'done' });
   expect(await mesh.workflows.get(run.id).steps()).toMatchObject([{ state: 'done' }]);
 });

@@ -106,7 +106,7 @@ it.each(['child', 'child with an id', 'callee'])('the steps of a %s keep their k
   const billing = defineAgent({ name: 'billing', actions: { pay: ({ flow, key }) => pay(flow, key) } });
   t.mesh.agents.host(billing);
   t.mesh.workflows.define('pay', pay);
-  const ask = (flow: MeshFlow, who: string) =>
+  const ask = (flow: MeshFlow, who: string): Promise<unknown> =>
     sort === 'callee' ? flow.call(billing, who).pay() : flow.child('pay', who, sort === 'child' ? {} : { id: who });
   t.mesh.workflows.define('both', (flow) =>
     Promise.all([ask(flow, 'ada'), flow.sleep(100).then(() => ask(flow, 'bob'))]),
