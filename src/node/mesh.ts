@@ -193,10 +193,11 @@ export interface Mesh<Custom = Record<string, Value>, Services = Record<string, 
    */
   drain(): Promise<void>;
   /**
-   * Leaves the mesh. The node first gives running tasks and workflow steps 40 s to finish. It then rejects new calls,
-   * and waits up to 5 s for running calls. Finally it notifies the other members and closes its parts in reverse order.
+   * Leaves the mesh. The node first gives running tasks and workflow steps 40 s, and moves its agents as `drain` does.
+   * It then rejects new calls, and waits up to 5 s for running calls. Finally it notifies the other members and closes
+   * its parts in reverse order.
    *
-   * Before all that, it moves its agents as `drain` does. With an archive, it waits up to 5 s for its changes to get
+   * With an archive, it waits up to 5 s for its changes to get
    * there, so a script should call it before it exits. It logs an error if some did not, which the event `stopped` has as
    * `unarchived`. With `archive.takeOver` it waits up to 30 s, and rejects with that error: `ARCHIVE_UNAVAILABLE`.
    *

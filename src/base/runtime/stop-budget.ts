@@ -1,10 +1,7 @@
 /** How the time of a stop is divided. All in milliseconds. */
 
-/**
- * Returns how long running tasks and workflow steps may still take, when a stop has lasted `elapsedMs`. They get 40 s, as
- * agents do. Those move first, and their time counts, so that the whole stop fits into a platform's grace period.
- */
-export const drainMsAfter = (elapsedMs: number): number => Math.max(5_000, 40_000 - elapsedMs);
+/** The time that running tasks and workflow steps get to finish, as the steps of agents do. */
+export const drainMs = 40_000;
 
 /** A node's own steps need this much, and leave running work two seconds. */
 export const leastStopMs = 5_000;

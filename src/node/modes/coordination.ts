@@ -133,8 +133,8 @@ export function clusterCoordination<Custom>(
     async stepDown() {
       await Promise.all(followed.map((group) => group.departure.begin()));
     },
-    async drain(withinMs) {
-      await Promise.all(all().map((group) => group.primitives.drain(withinMs)));
+    async drain() {
+      await Promise.all(all().map((group) => group.primitives.drain()));
     },
     async stop() {
       founding?.stop();

@@ -13,8 +13,9 @@ import {
 import { guardsOf, unguarded } from '../../agents/shared/guard/guard.ts';
 import { homeSchemes, listings } from '../../agents/shared/homes/rows.ts';
 import { refused } from '../../agents/shared/policy/host-commands.ts';
+import { reportUnless } from '../../base/catching.ts';
 import { warnOnce } from '../../base/reporting/warn-once.ts';
-import { drainMsAfter } from '../../base/runtime/stop-budget.ts';
+import { drainClockOf } from '../../base/runtime/drain-clock.ts';
 import { createJournal, declared } from '../../features/journal.ts';
 import { verbs } from '../../features/verbs.ts';
 import { waitKinds } from '../../features/waits.ts';
@@ -115,25 +116,31 @@ export const workflowsService = defineService({
   findings: ({ holdUps }) => holdUps.findings(),
 });
 
+/**
+ * Agents stop after the tasks and steps that may call them. If those take longer than this, the agents that can move
+ * begin to, because the two waits in a row would outlast a platform's grace period. Milliseconds.
+ */
+const agentsStayMs = 5_000;
+
 export const workersService = defineService({
   name: 'tasks and workflows',
-  start(
-    { clock, lifecycle },
+  start: (
+    _,
     {
       homes,
       entries,
       workflows,
       runStoreOf,
-      coordination,
-    }: Needs<'homes' | 'entries' | 'workflows' | 'runStoreOf' | 'coordination'>,
-  ) {
-    const shardWork = new ShardWork({ homes, entries, worker: workflows.root.worker, storeOf: runStoreOf });
-    let stoppingSince: number | undefined;
-    lifecycle.signal.addEventListener('abort', () => (stoppingSince = clock.now()), { once: true });
-    lifecycle.add('tasks and workflows', async () => {
-      const drainMs = drainMsAfter(clock.now() - (stoppingSince ?? clock.now()));
-      await Promise.all([coordination.drain(drainMs), workflows.stop(drainMs), shardWork.stop(drainMs)]);
-    });
+    }: Needs<'homes' | 'entries' | 'workflows' | 'runStoreOf' | 'coordination' | 'agents'>,
+  ) => ({
+    shardWork: new ShardWork({ homes, entries, worker: workflows.root.worker, storeOf: runStoreOf }),
+  }),
+  async stop({ coordination, workflows, shardWork, agents, entries }, { clock, onError }) {
+    const moveAgents = (): void => {
+      if (entries.nodes().length > 1) agents.drain().catch(reportUnless(onError, 'moving agents', 'STOPPED'));
+    };
+    const moving = drainClockOf(clock).after(agentsStayMs, moveAgents);
+    await Promise.all([coordination.drain(), workflows.stop(), shardWork.stop()]).finally(() => moving.cancel());
   },
   subjectData: [runData, taskData],
 });

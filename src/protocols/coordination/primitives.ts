@@ -36,7 +36,7 @@ export interface CoordinationParts {
   /** Keeps the storage in `coordination.status()` fresh. Call it every second or so. */
   lookAtStorage(): void;
   /** Stops taking tasks, and gives running tasks some time to finish. */
-  drain(withinMs: number): Promise<void>;
+  drain(): Promise<void>;
   /** Releases what it can, and stops voting and bidding for agents. The owner of the ordering must stop that itself. */
   stop(): Promise<void>;
 }
@@ -66,8 +66,8 @@ export function coordinationOver(store: Store, ofGroup: OfGroup): CoordinationPa
     names: shared(NameClaims),
     quotas: shared(OrderedQuotas),
     lookAtStorage: () => storage.look(),
-    async drain(withinMs) {
-      await Promise.all(clients.map((client) => client.drain?.(withinMs)));
+    async drain() {
+      await Promise.all(clients.map((client) => client.drain?.()));
     },
     async stop() {
       storage.stop();

@@ -178,7 +178,7 @@ export class HomeWorkflows implements Omit<Workflows, keyof FeatureWorkflows> {
   }
 
   /** Lets running steps finish, and hands the runs over to other nodes. */
-  async stop(drainMs?: number): Promise<void> {
-    await Promise.all(this.#all.made().map((workflows) => workflows.stop(drainMs)));
+  async stop(): Promise<void> {
+    await Promise.all(this.#all.made().map((workflows) => workflows.stop()));
   }
 }

@@ -217,7 +217,7 @@ export class MeshWorkflows implements Omit<Workflows, keyof FeatureWorkflows> {
   }
 
   /** Lets running steps finish, and hands the runs over to other nodes. */
-  stop(drainMs?: number): Promise<void> {
-    return this.worker.stop(drainMs);
+  stop(): Promise<void> {
+    return this.worker.stop();
   }
 }

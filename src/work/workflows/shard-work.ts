@@ -63,11 +63,11 @@ export class ShardWork {
   }
 
   /** Lets running steps finish, and hands the runs over to other nodes. */
-  async stop(drainMs: number): Promise<void> {
+  async stop(): Promise<void> {
     this.#isStopped = true;
     this.#alarm.cancel();
     this.#announcement.cancel();
-    await Promise.all(this.#outsiders.values().map((outsider) => outsider.stop(drainMs)));
+    await Promise.all(this.#outsiders.values().map((outsider) => outsider.stop()));
   }
 
   #updateIn(ms: number): void {

@@ -63,7 +63,7 @@ test('a node sends nothing while no schedule is due, and leaves no timer', async
   await schedules.trigger('monthly');
   await clock.advance(10);
   driver.stop();
-  await tasks.drain(5_000);
+  await tasks.drain();
   await clock.advance(10);
   ordering.stop();
   expect([calls.length, clock.timers]).toEqual([2, 0]);

@@ -32,7 +32,7 @@ const schema = v.strictObject({
   eager: v.optional(v.boolean('must be true or false'), false),
   retryQueries: v.optional(
     v.union([v.boolean(), v.array(v.string())], 'must be true, false or a list of queries'),
-    false,
+    true,
   ),
   ...ofKind('order', 'patches', 'chain', 'methods', 'description', 'publish', 'metadata', 'stateVersion', 'migrate'),
   ...hostOptions,

@@ -36,7 +36,7 @@ export interface ClientParts {
 /** @internal */
 export interface Lifecycle {
   /** Stops taking work, and gives running work some time to finish. */
-  drain?(withinMs: number): Promise<void>;
+  drain?(): Promise<void>;
   /** Releases what the client holds. */
   stop?(): Promise<void> | void;
 }
@@ -78,7 +78,7 @@ export function definePrimitive<Methods, Client extends Methods = Methods>(
             (...args) =>
               invoke(client, name, args),
         ),
-        drain: async (withinMs) => client.drain?.(withinMs),
+        drain: async () => client.drain?.(),
         stop: () => client.stop?.(),
       };
     },

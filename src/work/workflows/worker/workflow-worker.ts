@@ -6,7 +6,7 @@ import type { Fill } from '../../../base/reporting/caps.ts';
 import { drainClockOf } from '../../../base/runtime/drain-clock.ts';
 import { OwnContext } from '../../../base/runtime/own-context.ts';
 import { Semaphore } from '../../../base/runtime/semaphore.ts';
-import { drainMsAfter } from '../../../base/runtime/stop-budget.ts';
+import { drainMs } from '../../../base/runtime/stop-budget.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import { Turns } from '../../../base/runtime/yielding.ts';
 import type { Value } from '../../../base/value.ts';
@@ -310,13 +310,13 @@ export class WorkflowWorker {
   }
 
   /** Lets running steps finish, and hands the runs over to other nodes. */
-  async stop(drainMs = drainMsAfter(0)): Promise<void> {
+  async stop(): Promise<void> {
     const { store, stopping } = this.#parts;
     this.#isLeaving = true;
     this.#rescue.stop();
     if (this.#registration.hasBegun) {
       this.#registration.announceLeaving(leaveMs);
-      await this.#drain(drainMs);
+      await this.#drain();
     }
     stopping.abort(stopped());
     this.#workers.delete(this);
@@ -340,7 +340,7 @@ export class WorkflowWorker {
     return wasIdle;
   }
 
-  async #drain(drainMs: number): Promise<void> {
+  async #drain(): Promise<void> {
     await within(
       drainClockOf(this.#parts.store.clock),
       drainMs,

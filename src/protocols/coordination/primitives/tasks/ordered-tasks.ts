@@ -8,6 +8,7 @@ import { QuorateError, stopped } from '../../../../base/errors.ts';
 import { during } from '../../../../base/reporting/telemetry.ts';
 import { closable, endsNormally } from '../../../../base/runtime/closable.ts';
 import { drainClockOf } from '../../../../base/runtime/drain-clock.ts';
+import { drainMs } from '../../../../base/runtime/stop-budget.ts';
 import { firstOf, hasLeft, within } from '../../../../base/runtime/waiting.ts';
 import { Turns } from '../../../../base/runtime/yielding.ts';
 import type { Value } from '../../../../base/value.ts';
@@ -122,11 +123,11 @@ export class OrderedTasks implements TaskQueues {
     return listQuestions(this.#store.client, prefix, options);
   }
 
-  /** Stops taking tasks, and waits up to `withinMs` for workers to finish their current ones. */
-  async drain(withinMs: number): Promise<void> {
+  /** Stops taking tasks, and waits up to `drainMs` for workers to finish their current ones. */
+  async drain(): Promise<void> {
     this.#draining.abort(stopped());
     const worked = [...this.#held].filter(([, isWorked]) => isWorked);
-    await within(drainClockOf(this.#store.clock), withinMs, Promise.all(worked.map(([task]) => task.over)));
+    await within(drainClockOf(this.#store.clock), drainMs, Promise.all(worked.map(([task]) => task.over)));
   }
 
   async queues(options?: ReadOptions, prefix = ''): Promise<readonly TaskQueueStatus[]> {

@@ -223,7 +223,7 @@ describe('an attempt', () => {
     const { tasks, queue, take } = mesh();
     await queue.add({ key: 'a', input: 0, attempts: 1 });
     const task = await take();
-    void tasks.drain(5_000);
+    void tasks.drain();
     await task.fail(await queue.take().catch((error) => error));
     expect(await queue.get('a')).toMatchObject({ state: 'waiting', failures: 0, failure: { code: 'STOPPED' } });
   });

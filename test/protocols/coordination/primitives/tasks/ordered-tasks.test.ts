@@ -84,7 +84,7 @@ it.each([1, 3])(
 );
 
 it.each(['work', 'worker'] as const)(
-  'a process that stops lets tasks end in the time that it has, and then gives them back: %s',
+  'a process that stops lets tasks end for 40 s, and then gives them back: %s',
   async (how) => {
     const { queue, tasks, shared, until } = worker();
     const ends = Promise.withResolvers<void>();
@@ -104,14 +104,14 @@ it.each(['work', 'worker'] as const)(
     const byHand = await queue.take({ wait: false });
     const from = shared.clock.now();
     let drainedAt = 0;
-    void tasks.drain(5_000).then(() => {
+    void tasks.drain().then(() => {
       drainedAt = shared.clock.now();
     });
     await shared.clock.advance(1_000);
     expect(held.map(({ signal }) => signal.aborted)).toEqual([false, false]);
     ends.resolve();
     await until(() => drainedAt > 0);
-    expect(drainedAt - from).toBe(5_000);
+    expect(drainedAt - from).toBe(40_000);
     expect((await queue.get('ends'))?.state).toBe('done');
     expect(byHand?.signal.aborted).toBe(false);
     await tasks.stop();
