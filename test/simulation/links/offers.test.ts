@@ -1,6 +1,7 @@
 /** What a site opens without an offer, and what no grant or offer opens. */
+import { inspect } from 'node:util';
 import { expect, it } from 'vitest';
-import { defineAgent, type Mesh } from '../../../src/index.ts';
+import { defineAgent, type Mesh, PublicError } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
 const carrier = defineAgent({
@@ -72,4 +73,30 @@ it.each([
   expect(await hub.agents.select('id=carrier/acme').call('rebate')).toMatchObject({ done: 0, failed: 1 });
   expect(await own.rebates()).toBe(0);
   expect(await send('passOn')).toBe(1);
+});
+
+it("tells a partner's hub only the errors that are meant for it", async () => {
+  const fail = (_: unknown, isPublic: boolean): void => {
+    throw isPublic ? new PublicError('No trucks.') : new Error('postgres://acme:sesame@db');
+  };
+  const depot = defineAgent({ name: 'depot', home: 'byKey', actions: { book: fail }, queries: { quote: fail } });
+  const offer = { agents: [{ prefix: 'depot/', methods: ['book', 'quote'] }] };
+  const partner = { mode: 'cluster', home: 'acme', logger, link: { grant: {}, offer } } as const;
+  await using sim = await simulateMesh({ nodes: [{ logger }, partner] });
+  const [hub, acme] = sim.nodes;
+  acme.agents.host(depot);
+  await sim.advance(5_000);
+  const remote = hub.agents.get(depot, 'acme');
+  const message = hub.workflows.define('tell', (flow, isPublic: boolean) => flow.call(depot, 'acme').book(isPublic));
+  const ways = {
+    query: (isPublic: boolean) => remote.quote(isPublic),
+    action: (isPublic: boolean) => remote.book(isPublic),
+    started: async (isPublic: boolean) => (await remote.book.start(isPublic)).result(),
+    message: async (isPublic: boolean) => (await message.start(isPublic)).result(),
+  };
+  for (const [name, call] of Object.entries(ways)) {
+    const told = (isPublic: boolean) => call(isPublic).catch((error) => inspect(error, { depth: 10 }));
+    expect(await told(true), name).toContain('No trucks.');
+    expect(await told(false), name).not.toContain('sesame');
+  }
 });

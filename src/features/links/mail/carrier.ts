@@ -180,7 +180,9 @@ export class LinkCarrier implements Carrier {
   }
 
   #exported(group: FarGroup, batch: Batch): WireBatch {
-    return exportBatch(batch, { home: this.#parts.from.name, limits: this.#limitsAt(group) });
+    const { from, side } = this.#parts;
+    const isPartner = side.site !== undefined && side.hasRoot;
+    return exportBatch(batch, { home: from.name, limits: this.#limitsAt(group), isPartner });
   }
 
   #groupOf(home: string): FarGroup | undefined {

@@ -5,6 +5,7 @@ import type { AgentListings } from '../../../../agents/durable/linked-agents.ts'
 import type { Need, Principal } from '../../../../base/access/access.ts';
 import { isMethodOpen } from '../../../../base/access/grant.ts';
 import { isMessageId } from '../../../../base/access/owned-ids.ts';
+import { errorForClient, hiddenCause } from '../../../../base/access/redact.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import type { RunForPeer } from '../../../../base/links/operations.ts';
 import { peerIn, subjectFrom, userIn } from '../../../../base/links/users.ts';
@@ -30,6 +31,7 @@ export interface ServingParts {
   readonly definitions: Definitions;
   readonly own: AgentListings;
   readonly isHosted: (agent: string) => boolean;
+  readonly onError: (error: unknown, where: string) => void;
   readonly operations: () => Promise<RunForPeer>;
 }
 
@@ -127,7 +129,10 @@ async function* repliesTo(
   } catch (error) {
     // An abort, as for a new grant, is not the operation's outcome. The peer asks again.
     signal.throwIfAborted();
-    yield { error: errorForPeer(error, input) };
+    // The hub of a partner is another organisation's.
+    const hidden = peer.role === 'hub' && parts.homes.hasRoot ? hiddenCause(error) : undefined;
+    if (hidden !== undefined) parts.onError(hidden, 'a call of the hub, which is told only the text of a PublicError');
+    yield { error: errorForPeer(hidden === undefined ? error : errorForClient(error), input) };
   }
 }
 
