@@ -9,7 +9,13 @@ import { freePort } from '../../test/ports.ts';
 
 const root = join(import.meta.dirname, '../..');
 const next = 'node_modules/next/dist/bin/next';
-const quiet = { ...process.env, NEXT_TELEMETRY_DISABLED: '1', MODEL_URL: '', STAND_IN_LOGIN: 'true' };
+const quiet = {
+  ...process.env,
+  NEXT_TELEMETRY_DISABLED: '1',
+  MODEL_URL: '',
+  STAND_IN_LOGIN: 'true',
+  QUORATE_THROWAWAY: 'true',
+};
 
 export async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
   for (const end = Date.now() + 60_000; !(await holds()); await sleep(50)) {
