@@ -3,7 +3,7 @@ import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { verifyRound } from '../../../src/certificates.ts';
 import { beginning } from '../../../src/features/messages/channels/history.ts';
 import { readParticipants } from '../../../src/features/rounds/records/reading.ts';
-import { type AskRoundOptions, defineAgent, type Mesh } from '../../../src/index.ts';
+import { type AskRoundOptions, defineAgent, type Mesh, PublicError } from '../../../src/index.ts';
 import { SimulatedLinkTransport } from '../../../src/p2p/link/simulated-transport.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { runOf } from '../../../src/work/workflows/flow/flow.ts';
@@ -15,7 +15,7 @@ const carrier = defineAgent({
   state: { tenders: [] as string[] },
   answers: {
     quote({ key, round }, padding = '') {
-      if (!round.sealed) throw new Error('Only sealed.');
+      if (!round.sealed) throw new PublicError('Only sealed.');
       return `${secret} ${key}${padding}`;
     },
     vote: ({ key }) => key,
