@@ -177,6 +177,7 @@ it('nobody pays for the state that another user has grown, and the saves of plai
   mesh.agents.define('pad', ({ state, save }) => ({ add: (text: string) => save({ text: state.text + text }) }), {
     idleMs: 30_000,
     initialState: { text: '' },
+    methods: { add: {} },
   });
   const limits = { storedBytes: 30_000 };
   const [ada, bob] = [await as('ada', { limits }), await as('bob', { limits })];

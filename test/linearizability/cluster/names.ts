@@ -148,6 +148,8 @@ export function usesOfCoordination({ coordination, infrastructure, variables }: 
       using monitor = infrastructure.monitor({ id: name, metric: name, aggregation: 'p95' });
       monitor.record(1);
       await variable.set(1);
+      variable[Symbol.dispose]();
+      await variables.forget(name);
     },
   };
 }

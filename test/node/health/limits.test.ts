@@ -102,7 +102,9 @@ const cases: Record<string, Case> = {
   'the large states on a node': {
     lowered: [[statesCap, 100_000]],
     async fill(mesh, sim) {
-      mesh.agents.define('diary', (agent) => () => agent.save(times(15_000, String).join()));
+      mesh.agents.define('diary', (agent) => () => agent.save(times(15_000, String).join()), {
+        consistency: 'eventual',
+      });
       await mesh.agents.start('diary', { id: 'ada' });
       await mesh.call('ada', 0);
       return () => mesh.agents.delete('ada').then(() => sim.advance(60_000));
