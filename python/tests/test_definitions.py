@@ -35,6 +35,34 @@ def test_a_checker_finds_each_mistake_and_nothing_else(checker, tmp_path):
     assert found == planted, ran.stdout + ran.stderr
 
 
+async def test_a_client_gets_only_the_text_of_a_public_error(node, mesh, name):
+    class NoCredits(quorate.PublicError):
+        pass
+
+    def charge(is_public):
+        raise NoCredits("Not enough credits.") if is_public else quorate.NonRetryableError("password")
+
+    @quorate.agent(name, clients=["pay", "price"])
+    class Cart(quorate.Agent):
+        @quorate.action
+        async def pay(self, is_public: bool):
+            await self.flow.step("charge", lambda: charge(is_public))
+
+        @quorate.query
+        def price(self, is_public: bool):
+            charge(is_public)
+
+    mesh.host(Cart)
+    async with mesh.serving(), node.connect(token=await mesh.access.grant(name, agents=[f"{name}/ada"])) as client:
+        cart = client.agents.get(Cart, "ada")
+        for method in cart.pay, cart.price:
+            with pytest.raises(quorate.HandlerFailedError, match="^Not enough credits"):
+                await method(True)
+            with pytest.raises(quorate.HandlerFailedError, match="failed on the server") as caught:
+                await method(False)
+            assert "password" not in str(caught.value.__cause__)
+
+
 async def test_a_client_reaches_only_what_is_named(node, mesh, name):
     mesh.host(Account)
     grant = {"subject": name, "agents": [f"typed-account/{name}"]}

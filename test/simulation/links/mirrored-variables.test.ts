@@ -18,7 +18,7 @@ async function restartIn1970(sim: SimulatedMesh, shop: Mesh, variable: string): 
 
 describe('a setting', () => {
   const vatOf = (mesh: Mesh, more = {}) => mesh.variables.float('vat', { min: 0, max: 30, default: 0, ...more });
-  const nodes = [quiet, shopWith({ variables: [{ prefix: '', can: ['read'] }] })] as const;
+  const nodes = [quiet, shopWith({ variables: ['vat', 'variant', 'volume'] })] as const;
 
   it.each(['set', 'coordinate', 'strong'])(
     'is right from the first read after an offline restart (%s)',
