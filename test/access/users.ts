@@ -131,7 +131,7 @@ const unused = [
   ...['certificate', 'rule', 'zones', 'deadlineMs', 'reason', 'onLost', 'minimum', 'mechanism', 'reserve', 'bidMs'],
   ...['revealMs', 'startPrice', 'increment', 'quietMs', 'hardEndMs', 'stepBy', 'stepMs'],
   ...['context', 'among', 'user', 'previous', 'margin', 'content', 'cap', 'floor'],
-  ...['keepKeys', 'includeOwed', 'reader'],
+  ...['keepKeys', 'newKeys', 'includeOwed', 'reader'],
   ...['since', 'until', 'dryRun', 'perSecond', 'operator'],
   ...['oldestFirst', 'fields', 'release', 'importId', 'waitMs'],
   ...['tokens', 'burst', 'total', 'per'],
