@@ -301,8 +301,8 @@ export interface WorkflowRun<Result = Value> {
    * - All steps from `from` on run again, even those that succeeded. So does an earlier call that failed only after one
    *   of them had ended. Approvals and signals from there on are needed again.
    * - Each step keeps its idempotency key, unless it was undone. If you pass `from`, those that succeeded get new ones too.
-   * - The steps of a child or of a `flow.call` keep their keys too, if its earlier run has ended, is still kept in the same home, and
-   *   has not continued as new.
+   * - The steps of a child or of a `flow.call` keep their keys too, if its earlier run has ended, is still kept, has not
+   *   continued as new, and is not across a link.
    * - `flow.child` starts new children. A child with an `id` of your own is reused if it is done. If it failed or was
    *   cancelled, a new child takes its id, and its history is dropped.
    * - If the code before `from` has changed, the new run becomes `stuck`. `flow.now` begins at the time of the rerun.

@@ -8,8 +8,9 @@ type Effect = (flow: MeshFlow, name: string, options?: { undo?: () => void; item
 const undo = (): void => undefined;
 
 /** Steps that note their keys. Those in `failing` throw, and those in `hanging` wait until their run fails. */
-async function bank() {
-  const sim = await simulateMesh({ nodes: [{ logger: quiet }] });
+async function bank(home?: string) {
+  const inHome = home === undefined ? [] : [{ logger: quiet, home }];
+  const sim = await simulateMesh({ nodes: [{ logger: quiet }, ...inHome], validators: 1 });
   const [mesh] = sim.nodes;
   const [failing, hanging] = [new Set<string>(), new Set<string>()];
   const seen = new Map<string, string[]>();
@@ -97,28 +98,39 @@ it('steps of one name are told apart, even if an interrupted one has left no ent
   expect(t.keys()).toEqual({ cut: 'aa', undone: 'ab', failed: 'aa' });
 });
 
-it.each(['child', 'child with an id', 'callee'])('the steps of a %s keep their keys', async (sort) => {
-  await using t = await bank();
-  async function pay(flow: MeshFlow, who: string) {
-    await t.effect(flow, 'reserve', { item: `reserve ${who}`, undo });
-    await t.effect(flow, 'charge', { item: `charge ${who}` });
-  }
-  const billing = defineAgent({ name: 'billing', actions: { pay: ({ flow, key }) => pay(flow, key) } });
-  t.mesh.agents.host(billing);
-  t.mesh.workflows.define('pay', pay);
-  const ask = (flow: MeshFlow, who: string): Promise<unknown> =>
-    sort === 'callee' ? flow.call(billing, who).pay() : flow.child('pay', who, sort === 'child' ? {} : { id: who });
-  t.mesh.workflows.define('both', (flow) =>
-    Promise.all([ask(flow, 'ada'), flow.sleep(100).then(() => ask(flow, 'bob'))]),
-  );
-  t.hanging.add('charge ada');
-  t.failing.add('charge bob');
-  const second = await t.ended((await t.ended(t.mesh.workflows.start('both'))).rerun());
-  t.hanging.clear();
-  t.failing.clear();
-  expect((await (await t.ended(second.rerun())).status()).state).toBe('done');
-  expect(t.keys()).toEqual({ 'reserve ada': 'abc', 'charge ada': 'aaa', 'reserve bob': 'abc', 'charge bob': 'aaa' });
-});
+it.each(['child', 'child with an id', 'callee', 'callee in a home'])(
+  'the steps of a %s keep their keys',
+  async (sort) => {
+    const home = sort === 'callee in a home' ? 'eu' : undefined;
+    await using t = await bank(home);
+    async function pay(flow: MeshFlow, who: string) {
+      await t.effect(flow, 'reserve', { item: `reserve ${who}`, undo });
+      await t.effect(flow, 'charge', { item: `charge ${who}` });
+    }
+    const billing = defineAgent({
+      name: 'billing',
+      ...(home && { home: 'byKey' as const }),
+      actions: { pay: ({ flow }, who: string) => pay(flow, who) },
+    });
+    t.sim.nodes.at(-1)?.agents.host(billing);
+    await t.sim.advance(1_000);
+    t.mesh.workflows.define('pay', pay);
+    const ask = (flow: MeshFlow, who: string): Promise<unknown> =>
+      sort.startsWith('callee')
+        ? flow.call(billing, `eu/${who}`).pay(who)
+        : flow.child('pay', who, sort === 'child' ? {} : { id: who });
+    t.mesh.workflows.define('both', (flow) =>
+      Promise.all([ask(flow, 'ada'), flow.sleep(100).then(() => ask(flow, 'bob'))]),
+    );
+    t.hanging.add('charge ada');
+    t.failing.add('charge bob');
+    const second = await t.ended((await t.ended(t.mesh.workflows.start('both'))).rerun());
+    t.hanging.clear();
+    t.failing.clear();
+    expect((await (await t.ended(second.rerun())).status()).state).toBe('done');
+    expect(t.keys()).toEqual({ 'reserve ada': 'abc', 'charge ada': 'aaa', 'reserve bob': 'abc', 'charge bob': 'aaa' });
+  },
+);
 
 it('a message is tried again by default, and its retries and its rerun have one key', async () => {
   await using t = await bank();

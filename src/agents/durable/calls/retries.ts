@@ -1,13 +1,10 @@
 /** The host's part of `retryMessages`: it says from which step a failed message can be tried again, and with which keys. */
 
-import { QuorateError } from '../../../base/errors.ts';
 import { isNonRetryable, reviveThrown } from '../../../base/thrown.ts';
-import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { decoded, failureIn } from '../../../work/workflows/failures.ts';
 import { RerunPlan } from '../../../work/workflows/handles/rerun.ts';
 import { RerunKeys } from '../../../work/workflows/handles/rerun-keys.ts';
 import type { Retry } from '../../../work/workflows/journal/commands.ts';
-import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import type { WaitKind } from '../../../work/workflows/wait-kind.ts';
 
@@ -21,8 +18,7 @@ export async function retryOf(
   options: Pick<Retry, 'retries' | 'backoffMs'>,
   error: Uint8Array | undefined,
 ): Promise<Retry | undefined> {
-  const { id, state, run, journal } = execution;
-  const { client } = run.store;
+  const { id, state, run, journal, over } = execution;
   if (options.retries === 0 || state.crashes?.isPoison || isNonRetryable(reviveThrown(failureIn(error))))
     return undefined;
   const plan = new RerunPlan(kinds, { id, state: 'failed' }, decoded(error));
@@ -32,14 +28,12 @@ export async function retryOf(
   const reused = plan.reusedByRetry();
   if (reused === undefined) return undefined;
   await journal.written();
-  const keys = await journal.persist(async (within: OrderingOptions) =>
-    (await client.supports(journalRules.keptKeys, within))
-      ? new RerunKeys(client, kinds, within).after(id, { reused, repeatsDone: false })
-      : null,
-  );
-  if (keys === null) {
-    const text = `Message '${id}' is not tried again, because retryMessages needs the newest format. Finish the upgrade, and rerun it.`;
-    execution.warn(new QuorateError('NOT_PERMITTED', text, { id }));
-  }
+  // The home of a callee may be away for long, and the run holds up its agent meanwhile. So the message is then owed.
+  const keys = await run.store.client
+    .retry((within) => new RerunKeys(run.store, kinds, within).after(id, { reused, repeatsDone: false }), {
+      signal: over.share(),
+      retryUnsent: true,
+    })
+    .catch((error: unknown) => void (over.aborted || execution.warn(error)));
   return keys && keys.length <= maxKeysBytes ? { ...options, reused, keys } : undefined;
 }

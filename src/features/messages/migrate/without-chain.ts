@@ -4,6 +4,6 @@ import type { Value } from '../../../base/value.ts';
 
 export function withoutChain(message: Value): Value {
   if (typeof message !== 'object' || message === null || !('chain' in message)) return message;
-  const { chain: _, reading: _reading, ...rest } = message as Record<string, Value>;
+  const { chain: _, reading: _reading, keys: _keys, ...rest } = message as Record<string, Value>;
   return rest as Value;
 }

@@ -22,7 +22,6 @@ import { createCall, isCancelledAtStart, keepKeys, revive } from '../../../work/
 import { signerOf } from './hooks.ts';
 import { postResult } from './post.ts';
 import { admitReading, dropsOnArrival } from './readings.ts';
-import { callees } from './rows.ts';
 import { watchUnknown } from './unknown-agents.ts';
 
 export interface Arrival {
@@ -58,8 +57,7 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
   run.isBeside = isQuestion;
   if (home !== sender.home) run.home = home;
   add(rows, run, { kind: 'started', at: date, node, name: trace, value: input });
-  const asked = sender.home === home && sender.call ? rows.get(callees, [...sender.call]) : undefined;
-  if (asked?.id === id) keepKeys(change, run, asked.keys);
+  keepKeys(change, run, message.keys);
   if (message.ended !== undefined || isOfEndedWork(change.context, subject, sender.since))
     cancelOnArrival(change, run, message);
   else if (subject !== undefined && !mayNameSubject(rows, message))

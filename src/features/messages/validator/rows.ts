@@ -11,8 +11,6 @@ export type Callee = {
   readonly route: Route;
   /** The agreed time at which the call is recalled, until that has happened. */
   readonly recall?: number | 'sent';
-  /** The keys that the callee keeps, if it is in this group. */
-  readonly keys?: Uint8Array;
 };
 /** The run that each open `flow.call` waits for. */
 export const callees = table<[run: number, call: number], Callee>('journal.callee');

@@ -72,6 +72,7 @@ export function callOf(change: Change, run: Run, outgoing: Outgoing, place: stri
     trace,
     sender,
     ...(unlessGone && { unlessGone }),
+    ...(outgoing.keys && { keys: outgoing.keys }),
     ...(outgoing.reading && call === undefined && { reading: dated(outgoing.reading, change.context) }),
     ...(change.context.follows(journalRules.chains) && { chain: chainOfMessage(run, route.delayMs) }),
   };
@@ -79,19 +80,14 @@ export function callOf(change: Change, run: Run, outgoing: Outgoing, place: stri
 
 /** Appends the wait of `flow.call`, or the outcome of `flow.send`. The entry's value is the id of the called run. */
 export function sendNow(change: Change, run: Run, entry: WholeEntry, outgoing: Outgoing): void {
-  const { agent, route, recallMs, keys } = outgoing;
+  const { agent, route, recallMs } = outgoing;
   const call = entry.kind === 'waits' ? entry.call : undefined;
   const message = callOf(change, run, outgoing, `call ${entry.call}`, call);
   add(change.rows, run, { ...entry, value: encodeValue(message.id) });
   post(change, run, message, route);
   if (call === undefined) return;
   const due = recallMs === undefined ? undefined : { recall: change.time + recallMs };
-  change.rows.put(
-    callees,
-    [run.number, call],
-    { id: message.id, agent, route, ...due, ...(keys && { keys }) },
-    payerOf(run),
-  );
+  change.rows.put(callees, [run.number, call], { id: message.id, agent, route, ...due }, payerOf(run));
   if (due !== undefined) change.context.schedule(recallTimer(run, call, due.recall), payerOf(run));
   calleeCount.set(run, calleeCount.of(run) + 1);
 }

@@ -2,22 +2,25 @@
 
 import { ignoring } from '../../../base/catching.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
+import { QuorateError } from '../../../base/errors.ts';
 import type { Value } from '../../../base/value.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
-import { type CommandClient, type ErrorMessages, parseReply } from '../../../protocols/store/store.ts';
+import { type ErrorMessages, parseReply } from '../../../protocols/store/store.ts';
 import { decoded } from '../failures.ts';
 import { isKeysNote, isLargeValue, unendedNote } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
 import { foundSchema, type Head } from '../journal/replies.ts';
+import { journalRules } from '../journal/rules.ts';
 import { Calls, childIdOf } from '../run/core/calls.ts';
 import { type KeptKeys, keptKeysIn, unendedCallsIn } from '../run/core/kept-keys.ts';
 import type { Shown } from '../run/jobs.ts';
+import type { RunStore } from '../run/tenure.ts';
 import type { WaitKind } from '../wait-kind.ts';
 import { entriesOf, valueAt } from './journal-pages.ts';
 import { noSuchRun } from './run-reader.ts';
 import { listingOf } from './steps.ts';
 
-export interface NextTry {
+interface NextTry {
   /** How many calls it takes over with their outcomes. */
   readonly reused: number;
   /** Whether somebody has asked to do the later steps again, even those that are done. */
@@ -32,26 +35,34 @@ interface RecordedCall {
   started?: () => Promise<unknown>;
 }
 
+type Reading = Pick<RunStore, 'client' | 'services'>;
+
 const messages: ErrorMessages = { NOT_FOUND: ({ id }) => noSuchRun(id) };
 
 export class RerunKeys {
-  readonly #client: CommandClient;
+  readonly #store: Reading;
   readonly #kinds: readonly WaitKind[];
   readonly #options: OrderingOptions;
 
-  constructor(client: CommandClient, kinds: readonly WaitKind[], options: OrderingOptions) {
-    this.#client = client;
+  /** `store` is that of the run's home. */
+  constructor(store: Reading, kinds: readonly WaitKind[], options: OrderingOptions) {
+    this.#store = store;
     this.#kinds = kinds;
     this.#options = options;
   }
 
-  /** Resolves with the encoded `KeptKeys`. The group must follow the rule `keptKeys`. */
+  /** Resolves with the encoded `KeptKeys`. Rejects as queries do, also for the home of a callee. */
   async after(id: string, next: NextTry): Promise<Uint8Array> {
     return this.#keysOf(await this.#lastTry(await this.#headOf(id)), next, []);
   }
 
   async #headOf(id: string): Promise<Head> {
-    const answer = await this.#client.query({ kind: 'journal.get', id, details: true, keys: true }, this.#options);
+    const { client } = this.#store;
+    if (!(await client.supports(journalRules.keptKeys, this.#options))) {
+      const text = `Run '${id}' cannot be repeated with its idempotency keys until all validators are upgraded. Finish the upgrade, and rerun it. If a repeated effect does no harm, pass newKeys: true, or --new-keys.`;
+      throw new QuorateError('NOT_PERMITTED', text, { id });
+    }
+    const answer = await client.query({ kind: 'journal.get', id, details: true, keys: true }, this.#options);
     return parseReply(foundSchema, accepted(answer, messages)).head;
   }
 
@@ -87,11 +98,22 @@ export class RerunKeys {
       const sort = listingOf(this.#kinds, one.name).view?.kind;
       if (sort !== 'child' && sort !== 'call') continue;
       const id = (await one.started?.()) ?? (sort === 'child' && childIdOf(calls.keyOf(call, one.name)));
-      const keys = typeof id === 'string' && (await this.#keysBelow(id, [...above, head.id]));
+      if (typeof id !== 'string') continue;
+      const reader = sort === 'child' ? this : await this.#atHomeOf(id);
+      const keys = reader && (await reader.#keysBelow(id, [...above, head.id]));
       if (keys) below[step] = keys;
     }
     const prefix = hasNamedKeys ? (kept?.prefix ?? calls.keyPrefix) : undefined;
     return encodeLarge('The keys of a rerun', { prefix, steps, below } satisfies KeptKeys);
+  }
+
+  /** No journal is read across a link. */
+  async #atHomeOf(id: string): Promise<RerunKeys | undefined> {
+    const { services } = this.#store;
+    if (services === undefined) return this;
+    if (services.homes.linkOf(id) !== undefined) return undefined;
+    const { store } = await services.homes.find(id, this.#options);
+    return new RerunKeys({ client: store.client, services }, this.#kinds, this.#options);
   }
 
   /**
@@ -110,12 +132,12 @@ export class RerunKeys {
     let kept: KeptKeys | undefined;
     let length = 0;
     const outline = { kind: 'journal.outline', id, details: true };
-    for await (const entry of entriesOf(this.#client, outline, messages, this.#options)) {
+    for await (const entry of entriesOf(this.#store.client, outline, messages, this.#options)) {
       const { kind, call, name = '', value } = entry;
       const index = length++;
       const read = async (): Promise<Value> =>
         typeof value === 'number' || isLargeValue(value)
-          ? valueAt(this.#client, { id, index }, messages, this.#options)
+          ? valueAt(this.#store.client, { id, index }, messages, this.#options)
           : decoded(value);
       calls.onEntry(entry, index);
       if (call !== undefined) {

@@ -29,13 +29,12 @@ import { decoded, type EndOf, resultOf } from '../failures.ts';
 import { type Control, isCleanup, runTopic } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
 import type { Head } from '../journal/replies.ts';
-import { journalRules } from '../journal/rules.ts';
 import { hasHome, untilStored } from '../run/tenure.ts';
 import type { RerunOptions, WorkflowRun, WorkflowStatus } from '../workflows.ts';
 import { eventsIn } from './history.ts';
 import { entriesOf, type ReadPage, readJournal, valueAt } from './journal-pages.ts';
 import { RerunPlan } from './rerun.ts';
-import { type NextTry, RerunKeys } from './rerun-keys.ts';
+import { RerunKeys } from './rerun-keys.ts';
 import { answerQuestion } from './run-approval.ts';
 import { isQueued, noSuchRun, type RunReader } from './run-reader.ts';
 import { stepsArguments, stepsIn } from './steps.ts';
@@ -288,7 +287,12 @@ async function rerun(parts: HandleParts, id: string, options: RerunOptions, resu
   const isOpen = head.endedAt === undefined && head.state !== 'stuck';
   const reused = isOpen ? 0 : askAgain ? plan.reusedBeforeOutage() : plan.reusedBefore(from);
   const keys =
-    newKeys || isOpen ? undefined : await keptKeys(parts, id, { reused, repeatsDone: from !== undefined }, waiting);
+    newKeys || isOpen
+      ? undefined
+      : await new RerunKeys(parts.store, parts.reader.kinds, waiting).after(id, {
+          reused,
+          repeatsDone: from !== undefined,
+        });
   const command = {
     kind: 'journal.rerun',
     id,
@@ -318,19 +322,6 @@ async function rerun(parts: HandleParts, id: string, options: RerunOptions, resu
     ALREADY_EXISTS: () => `Run '${as}' already exists, and is not a rerun of '${id}'. Use another id.`,
   });
   return as;
-}
-
-async function keptKeys(
-  { store, reader }: HandleParts,
-  id: string,
-  next: NextTry,
-  options: OrderingOptions,
-): Promise<Uint8Array> {
-  const { client } = store;
-  if (await client.supports(journalRules.keptKeys, options))
-    return new RerunKeys(client, reader.kinds, options).after(id, next);
-  const text = `Run '${id}' cannot be run again with its idempotency keys until all validators are upgraded. Finish the upgrade. If a repeated effect does no harm, rerun it with newKeys: true, or --new-keys.`;
-  throw new QuorateError('NOT_PERMITTED', text, { id });
 }
 
 /** The debt of a message has passed to its rerun. Returns the id of that, or runs it again if it has had no effect. */

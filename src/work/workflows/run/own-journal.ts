@@ -141,7 +141,7 @@ export class OwnJournal {
   /** Resolves when the local copy has `length` entries, or `over` has aborted. */
   async read(length: number): Promise<void> {
     while (this.#entries.length < length && !this.#tenure.over.aborted) {
-      this.#reading ??= this.persist((within) => this.#readOn(within)).finally(() => {
+      this.#reading ??= this.#persist((within) => this.#readOn(within)).finally(() => {
         this.#reading = undefined;
       });
       await this.#reading;
@@ -152,7 +152,7 @@ export class OwnJournal {
   valueAt(index: number): Uint8Array | undefined | Promise<Uint8Array | undefined> {
     const { value } = this.#entries[index] as Entry;
     if (typeof value !== 'number' && !isLargeValue(value)) return value;
-    return this.persist(async (within) => {
+    return this.#persist(async (within) => {
       const stored = typeof value === 'number' ? await this.#reread(index, within) : (value as Uint8Array);
       const { store, questions = store.client } = this.#tenure.run;
       return (index === 0 ? questions : store.client).load(stored, within).catch((error: unknown) => {
@@ -187,7 +187,7 @@ export class OwnJournal {
     const { store, id } = this.#tenure.run;
     const ask = async (within: OrderingOptions): Promise<unknown> =>
       accepted(await store.client.query({ kind: 'endings.revoked', id }, within));
-    return (await this.persist(ask)) === true;
+    return (await this.#persist(ask)) === true;
   }
 
   async #readOn(within: OrderingOptions): Promise<void> {
@@ -220,7 +220,7 @@ export class OwnJournal {
   }
 
   /** Repeats a read until it succeeds. Returns undefined if `over` has aborted, as it does when the run is lost. */
-  async persist<T>(attempt: (within: OrderingOptions) => Promise<T>): Promise<T | undefined> {
+  async #persist<T>(attempt: (within: OrderingOptions) => Promise<T>): Promise<T | undefined> {
     const { store } = this.#tenure.run;
     const signal = this.#tenure.over.share();
     for (let isTold = false; !signal.aborted; isTold = true) {

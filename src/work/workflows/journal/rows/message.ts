@@ -109,6 +109,7 @@ export const message = v.variant('kind', [
     unlessGone,
     chain: inChain,
     reading: since(10, v.optional(reading)),
+    keys: keptKeys,
     /** Its subject's work was ended while it had this much of its delay left. It arrives as a cancelled run. */
     ended: since(10, v.optional(v.strictObject({ delayMs: whole(0, 2 ** 48) }))),
   }),
@@ -187,7 +188,7 @@ export const outgoing = v.strictObject({
   /** After this long the callee is cancelled, and the wait stays open for its result. */
   recallMs: since(10, v.optional(whole(1, 2 ** 48))),
   reading: since(10, v.optional(readingTerms)),
-  /** For the `flow.call` of a rerun. They do not leave the group. */
+  /** For the `flow.call` of a rerun. */
   keys: keptKeys,
 });
 export type Outgoing = v.InferOutput<typeof outgoing>;
