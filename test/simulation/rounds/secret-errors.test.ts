@@ -39,7 +39,7 @@ async function market() {
   const keys = { acme: `${await acme.links.key()}`, bolt: `${await bolt.links.key()}` };
   const poll = hub.workflows.define('poll', async (flow, sealed: boolean) => {
     const round = await flow.ask('vote', { participants: [...participants, ...(sealed ? [] : ['clerk/1'])], sealed });
-    round.decide(plurality());
+    round.decide(plurality({ quorum: 1 }));
     return round;
   });
   return {
