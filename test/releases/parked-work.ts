@@ -114,10 +114,15 @@ async function finishParked(node: Node, given: Record<string, string>): Promise<
   await until(() => keys['message bill']);
   await shopCall(node, 'ended')(undefined, keyed);
 
-  const expected: Record<string, unknown> = { 'message bill': given['message bill'] };
+  const expected: Record<string, unknown> = {
+    'message bill': given['message bill'],
+    // These keys count a run's calls, and this run has asked for no approval.
+    'order-running charge': 'order-running/1',
+    'order-running ship': 'order-running/2',
+  };
   for (const step of ['charge', 'ship']) {
     expected[`retired ${step}`] = given[`order-ended ${step}`]?.replace('order-ended', 'retired');
-    for (const run of ['order-parked', 'order-running', 'shop-parked', 'shop-running']) {
+    for (const run of ['order-parked', 'shop-parked', 'shop-running']) {
       const [first = '', model = ''] = [given[`${run} reserve`], given[`${run.split('-')[0]}-ended ${step}`]];
       expected[`${run} ${step}`] = first.replace(/[^/]*$/, model.replace(/.*\//, ''));
     }
