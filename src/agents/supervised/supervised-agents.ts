@@ -20,6 +20,7 @@ import { isUndelivered, notBack, notDelivered } from '../../protocols/messaging/
 import { copyOptions } from '../../protocols/messaging/outgoing.ts';
 import type { NamedValue } from '../../protocols/replication/feed-journal.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
+import { type Home, widestOf } from '../../work/homes/homes.ts';
 import type { AgentStatus, Agents, StuckAgents } from '../api/agents.ts';
 import type { Placement, Rebalancing } from '../api/placement.ts';
 import type { StartOptions } from '../api/starting.ts';
@@ -72,7 +73,9 @@ export class SupervisedAgents implements Omit<AgentManager, 'limitsOf' | 'wakeab
     this.#specs = specs;
     this.#states = new SavedStates({
       ...parts,
-      orderedStates: new OrderedStates(parts),
+      orderedStates: new OrderedStates(
+        parts.homes.hasRoot ? parts : { ...parts, ...validatorsOf(widestOf(parts.homes)) },
+      ),
       storers: () => specs.storers(),
       authorsOf: (id) => specs.of(id).map(({ author }) => author),
     });
@@ -431,6 +434,11 @@ export class SupervisedAgents implements Omit<AgentManager, 'limitsOf' | 'wakeab
     return `${this.#placer.planOne({ id, kind, zone }, () => true).text.replaceAll('\n', ' ')} ${more}`;
   }
 }
+
+const validatorsOf = ({ store, coordination }: Home): Pick<OrderedStatesParts, 'client' | 'status'> => ({
+  client: store.client,
+  status: () => coordination.status(),
+});
 
 const isMissed = (error: unknown): error is QuorateError => isQuorateError(error, 'REJECTED') && isUndelivered(error);
 
