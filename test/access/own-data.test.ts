@@ -30,8 +30,9 @@ describe('the methods of an agent without a definition', () => {
   const sorts: Record<string, (mesh: Mesh) => Promise<string>> = {
     registered: async ({ registry }) => (await registry.register('library', new Library(), { methods })).id,
     supervised: async ({ agents }) => (await agents.define('library', () => new Library(), { methods }).start()).id,
-    replicas: async ({ agents }) => {
+    replicas: async ({ agents, registry }) => {
       agents.define('library', () => new Library(), { methods, count: 1 });
+      await expect.poll(() => registry.query({ kind: 'library' })).toHaveLength(1);
       return 'library@*';
     },
     asleep: async ({ agents }) => {
@@ -62,6 +63,16 @@ describe('the methods of an agent without a definition', () => {
       expect((await ada(route, { where: {}, method: 'apiKey' })).body.code).toBe('NO_MATCH');
       expect(JSON.stringify(await ada(route, { where: {}, method: 'find' }))).toContain('a book');
     }
+  });
+
+  it('stay closed while the agent is down, since a call would wait for it', async () => {
+    const { mesh, as } = await setUp();
+    const kind = mesh.agents.define('library', () => new Library(), { methods });
+    await kind.start({ id: 'main' });
+    await kind[Symbol.asyncDispose]();
+    expect(mesh.registry.lookup('main')).toBeUndefined();
+    const ada = await as('ada', { agents: ['main'] });
+    expect((await ada('agents/call', { agent: 'main', method: 'apiKey', timeoutMs: 50 })).status).toBe(403);
   });
 
   it('a function takes a call without a method, and no other', async () => {

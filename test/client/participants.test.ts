@@ -8,7 +8,7 @@ import { reader, serve, served } from './served.ts';
 
 const everywhere = (can?: readonly 'manage'[]) => {
   const all = [{ prefix: '', ...(can && { can }) }];
-  return { votes: [{ prefix: '', can: ['vote', 'read', 'audit'] as const }], auctions: all, barriers: all };
+  return { votes: [{ prefix: '', can: can ?? (['vote', 'read', 'audit'] as const) }], auctions: all, barriers: all };
 };
 const people = [{ subject: 'ada' }, { subject: 'bob' }];
 
