@@ -234,3 +234,32 @@ describe('without the option', () => {
     expect(await note.put('kept')).toBeUndefined();
   });
 });
+
+it("at a site, the site's own validators keep the saves", async () => {
+  const device = { zone: 'shop', link: { grant: {} } };
+  await using mesh = await simulateMesh({ nodes: [{}, device, device, device], seed: 1 });
+  const [hub, ...tills] = mesh.nodes as [Mesh, Mesh, Mesh, Mesh];
+  for (const { agents } of tills) {
+    agents.define('tickets', ({ state: last = 0, save }: AgentContext<number>) => async () => {
+      const next = ++last;
+      await save(next);
+      return next;
+    });
+  }
+  await mesh.advance(30_000);
+  mesh.crash(hub);
+  const next = (node: Mesh) => node.call('desk', null, { timeoutMs: 15_000 }).catch(() => 'refused');
+  await tills[0].agents.start('tickets', { id: 'desk' });
+  expect(await next(tills[0])).toBe(1);
+  const host = tills.find(({ id }) => id === tills[0].registry.lookup('desk')?.node) as Mesh;
+  const other = tills.find((till) => till !== host) as Mesh;
+  mesh.partition([host]);
+  await mesh.advance(60_000);
+  expect([await next(host), await next(other)]).toEqual(['refused', 2]);
+  mesh.heal();
+  await mesh.advance(30_000);
+  expect(await next(host)).toBe(3);
+  expect(await other.agents.delete('desk')).toBe(true);
+  await other.agents.start('tickets', { id: 'desk' });
+  expect(await next(other)).toBe(1);
+});

@@ -2,7 +2,7 @@
 import type { AgentId } from '../../../base/value.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import type { Store } from '../../../protocols/store/store.ts';
-import { type Home, type Homes, PerHome } from '../../../work/homes/homes.ts';
+import { type Home, type Homes, PerHome, widestOf } from '../../../work/homes/homes.ts';
 import { askEach, distinct, homesUnder, merged, sumOf } from '../../../work/homes/listing.ts';
 import type { AcrossHomes } from '../../../work/homes/listing-options.ts';
 import type { KindCount, SavedAgent } from '../../api/agents.ts';
@@ -24,15 +24,17 @@ export interface KindCounter {
 }
 
 export class HomeRecords {
-  /** Only agents that sleep have a home, so the supervisor takes its records here. */
-  readonly hold: AgentRecords['hold'];
   readonly #homes: Homes;
   readonly #records: PerHome<AgentRecords>;
 
   constructor(homes: Homes) {
     this.#records = new PerHome(({ store }) => new AgentRecords(store));
     this.#homes = homes;
-    this.hold = (...wanted) => this.at(homes.root).hold(...wanted);
+  }
+
+  /** Only agents that sleep have a home, so the supervisor's records are in the group that all nodes share. */
+  get supervised(): AgentRecords {
+    return this.at(widestOf(this.#homes));
   }
 
   at(home: Home): AgentRecords {

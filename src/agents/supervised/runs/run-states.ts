@@ -69,20 +69,24 @@ export class RunStates {
 
   /**
    * Returns the input and the state of a run, and sets `run.saved`. Until they are found, it tells `onWait` why not.
-   * `token` is that of a strong run's lease.
+   * `token` is that of a strong run's lease, if it has one.
    */
   async open(
     run: Run,
     first: Spec,
-    { token, signal }: { readonly token: number | undefined; readonly signal: AbortSignal },
+    {
+      isStrong,
+      token,
+      signal,
+    }: { readonly isStrong: boolean; readonly token: number | undefined; readonly signal: AbortSignal },
     onWait: (why: string) => void,
   ): Promise<[Value, Value]> {
     if (run.instance.kind.config.consistency === 'eventual') run.instance.attach(new MergeableStore(this.#parts, run));
-    else if (token === undefined) run.instance.attach(new FirstSaveStore(run.id, () => this.#takeToSave(run)));
+    else if (!isStrong) run.instance.attach(new FirstSaveStore(run.id, () => this.#takeToSave(run)));
     this.#parts.states.orderedStates.forget(run.id);
     let recorded: readonly Saved[] | undefined;
     const search = async (isAgain: boolean) => {
-      if (token !== undefined) recorded ??= await this.#takeRecord(run, token, signal);
+      if (isStrong) recorded ??= await this.#takeRecord(run, token, signal);
       return this.#search(run, first, isAgain, recorded);
     };
     for (let searches = 0; ; searches++) {
@@ -101,10 +105,13 @@ export class RunStates {
    * Returns the saves in the record of a strong run. Its spec keeps the state that it started from, and says with
    * `isRecorded` that the validators have later ones. Throws if another run holds the record, or without a quorum.
    */
-  async #takeRecord(run: Run, token: number, signal: AbortSignal): Promise<readonly Saved[]> {
+  async #takeRecord(run: Run, token: number | undefined, signal: AbortSignal): Promise<readonly Saved[]> {
     const { records, specs, states } = this.#parts;
     const { id, kind, term } = run;
-    const taken = await records.hold({ id, of: kind, mode: 'supervised', token }, { signal, timeoutMs: recordLeaseMs });
+    const taken = await records.supervised.hold(
+      { id, of: kind, mode: 'supervised', ...(token !== undefined && { token }) },
+      { signal, timeoutMs: recordLeaseMs },
+    );
     if (taken.outcome !== 'taken') throw new QuorateError('CONFLICT', stillHeld, { id });
     try {
       const spec = specs.ofRun(id, term);
@@ -124,7 +131,7 @@ export class RunStates {
     const { id, kind } = run;
     let record: FencedStore | undefined;
     try {
-      const taken = await records.hold({ id, of: kind, mode: 'supervised' }, { timeoutMs: recordLeaseMs });
+      const taken = await records.supervised.hold({ id, of: kind, mode: 'supervised' }, { timeoutMs: recordLeaseMs });
       record = taken.outcome === 'taken' ? taken.record : undefined;
       const spec = specToSave(specs, run);
       const saved = run.saved ?? spec;

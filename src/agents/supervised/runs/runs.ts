@@ -9,6 +9,7 @@ import { describeThrown } from '../../../base/thrown.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { LostEvent, Registry } from '../../../protocols/registry/registry.ts';
 import { isRetryable } from '../../../protocols/store/store.ts';
+import type { Homes } from '../../../work/homes/homes.ts';
 import type { FailedAgent } from '../../api/agents.ts';
 import {
   AgentInstance,
@@ -29,6 +30,7 @@ import { pauseAfter, RunStates, type RunStatesParts } from './run-states.ts';
 export interface RunsParts extends InstanceParts, Omit<RunStatesParts, 'runOf' | 'onRefused'> {
   readonly registry: InstanceParts['registry'] & Pick<Registry, 'lookup'>;
   readonly placer: Placer;
+  readonly homes: Homes;
   /** Whether at least half of the members are unreachable. */
   readonly isSmallerSide: () => boolean;
   readonly onFailed: (failed: FailedAgent) => void;
@@ -157,7 +159,7 @@ export class Runs {
     this.#parts.spawn(id, this.#context.run(this.#start, this, run));
   }
 
-  /** Returns whether the run of this spec needs a lease. By default it does once the agent has saved, or has tried to. */
+  /** Returns whether the run of this spec begins with the record. By default it does once the agent has saved, or has tried to. */
   #isStrong({ wasSaveRefused = false }: KnownAgent, { kind, state, stored, isRecorded }: Spec): boolean {
     const consistency = this.#parts.kinds.get(kind)?.config.consistency;
     if (consistency !== undefined) return consistency === 'strong';
@@ -171,14 +173,16 @@ export class Runs {
     this.#parts.spawn(run.id, this.#ended(run, leaseEnded));
   }
 
-  #ownerOf(run: () => Run, spec: Spec, needsLease: boolean): InstanceOwner {
+  #ownerOf(run: () => Run, spec: Spec, isStrong: boolean): InstanceOwner {
+    // Only the root grants ids. At a site without one, the record alone admits one run at a time.
+    const needsLease = isStrong && this.#parts.homes.hasRoot;
     const ended = (error: unknown): void => this.#parts.spawn(run().id, this.#ended(run(), error));
     return {
       claim: claimStamp(spec),
       needsLease,
       staysRegistered: true,
       open: (token, signal) =>
-        this.states.open(run(), spec, { token, signal }, (why) => this.#onWait(run(), why, true)),
+        this.states.open(run(), spec, { isStrong, token, signal }, (why) => this.#onWait(run(), why, true)),
       // A strong agent waits while an earlier lease lasts, or the validators are unreachable.
       retryMs: (error, tries) => {
         if (!needsLease || !(isRetryable(error) || isQuorateError(error, 'ALREADY_REGISTERED'))) return undefined;

@@ -13,7 +13,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Runtime } from '../../../base/runtime/runtime.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { Policies } from '../../shared/policy/policies.ts';
-import type { AgentRecords } from '../../shared/states/agent-records.ts';
+import type { HomeRecords } from '../../shared/states/home-records.ts';
 import {
   asDeletion,
   isFenced,
@@ -31,7 +31,7 @@ import type { SpecStore } from '../specs/spec-store.ts';
 export interface StateReplicatorParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly specs: SpecStore;
   readonly states: SavedStates;
-  readonly records: Pick<AgentRecords, 'delete'>;
+  readonly records: Pick<HomeRecords, 'supervised'>;
   readonly policies: Pick<Policies, 'allows'>;
   readonly check: (id: AgentId) => void;
 }
@@ -142,7 +142,7 @@ export class StateReplicator {
     const isRecorded = this.#specs.newest(id)?.spec.isRecorded === true || ordered?.some(isFenced) === true;
     const hadState = ordered?.some(({ state }) => state !== undefined) === true;
     if (isRecorded) {
-      await this.#parts.records.delete(id);
+      await this.#parts.records.supervised.delete(id);
       ordered = await this.#readEnded(id);
     }
     const { spec: former, siblings = [] } = this.#specs.newest(id) ?? {};
