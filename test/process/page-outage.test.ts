@@ -131,7 +131,6 @@ describe.skipIf(chromiumProgram === undefined)('an outage on the page of a node'
     await expect.poll(() => page.locator('#results li').count()).toBe(2);
     await field.fill('kind=payment key=odd');
     await page.getByRole('link', { name: 'payment/odd', exact: true }).waitFor();
-    provider.errorFor = (key) => (key === 'YQ==' ? undefined : key === 'odd' ? message : 'timed out');
     await pay(['YQ==']);
     await field.fill('YQ==');
     await page.getByRole('link', { name: 'payment/YQ==', exact: true }).waitFor();
