@@ -7,9 +7,8 @@ import { ignoring } from '../../base/catching.ts';
 import { getOrInsert } from '../../base/collections/maps.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { Absence } from './absence.ts';
-import { restFactor } from './failures.ts';
 import type { RunRow } from './overview.ts';
-import { maxRuns, rowsOf, runRow } from './runs.ts';
+import { maxRuns, restFactor, rowsOf, runRow } from './runs.ts';
 import { isBulkChange } from './words.ts';
 
 export interface Census {

@@ -11,7 +11,7 @@ import type { Mesh } from '../../node/mesh.ts';
 import { repeatingOf, retryingOf } from './actions.ts';
 import type { FailedTasks, FailureGroup, Failures } from './application-rows.ts';
 import type { QueueRow, RunRow } from './overview.ts';
-import { isTakingPart } from './runs.ts';
+import { isTakingPart, restFactor } from './runs.ts';
 import { isBulkChange, notRejected, unrepaired } from './words.ts';
 import { isConcerning, manyFailures } from './work-concerns.ts';
 
@@ -23,8 +23,6 @@ const by = ['kind', 'workflow', 'error', 'release'];
 const [maxGroups, maxCounted] = [100, 1_000];
 /** Runs also expire, or are deleted by code, without any sign. So a count is trusted only for this long. */
 const trustedMs = 300_000;
-/** While failures keep coming, the pause after a count is this many times as long as the count took. */
-export const restFactor = 20;
 
 /** What changes when runs fail or are repaired. */
 export interface Signs {

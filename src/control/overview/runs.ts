@@ -15,6 +15,8 @@ export type Run = ReturnType<Mesh['workflows']['get']>;
 export type WaitOptions = NonNullable<Parameters<Run['pause']>[0]>;
 
 export const maxRuns = 100;
+/** The pause after a scan of many runs is this many times as long as the scan took. */
+export const restFactor = 20;
 /** The most runs that are read to find that many which are shown. */
 const maxRead = 1_000;
 /** The most errors, and the most runs ahead of queued ones, that are read for one list. */
