@@ -1,4 +1,5 @@
 /** Recognises hosting platforms by the variables that they set. */
+import { leastStopMs } from './runtime/stop-budget.ts';
 
 export interface HostingPlatform {
   readonly name: string;
@@ -26,4 +27,4 @@ export const mustKeepData = (env: NodeJS.ProcessEnv): boolean =>
   isProduction(env) && !/^(1|true|yes|on)$/i.test(env['QUORATE_THROWAWAY']?.trim() ?? '');
 
 /** The least time for the stop of a program and its node. The node needs half of it. */
-export const leastStopSeconds = 10;
+export const leastStopSeconds = (2 * leastStopMs) / 1_000;

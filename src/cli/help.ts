@@ -49,7 +49,7 @@ export const topics = {
     '`runMesh` reads these:',
     list([
       '`QUORATE_MONITORING`: The port, or `HOST:PORT`, for health routes, metrics and the dashboard.',
-      "`QUORATE_DASHBOARD_TOKEN`: The dashboard's token, of at least 16 characters. It also opens the findings of `/readyz?verbose`. `quorate up` reads it too.",
+      "`QUORATE_DASHBOARD_TOKEN`: The dashboard's token, of at least 16 characters. As a bearer token, it also opens all of `/readyz?verbose` and `/metrics`. `quorate up` reads it too.",
     ]),
     "Python's `connect` reads these:",
     list([

@@ -9,7 +9,7 @@ import type { Kind } from '../../control/field.ts';
 import type { Mesh } from '../../index.ts';
 import { healthRoutes } from './health.ts';
 import { hasToken } from './requests.ts';
-import { serveWeb, type WebOptions, type WebServer } from './server.ts';
+import { type Route, serveWeb, type WebOptions, type WebServer } from './server.ts';
 
 /** Where a server listens. */
 export type ListenAddress = Pick<WebOptions, 'host' | 'port'>;
@@ -45,7 +45,7 @@ export const anyListenAddress: Kind<ListenAddress> = {
 /** The routes that one flag enables. A route that is not public checks its own token. */
 export interface Mount extends Pick<WebOptions, 'routes' | 'maxConnections' | 'sockets'> {
   readonly at: ListenAddress;
-  /** The token of its dashboard, which also opens the findings of the health routes. */
+  /** The token of its dashboard, which also opens all of the health routes and metrics. */
   readonly token?: string;
   /** The path of the HTTP API, and the file or variable that has its token. */
   readonly api?: { readonly path: string; readonly tokenIn: string };
@@ -65,6 +65,20 @@ export const forOutput = (link: string, isTty: boolean): string =>
     ? link
     : `${link.replace(/#.*/, '')} ('quorate dashboard' prints the link with its token)`;
 
+/** A series about something whose name has a key in it, such as the breaker of `wallet/ada`, or the map `cart/ada`. */
+const keyedSeries =
+  /^.*[{,](quorate_(breaker|limit|monitor|variable|name|step|queue)|messaging_destination_name)="[^"]*[/@].*\n/gm;
+
+/** Leaves those series out of the metrics for a request without the token. */
+function withoutKeys({ answer }: Route, isTrusted: (request: Request) => boolean): Route {
+  return {
+    async answer(request) {
+      const all = await answer(request);
+      return isTrusted(request) ? all : new Response((await all.text()).replace(keyedSeries, ''), all);
+    },
+  };
+}
+
 /** Starts one server for each distinct address. */
 export async function serveMounts(
   mesh: Pick<Mesh, 'health'>,
@@ -83,6 +97,7 @@ export async function serveMounts(
         healthRoutes(() => mesh.health(), isTrusted),
         ...together.map((mount) => mount.routes),
       );
+      if ('/metrics' in routes) routes['/metrics'] = withoutKeys(routes['/metrics'], isTrusted);
       const [{ at }] = together as [Mount];
       const { api, maxConnections, sockets } = together.find((mount) => mount.api !== undefined) ?? {};
       const server = await serveWeb({ ...at, routes, maxConnections, sockets, keepAliveMs });

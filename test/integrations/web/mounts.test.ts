@@ -43,6 +43,16 @@ it('says why it is not ready, and what to do, only to the holder of its token', 
   expect(await (await fetch(`${address}/readyz?verbose`, { headers })).text()).toBe(all);
 });
 
+it('shows a metric whose label has a key only to the holder of its token', async () => {
+  const open = 'quorate_queue_backlog{quorate_queue="mail"} 1\nlibp2p_streams{protocol="/ipfs/id"} 2\n';
+  const all = `quorate_breaker_agents{quorate_node="a",quorate_breaker="wallet/ada"} 1\n${open}`;
+  const routes = { '/metrics': { answer: () => new Response(all) } };
+  const health = (): NodeHealth => ({ alive: true, ready: true, findings: [] });
+  const [address] = await serve({ health }, { at: { port: 0 }, routes, token: 'sesame' });
+  expect(await ask(`${address}/metrics`)).toBe(`200 ${open}`);
+  expect(await (await fetch(`${address}/metrics`, { headers: { authorization: 'Bearer sesame' } })).text()).toBe(all);
+});
+
 it("prints a dashboard's token only to a terminal, and never in production", () => {
   const link = 'http://127.0.0.1:9464/#token=sesame';
   expect(forOutput(link, true)).toBe(link);
