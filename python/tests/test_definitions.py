@@ -56,7 +56,7 @@ async def test_a_client_gets_only_the_text_of_a_public_error(node, mesh, name):
     async with mesh.serving(), node.connect(token=await mesh.access.grant(name, agents=[f"{name}/ada"])) as client:
         cart = client.agents.get(Cart, "ada")
         for method in cart.pay, cart.price:
-            with pytest.raises(quorate.HandlerFailedError, match="^Not enough credits"):
+            with pytest.raises(quorate.HandlerFailedError, match=r"^Not enough credits"):
                 await method(True)
             with pytest.raises(quorate.HandlerFailedError, match="failed on the server") as caught:
                 await method(False)

@@ -37,7 +37,8 @@ const grantOf = (site: string): Grant => ({
 const crewGrant: Grant = {
   limits,
   agents: [
-    ...['till/ada', 'till/cy', 'ledger/'].map((prefix) => ({ prefix, can: ['manage' as const] })),
+    ...['till/ada', 'till/cy'].map((name) => ({ name, can: ['manage' as const] })),
+    ...['till/ada/', 'till/cy/', 'ledger/'].map((prefix) => ({ prefix, can: ['manage' as const] })),
     { name: 'till/bob/open', methods: ['clear'] },
   ],
   documents: [{ prefix: 'open/', can: ['manage'] }],

@@ -67,7 +67,7 @@ class MeshSaver(BaseCheckpointSaver[int]):
     Graphs may run meanwhile. Pruning, deleting and copying are not atomic, so repeat them after a crash.
     `delete_for_runs` reads all threads, and also deletes writes that a delta channel needs.
 
-    To confine a client to its own threads, grant it `read` and `write` on one map, `name`. `MeshStore` and `MeshSession`
+    To confine a client to its own threads, let it `read` and `write` one map, `name`. `MeshStore` and `MeshSession`
     can share the map. Each value must fit into a map entry and into the grant's `maxBytes`, where a checkpoint's bytes
     count a third more.
 
