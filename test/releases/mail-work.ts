@@ -84,13 +84,13 @@ async function openMail(node: Node, tag: string): Promise<void> {
   await expectItems(node, [`${tag}-reader`, 'old']);
 }
 
-/** Finishes all but the delayed message. */
-async function finishMail(node: Node, tag: string): Promise<void> {
+/** Finishes all but the delayed message. While a validator is old, a rerun needs `newKeys`. */
+async function finishMail(node: Node, tag: string, rerun: { newKeys?: true } = {}): Promise<void> {
   const { agents, coordination, rounds, streams } = node.mesh;
   await (await runOf(node, tag, 'asking')).approve('go', true, longWait);
   await expectItems(node, [tag, 'first', 'waiting']);
   await coordination.map('mended').set(tag, true, longWait);
-  await (await runOf(node, tag, 'failed')).rerun(longWait);
+  await (await runOf(node, tag, 'failed')).rerun({ ...longWait, ...rerun });
   await expectItems(node, [tag, 'first', 'waiting', 'failed']);
   await rounds.answer((await roundOf(node, tag)).id, 'well', { subject: tag, ...longWait });
   assert.deepEqual(await agents.get(senderOf(node), tag).poll.attach('poll').result(longWait), ['fine', 'well']);

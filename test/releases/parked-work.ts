@@ -1,6 +1,6 @@
 /** Open work whose keys and rules have other defaults now, for a node of f4040973 or later. */
 import assert from 'node:assert/strict';
-import type { AgentContext, MeshFlow } from '../../src/index.ts';
+import type { AgentContext, DurableMethod, MeshFlow } from '../../src/index.ts';
 import { longWait, type Node, until } from './contents.ts';
 
 /** The key of each step that this process has begun, by the name of its run and its own. */
@@ -27,7 +27,7 @@ const shopOf = ({ quorate }: Node) =>
     name: 'shop',
     actions: {
       sell: ({ flow, key }) => sell(flow, `shop-${key}`),
-      post: ({ send }) => void send('shop', 'bank').bill(),
+      post: ({ send }) => void send<{ bill: DurableMethod<void, unknown> }>('shop', 'bank').bill(),
       bill: ({ flow }) =>
         record(flow, 'message', 'bill', () => isFirst && Promise.reject(new Error('The reply is lost.'))),
     },

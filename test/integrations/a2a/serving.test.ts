@@ -4,7 +4,13 @@ import type { Message } from '@a2a-js/sdk';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { type A2aHandler, type A2aOptions, a2aHandler, a2aTask, reply } from '../../../src/a2a.ts';
-import { type AgentHandler, type AgentMetadata, type CallContext, createMesh } from '../../../src/index.ts';
+import {
+  type AgentHandler,
+  type AgentMetadata,
+  type CallContext,
+  createMesh,
+  PublicError,
+} from '../../../src/index.ts';
 import { clientOf, outcomeOf, resultsOf, stateOf, token, View, valuesOf } from './served.ts';
 
 const url = 'http://127.0.0.1:1/agents/ada/';
@@ -150,7 +156,7 @@ describe('an agent', () => {
     const input = z.object({ text: z.string() });
     const agent = {
       shout: ({ text }: { text: string }) => text.toUpperCase(),
-      fail: () => Promise.reject(new Error('no luck')),
+      fail: () => Promise.reject(new PublicError('no luck')),
       wipe: vi.fn(),
     };
     const { client } = await served(agent, {
