@@ -22,7 +22,7 @@ export async function checkAccess(
   if (authorize === undefined) {
     return {
       refusal:
-        "Open the dashboard's link, which ends in #token=…. 'quorate dashboard' prints it. A restart may change it.",
+        "Open the address that ends in #token=…. 'quorate dashboard' prints it. A restart may change it.",
     };
   }
   if (!isFromOwnPage(request.headers, origin)) {
