@@ -74,6 +74,10 @@ export class RoundsReducer implements RowReducer<never, RoundQuery> {
       rows.put(strictAfter, [], nextToken(), payer);
   }
 
+  tokensWithoutData(rows: RowReader): number {
+    return Number(rows.has(strictAfter, []));
+  }
+
   query(query: RoundQuery, rows: RowReader): Answer {
     if (query.kind === 'rounds.list') return done(pageOfRounds(rows, query));
     if (query.kind === 'rounds.named') return done(pageOfNamed(query, participantsIn(rows, query)));
