@@ -6,7 +6,8 @@ import { now } from './history.ts';
 import { reportHeld } from './workload.ts';
 
 const strong = { consistency: 'strong' } as const;
-const agentKinds = { eventual: {}, strong, awake: { idleMs: 50 }, asleep: { idleMs: 50 } };
+const eventual = { consistency: 'eventual' } as const;
+const agentKinds = { eventual, strong, awake: { idleMs: 50 }, asleep: { idleMs: 50 } };
 const agentIds = (tag: string) => Object.keys(agentKinds).map((kind) => `${tag}-${kind}/0`);
 const queueOf = ({ coordination }: Mesh, tag: string) => coordination.tasks<string, string>(`${tag}-queue`);
 const streamOf = ({ streams }: Mesh, tag: string) => streams.get<string>(`${tag}-stream`);
