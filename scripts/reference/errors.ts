@@ -21,6 +21,7 @@ export function errors(): string[] {
   const error = commentOf(declarationIn('src/base/errors.ts', 'QuorateError'));
   const thrown = commentOf(declarationIn('src/base/thrown.ts', 'Thrown'));
   const final = commentOf(declarationIn('src/base/thrown.ts', 'NonRetryableError'));
+  const told = commentOf(declarationIn('src/base/thrown.ts', 'PublicError'));
   return [
     '# Errors',
     error.text,
@@ -28,6 +29,8 @@ export function errors(): string[] {
     '`quorate help NO_QUORUM` prints the entry for a code in your terminal.',
     '## Errors of your code',
     thrown.tags['remarks'] ?? '',
+    '## Errors for users',
+    told.text,
     '## Errors and retries',
     final.text,
     final.tags['remarks'] ?? '',
