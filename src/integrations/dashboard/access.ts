@@ -21,8 +21,7 @@ export async function checkAccess(
   if (token !== undefined && hasToken(request.headers.get('authorization'), token)) return 'token';
   if (authorize === undefined) {
     return {
-      refusal:
-        "Open the address that ends in #token=…. 'quorate dashboard' prints it. A restart may change it.",
+      refusal: "Open the address that ends in #token=…. 'quorate dashboard' prints it. A restart may change it.",
     };
   }
   if (!isFromOwnPage(request.headers, origin)) {
