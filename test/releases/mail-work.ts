@@ -84,7 +84,7 @@ async function openMail(node: Node, tag: string): Promise<void> {
   await expectItems(node, [`${tag}-reader`, 'old']);
 }
 
-/** Finishes all but the delayed message. While a validator is old, a rerun needs `newKeys`. */
+/** Finishes all but the delayed message. */
 async function finishMail(node: Node, tag: string, rerun: { newKeys?: true } = {}): Promise<void> {
   const { agents, coordination, rounds, streams } = node.mesh;
   await (await runOf(node, tag, 'asking')).approve('go', true, longWait);
@@ -102,6 +102,8 @@ export const mailSteps = {
   hostMail,
   openMail,
   finishMail,
+  /** While a validator is old, a rerun needs `newKeys`. */
+  finishMailWhileMixed: (node: Node, tag: string) => finishMail(node, tag, { newKeys: true }),
   expectItems,
   inviteKiosk: ({ mesh }: Node) => mesh.links.invite('corner', { grant: { agents: ['inbox/sales'] } }),
   /** Needs d0f56c56 or later. */

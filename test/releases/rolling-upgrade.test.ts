@@ -137,7 +137,7 @@ test('a mesh of the last release is upgraded under load, one node at a time', { 
   const ofMixedMesh = await nodes.early.call('openCalls', 'mixed');
   await nodes.early.call('openMail', 'mixed');
   // Validators of both releases must compute the same for a rerun and the end of a round.
-  await nodes.early.call('finishMail', 'old', { newKeys: true });
+  await nodes.early.call('finishMailWhileMixed', 'old');
   await mesh.allAgree();
 
   // With the last validator, the group moves to the newest format, which that release cannot run.

@@ -142,8 +142,8 @@ class Run(Generic[T]):
         Each step keeps its idempotency key, unless it was undone, or has succeeded and `from_step` repeats it. With
         `new_keys` all get new ones, as a service needs that answers a known key with its stored error.
         """
-        fields = {"id": self.id, "from": from_step, "as": id, "askAgain": ask_again or None, "newKeys": new_keys or None}
-        again = await self._requests.ask("workflows/rerun", given(**fields))
+        fields = {"id": self.id, "from": from_step, "as": id, "askAgain": ask_again or None}
+        again = await self._requests.ask("workflows/rerun", given(**fields, newKeys=new_keys or None))
         return Run(self._requests, again["id"], self._returns)
 
     async def delete(self) -> None:

@@ -86,8 +86,8 @@ def agent(
     must be 2.11 or newer, which the extra `pydantic` installs.
 
     A generator streams its reply. A plain `def` runs in a thread, and an awaitable that it returns is awaited on
-    your loop. An exception reaches the caller with its type and message, and the logger `quorate` gets the
-    traceback.
+    your loop. An exception reaches the caller with its type and message, but a client with a grant only if it is a
+    `PublicError`. The logger `quorate` gets the traceback.
 
     The host's grant needs `serve` on the agent, or for a subclass of `Agent` on the prefix `KIND/`.
 
