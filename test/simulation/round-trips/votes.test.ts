@@ -18,7 +18,10 @@ it('each voter takes its record, stores the invitation, and votes', async () => 
   const began = mesh.now;
   const { commands, queries } = await count(() => vote('second'));
   const ofVoters = { 'states.take': 5, 'journal.start': 5, 'proposals.vote': 5, 'journal.append': 5 };
-  expect([commands, queries]).toEqual([{ 'proposals.open': 1, ...ofVoters }, { 'proposals.get': 7, 'states.deleted': 5 }]);
+  expect([commands, queries]).toEqual([
+    { 'proposals.open': 1, ...ofVoters },
+    { 'proposals.get': 7, 'states.deleted': 5 },
+  ]);
   // Each hop between two nodes takes a millisecond. Two are for asking whether a sleeping voter is deleted.
   expect(mesh.now - began).toBe(15);
 });
