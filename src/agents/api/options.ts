@@ -152,7 +152,7 @@ export interface AgentKindOptions<State = Value, View = unknown>
   readonly rebalance?: boolean;
   /**
    * Tries a one-way message again if its action fails, before it becomes owed. The options are those of a step. A retry
-   * repeats no finished step, and the sender's later messages do not wait for it. The step that failed keeps its key.
+   * repeats no finished step, and the sender's later messages wait for it. The step that failed keeps its key.
    * Default: 3 retries, the first after a second. `{ retries: 0 }` turns them off.
    */
   readonly retryMessages?: { readonly retries: number; readonly backoffMs?: number };

@@ -109,7 +109,7 @@ def agent(
         rebalance: Lets busy agents move to a node that has begun to host them, which loses their attributes.
             Default: an agent gets there when it next wakes.
         retry_messages: Tries a one-way message again if its action fails, as in `{"retries": 5, "backoff": 2}`. The
-            options are those of a step. The sender's later messages do not wait for a retry. Default: 3 retries.
+            options are those of a step. The sender's later messages wait for a retry. Default: 3 retries.
         initial_state: Default: the defaults of the state's class, or an empty dict.
         publish: The fields of the state that watchers may see.
         metadata: The fields of the state by which searches find the agent, also while it sleeps. Criteria name them

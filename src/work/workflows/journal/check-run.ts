@@ -12,7 +12,7 @@ import { timeoutPrefix } from './rows/entries.ts';
 import { firstOpenOf } from './rows/fair-queue.ts';
 import { indexKeysOf } from './rows/index-keys.ts';
 import type { Phase } from './rows/phase.ts';
-import { findRun, isOwed, mayReopen, type Run } from './rows/run.ts';
+import { findRun, hasInbox, isOwed, keyInInbox, mayReopen, type Run } from './rows/run.ts';
 import * as tables from './rows/tables.ts';
 
 /** Each invariant, and whether it holds. */
@@ -101,6 +101,8 @@ function ofIndexes(rows: RowReader, { holds }: Declared, run: Run, phase: Phase)
     'its agent finds it':
       (queued === undefined || rows.has(tables.queued, [agent, queued])) &&
       (!run.isBeside || rows.has(tables.ready, [agent, number]) === isReady),
+    'its inbox has it':
+      !isOpen || !hasInbox(run) || rows.get(tables.inboxes, keyInInbox(run)) === (run.firstTry === undefined || number),
     'its holds list it': held.every((name, at) => {
       const table = holds[at]?.index?.table;
       return name === undefined || table === undefined || rows.has(table, [name, number]);

@@ -11,9 +11,10 @@ import { type Follower, type JournalCommand, runTopic } from './commands.ts';
 import { end, giveToHolder, isCovered, isDropped, saveQueues } from './owners.ts';
 import { isUntouched } from './preview.ts';
 import type { Change } from './rows/change.ts';
-import { noteTerms } from './rows/inboxes.ts';
-import { hasInbox, inboxOf, type Run } from './rows/run.ts';
-import { inboxes, kindsWithTurns, turns } from './rows/tables.ts';
+import { neighbourInInbox, noteTerms } from './rows/inboxes.ts';
+import { hasInbox, type Run } from './rows/run.ts';
+import { kindsWithTurns, turns } from './rows/tables.ts';
+import { journalRules } from './rules.ts';
 import { addBriefEnd, noteAsked } from './starts.ts';
 
 /** Returns false if the call cannot follow `leader`, for example because it was cancelled or paused meanwhile. */
@@ -28,6 +29,8 @@ export function endFollower(
   const { agent } = leader;
   if (agent === undefined || leader.isBeside || leader.ended === undefined) return false;
   if (isCovered(change, agent)) return false;
+  // The leader's retry comes before its sender's later messages, and its inbox does not list it yet.
+  if (leader.rerunAs !== undefined && context.follows(journalRules.keptKeys)) return false;
   // Most followers can end straight from their inboxes. But a message's turn depends on when it joins the queue, and a
   // message that the follower sends to its own agent must not find that queue empty.
   const hasTurns = rows.has(kindsWithTurns, [kindAbove(agent)]) || rows.first(turns, [agent]) !== undefined;
@@ -52,7 +55,6 @@ export function endFollower(
 /** The inbox may still list messages that this change has ended. */
 function isNextOfSender({ rows, runs }: Change, run: Run): boolean {
   if (!hasInbox(run)) return true;
-  const inbox = inboxOf(run);
-  const before = rows.first(inboxes, inbox, { after: [...inbox, run.number], reverse: true })?.[0][2];
+  const before = neighbourInInbox(rows, run, 'before');
   return before === undefined || runs.get(before)?.ended !== undefined;
 }

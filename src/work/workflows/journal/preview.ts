@@ -12,9 +12,9 @@ import { waitingRow } from './replies.ts';
 import type { Change } from './rows/change.ts';
 import { entryAt } from './rows/entries.ts';
 import { lastTurnOf, turnAfter } from './rows/fair-queue.ts';
-import { laneOf } from './rows/inboxes.ts';
-import { hasInbox, hasSentInput, inboxOf, type Run, readRun } from './rows/run.ts';
-import { dropped, inboxes, queued, turns } from './rows/tables.ts';
+import { laneOf, neighbourInInbox } from './rows/inboxes.ts';
+import { hasInbox, hasSentInput, type Run, readRun } from './rows/run.ts';
+import { dropped, queued, turns } from './rows/tables.ts';
 
 /** A preview ends once it has about this size, because the validators keep their answers for a while. */
 const maxPreviewBytes = 16 * 1024;
@@ -103,7 +103,6 @@ function frontOf(rows: RowReader, agent: string, count: number): Position[] {
 
 function nextInInbox(rows: RowReader, run: Run): Run | undefined {
   if (!hasInbox(run)) return undefined;
-  const inbox = inboxOf(run);
-  const number = rows.first(inboxes, inbox, { after: [...inbox, run.number] })?.[0][2];
+  const number = neighbourInInbox(rows, run, 'behind');
   return number === undefined ? undefined : readRun(rows, number);
 }

@@ -32,6 +32,9 @@ export const journalRules = defineRules({
   successors: 11,
   /** The lowest turn has no row in its lane. */
   fewerLanes: 11,
-  /** A rerun or retry, and its children and callees, can keep the keys of an earlier try. A reading has no retry. */
+  /**
+   * A rerun or retry, and its children and callees, can keep the keys of an earlier try. A retry keeps its position in
+   * its sender's inbox. A reading has no retry.
+   */
   keptKeys: 12,
 });

@@ -30,7 +30,7 @@ import type { Change } from './rows/change.ts';
 import { add, entryAt, watchTimeouts } from './rows/entries.ts';
 import { firstOpenOf, takeTurn } from './rows/fair-queue.ts';
 import type { Asked } from './rows/part.ts';
-import { agentOf, isOneWay, isOwed, newRun, payerOf, type Run } from './rows/run.ts';
+import { agentOf, hasOwnInbox, isOneWay, isOwed, newRun, payerOf, type Run } from './rows/run.ts';
 import { children, part, spent } from './rows/tables.ts';
 import { journalRules } from './rules.ts';
 import { passMail, putBack } from './signals.ts';
@@ -418,7 +418,7 @@ export function rerun(
   for (const one of change.declared.parts) one.onSuccessor?.(change, source, run, resumes ? 'resumed' : 'rerun');
   // The caller of a message has had its one result, and a rerun is new work of its subject.
   run.sender = source.sender && { ...source.sender, call: undefined, since: undefined };
-  run.dueDate = source.dueDate;
+  if (hasOwnInbox(source)) run.dueDate = source.dueDate;
   adjust?.(run);
   takeTurn(change.context, run);
   add(rows, run, { kind: 'started', at: date, node, value: entryAt(rows, source, 0).value });

@@ -118,6 +118,25 @@ it('one call runs, and stays first; each sender keeps its order, and holds up no
   await fc.assert(property, { numRuns: runs(200) });
 });
 
+it('no follower ends behind a message that is retried', () => {
+  const box = new Box();
+  box.send('shop/0', 3);
+  const ofOwned = () => {
+    const [id, , , token] = box.owned[0] as Owned;
+    return { kind: 'journal.append', id, token, claim: true };
+  };
+  const answer = box.say({ ...ofOwned(), entries: [{ kind: 'ended', name: 'done' }], preview: 1 });
+  const [, , , , [[number]]] = answer as [Value, Value, Value, Value, [[number]]];
+  const entries = [
+    { kind: 'failing' },
+    { kind: 'ended', name: 'failed', retry: { retries: 1, backoffMs: 1_000, reused: 0 } },
+  ];
+  const end = { ...ofOwned(), entries };
+  expect(box.journals.say(0, { ...end, followers: [{ number, state: 'done' }] })).toContain('CONFLICT');
+  box.say(end);
+  expect(box.owned).toEqual([]);
+});
+
 it('a call that a restored caller repeats runs once, and answers the latest wait', () => {
   const box = new Box();
   const call = (run: number) => {

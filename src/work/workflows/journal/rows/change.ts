@@ -21,10 +21,10 @@ import {
   hashInIndex,
   hasInbox,
   type IndexedBy,
-  inboxOf,
   indexedBy,
   isPacked,
   isSame,
+  keyInInbox,
   needsPath,
   payerOf,
   payerWith,
@@ -292,8 +292,9 @@ export class Runs {
     }
     if (!now.isOpen && (before.isOpen || before === unindexed)) endTurn(rows, run);
     if (!hasInbox(run) || now.isOpen === before.isOpen) return;
-    if (now.isOpen) rows.put(inboxes, [...inboxOf(run), number], true, payerOf(run));
-    else rows.delete(inboxes, [...inboxOf(run), number]);
+    // A retry has the key of the failed try. That was loaded before it, so `save` deletes its row first.
+    if (now.isOpen) rows.put(inboxes, keyInInbox(run), run.firstTry === undefined || number, payerOf(run));
+    else rows.delete(inboxes, keyInInbox(run));
   }
 
   #index(run: Run, before: IndexKeys, now: IndexKeys): void {

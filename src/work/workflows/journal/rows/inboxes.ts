@@ -1,6 +1,7 @@
 /**
  * An *inbox* has the open messages of one sender to one agent. Only its first message is in the agent's queue. So turns
  * cannot reorder a sender's messages, and one that steps aside takes all later ones along without touching them.
+ * A retry has the position of the first try, and stays aside until its backoff is over.
  *
  * Invariants:
  * - A message has a `place` exactly while it is the first of its inbox, and has not stepped aside.
@@ -12,14 +13,21 @@ import { kindAbove } from '../../../host-lists.ts';
 import type { Change } from './change.ts';
 import { droppedUpTo, endTurn, firstOpenOf, takeTurn } from './fair-queue.ts';
 import type { Terms } from './message.ts';
-import { inboxOf, payerWith, type Run } from './run.ts';
+import { inboxOf, keyInInbox, payerWith, type Run } from './run.ts';
 import { inboxes, kindsWithTurns, turns } from './tables.ts';
+
+const numberIn = (row: readonly [readonly [string, string, number], number | true] | undefined): number | undefined =>
+  row?.[1] === true ? row[0][2] : row?.[1];
 
 /** Returns the number of the first open message with the same sender and agent as this one. */
 export function firstInInbox(rows: RowReader, message: Run): number | undefined {
   const [agent, sender] = inboxOf(message);
-  return rows.first(inboxes, [agent, sender], { after: [agent, sender, droppedUpTo(rows, agent)] })?.[0][2];
+  return numberIn(rows.first(inboxes, [agent, sender], { after: [agent, sender, droppedUpTo(rows, agent)] }));
 }
+
+/** Returns the number of the message directly before or behind this one in its inbox. */
+export const neighbourInInbox = (rows: RowReader, message: Run, side: 'before' | 'behind'): number | undefined =>
+  numberIn(rows.first(inboxes, inboxOf(message), { after: keyInInbox(message), reverse: side === 'before' }));
 
 /** Lets the first message of each touched inbox join its queue. The heads must have been saved. */
 export function moveInboxes(change: Change): void {
@@ -28,6 +36,8 @@ export function moveInboxes(change: Change): void {
     const number = firstInInbox(rows, touched);
     const first = number === undefined ? undefined : runs.get(number);
     if (first === undefined || first.place !== undefined || change.phaseOf(first).keepsAside) continue;
+    // A retry is parked once it has copied its outcomes. In the queue, it would then hold up all senders.
+    if (first.firstTry !== undefined && first.copying !== undefined) continue;
     joinQueue(change, first);
     runs.saveOne(first);
   }

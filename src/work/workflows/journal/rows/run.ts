@@ -137,8 +137,10 @@ export interface Run {
   dependent: Dependent | undefined;
   /** A message that was cancelled with all work of its subject, and not by somebody who named it. */
   isEndedWithSubject: boolean;
-  /** For such a message that was still delayed, and for its reruns: the date at which its delay ends. */
+  /** For such a message that was still delayed, for its reruns, and for a retry: the date at which its delay ends. */
   dueDate: number | undefined;
+  /** For the retry of a message: the number of the first try, whose position it has in its sender's inbox. */
+  firstTry: number | undefined;
   /** It has the subject of a link, but a step on this side has started it. */
   isFollowUp: boolean;
   /** The application's release that has executed the run. */
@@ -169,6 +171,7 @@ export const coreFieldsOf = (run: Run): Value[] => [
   run.subject, run.hasNamedKeys, run.holdings, run.isBeside, run.turn, run.isSuspended, run.parkedDate, run.isKeyless,
   run.isInLine, run.place, _, run.sender, run.home, _, _, run.dependent,
   _, _, run.isEndedWithSubject, run.dueDate, run.isFollowUp, run.release,
+  _, _, _, _, _, _, _, _, _, _, _, run.firstTry,
 ];
 
 // biome-ignore format: a table
@@ -187,7 +190,7 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   hasNamedKeys: at[51] ?? false, holdings: at[52] ?? 0, isBeside: at[53] ?? false, turn: at[54],
   isSuspended: at[55] ?? false, parkedDate: at[56], isKeyless: at[57] ?? false, isInLine: at[58] ?? false,
   place: at[59], sender: at[61], home: at[62], dependent: at[65], isEndedWithSubject: at[68] ?? false,
-  dueDate: at[69], isFollowUp: at[70] ?? false, release: at[71],
+  dueDate: at[69], isFollowUp: at[70] ?? false, release: at[71], firstTry: at[83],
   ofFeatures: at,
 }) as Run;
 
@@ -255,10 +258,19 @@ export const hasInbox = ({ sender, isBeside }: Run): boolean => sender !== undef
 export const isOutOfQueue = ({ sender, isBeside, version, place }: Run): boolean =>
   sender !== undefined && (isBeside ? version === 0 : place === undefined);
 
-/** Returns the key of a message's inbox. One that waits for a date has its own, so that it holds up no other. */
-export const inboxOf = ({ id, agent, sender, dueDate }: Run): [agent: string, sender: string] => [
-  agent as string,
-  dueDate === undefined ? ((sender?.agent ?? sender?.run) as string) : id,
+/** A message that waits for a date holds up no other, unless it is a retry that keeps its sender's order. */
+export const hasOwnInbox = ({ dueDate, firstTry }: Run): boolean => dueDate !== undefined && firstTry === undefined;
+
+/** Returns the key of a message's inbox. */
+export const inboxOf = (run: Run): [agent: string, sender: string] => [
+  run.agent as string,
+  hasOwnInbox(run) ? run.id : ((run.sender?.agent ?? run.sender?.run) as string),
+];
+
+/** Returns the key of a message's row in its inbox. */
+export const keyInInbox = (run: Run): [agent: string, sender: string, position: number] => [
+  ...inboxOf(run),
+  run.firstTry ?? run.number,
 ];
 
 /** Returns the key of the run's mailbox, for writing to it. */

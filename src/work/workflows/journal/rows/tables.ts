@@ -103,8 +103,8 @@ export const places = table<[workflow: string, subject: string, place: number, r
 
 /** The queue of each agent. The value is the number of the run, or `true` if that is its place. */
 export const queued = table<[agent: string, place: number], number | true>('journal.queue');
-/** See `inboxes.ts`. */
-export const inboxes = table<[agent: string, sender: string, run: number]>('journal.inbox');
+/** See `inboxes.ts`. The value is the number of the run, or `true` if that is its position. */
+export const inboxes = table<[agent: string, sender: string, position: number], number | true>('journal.inbox');
 /** The kinds whose subjects take turns, as their hosts have last said with a message. */
 export const kindsWithTurns = table<[kind: string]>('journal.turnKind');
 /** See `fair-queue.ts`. The second has the same calls by subject, or under `''` if nobody may overtake them. */
