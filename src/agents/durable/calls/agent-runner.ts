@@ -405,7 +405,7 @@ export class AgentRunner {
       onFirstRest: (end) => {
         if (round !== undefined) return;
         // An end that shares a command cannot start a retry.
-        const mayRetry = retries !== undefined && end?.kind === 'failing';
+        const mayRetry = retries !== undefined && retries.retries > 0 && end?.kind === 'failing';
         const isBrief = end !== undefined && !mayRetry && (end.value?.length ?? 0) <= maxValueBytes;
         if (habits.get(workflow) !== 'needsToken') habits.set(workflow, isBrief ? 'brief' : 'long');
         if (isBrief) this.#ending.add(execution);
