@@ -4,11 +4,10 @@ import { attempt, ignoring } from '../../base/catching.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { ReleasedLogs, releasedTrialsMap } from '../../migrate/trial-lists/released-logs.ts';
 import { requireUpgraded, unheeding } from '../../migrate/unheeded-brakes.ts';
-import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
 import { isExpected } from '../../protocols/store/store.ts';
 import { AgreementCopies } from '../../protocols/variables/agreed/agreement-copies.ts';
 import { MapAgreements } from '../../protocols/variables/agreed/map-agreements.ts';
-import { definitionKey, formerHints } from '../../protocols/variables/entries.ts';
+import { definitionKey, formerHints, isOfContributions } from '../../protocols/variables/entries.ts';
 import type { BrakeTools } from '../../protocols/variables/learning/brakes/shared-brakes.ts';
 import { brakesPrefix } from '../../protocols/variables/learning/brakes/stored.ts';
 import { Contents, contentsMap } from '../../protocols/variables/learning/choices/contents.ts';
@@ -85,8 +84,6 @@ async function start(
   );
   const definedBy = clock.now() + definingMs;
   const own = former.filter(({ store, author }) => store === 'variables' && author === self);
-  const isKept = (key: string): boolean =>
-    [entryKeys.contribution, entryKeys.keptContributions].some(({ prefix }) => key.startsWith(prefix));
   const writes = new Set<unknown>();
   const variables = new MeshVariables({
     entries,
@@ -98,7 +95,7 @@ async function start(
     definitions,
     keeping: {
       knowsValidators,
-      former: new Map(own.flatMap((feed) => [...feed.entries]).filter(([key]) => isKept(key))),
+      former: new Map(own.flatMap((feed) => [...feed.entries]).filter(([key]) => isOfContributions(key))),
       settled: () => parts.platform.settled(),
       writes,
     },

@@ -19,6 +19,9 @@ import type { Checked, Facts } from './kinds/kind.ts';
 
 export const definitionKey = (name: string): EntryKey => entryKeys.definition(name);
 export const contributionKey = (name: string): EntryKey => entryKeys.contribution(name);
+export const keptKey = (name: string): EntryKey => entryKeys.keptContributions(name);
+export const isOfContributions = (key: string): boolean =>
+  key.startsWith(entryKeys.contribution.prefix) || key.startsWith(entryKeys.keptContributions.prefix);
 const agreedHintPrefix = entryKeys.agreedHint.prefix;
 export const agreedHintKey = (name: string): EntryKey => entryKeys.agreedHint(name);
 

@@ -7,12 +7,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { attempt, ignoring } from '../../../base/catching.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
-import { type EntryKey, entryKeys } from '../../sharing/entry-keys.ts';
+import type { EntryKey } from '../../sharing/entry-keys.ts';
 import { isInScope } from '../../sharing/shared-fold.ts';
 import type { OrderingOptions } from '../../store/options.ts';
 import { isExpected } from '../../store/store.ts';
 import type { Definition } from '../definition.ts';
-import { contributionKey } from '../entries.ts';
+import { contributionKey, keptKey } from '../entries.ts';
 import { validatorsWaitMs } from '../learning/replication/stored-entries.ts';
 import type { VariablesTools } from '../tools.ts';
 import { type Kept, keptKeyOf, type NodeEntry, nothingKept, readKept, stampOf, unite, withKept } from './kept.ts';
@@ -58,7 +58,7 @@ export class ContributionKeeper {
     this.#stored = readKept(agreements?.copyOf(this.#key));
     this.#pausedUntil = clock.now();
     this.#alarm = new Alarm(clock, () => this.proceed());
-    this.#entryKey = entryKeys.keptContributions(definition.name);
+    this.#entryKey = keptKey(definition.name);
     this.#unstored = this.#takeFormer();
     this.#unwatch = entries.onKey(this.#entryKey, () => listener.onChange());
   }
