@@ -12,7 +12,9 @@ interface Difference {
   readonly explanation: string;
 }
 
-export const differences: readonly Difference[] = [];
+export const differences: readonly Difference[] = [
+  { typeError: /'namedKeys' does not exist/, explanation: 'Delete the option `namedKeys`' },
+];
 
 export const differing = differences.flatMap(({ program }) => program ?? []);
 
