@@ -6,13 +6,13 @@ import { day, encode, type Fields, minute, nothing, Replica } from './replica.ts
 const text = encode('x'.repeat(4_000));
 
 /** Returns a queue with one task in each of the ended states. */
-function ended(keep?: Fields, quotaBytes = 2 ** 30): Replica {
+function ended(keep?: Fields, quotaBytes = 2 ** 30, keys = ['done', 'failed', 'cancelled']): Replica {
   const replica = new Replica({ quotaBytes });
-  for (const key of ['done', 'failed', 'cancelled']) replica.add('ada', key);
+  for (const key of keys) replica.add('ada', key);
   if (keep !== undefined) replica.tell('ada', 'add', { tasks: [], keep });
   replica.finishNext();
   replica.failNext();
-  replica.tell('ada', 'cancel', { key: 'cancelled' });
+  replica.tell('ada', 'cancel', { key: keys[2] as string });
   return replica;
 }
 
@@ -78,8 +78,11 @@ it('deletes only tasks that have ended, and frees their keys', () => {
 });
 
 describe('when space is short', () => {
+  /** Keys as the library makes them, which begin with the date. */
+  const generated = [0, 1, 2].map((n) => (1_000_000 * 1_024 + n).toString(16).padStart(14, '0').padEnd(32, '0'));
+
   it('default retentions end after a minute, and are counted', () => {
-    const replica = ended(undefined, 100_000);
+    const replica = ended(undefined, 100_000, generated);
     fill(replica);
     replica.pass(minute - 1);
     expect(replica.counts()).toMatchObject({ done: 1, failed: 1, cancelled: 1 });
@@ -88,16 +91,21 @@ describe('when space is short', () => {
     expect(replica.usage().forgotten).toBe(3);
   });
 
+  it('a task with a chosen key stays for its whole time', () => {
+    const replica = ended(undefined, 100_000);
+    fill(replica);
+    replica.pass(day - 1);
+    expect(replica.counts()).toMatchObject({ done: 1, failed: 1, cancelled: 1 });
+    replica.pass(1);
+    expect(replica.get('done')).toBeUndefined();
+  });
+
   it('chosen retentions hold, and so do the results that open tasks need', () => {
-    const replica = ended({ failedMs: day }, 100_000);
-    replica.add('ada', 'next', { after: ['done'] });
+    const replica = ended({ failedMs: day }, 100_000, generated);
+    replica.add('ada', 'next', { after: generated.slice(0, 1) });
     fill(replica);
     replica.pass(60 * minute);
-    expect(['done', 'failed', 'cancelled'].map((key) => replica.get(key)?.state)).toEqual([
-      'done',
-      'failed',
-      undefined,
-    ]);
+    expect(generated.map((key) => replica.get(key)?.state)).toEqual(['done', 'failed', undefined]);
   });
 
   it('new tasks are refused, and open ones go on', () => {
