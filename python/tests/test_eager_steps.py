@@ -29,6 +29,34 @@ async def test_a_retry_has_the_key_of_the_eager_attempt(mesh, name):
     assert keys[1][-1].endswith("/a.2")
 
 
+async def test_a_rerun_keeps_the_keys_of_steps_that_were_not_undone(mesh, name):
+    keys = {"reserve": [], "charge": []}
+
+    async def reserve():
+        keys["reserve"].append(quorate.current().key)
+
+    async def charge():
+        keys["charge"].append(quorate.current().key)
+        raise ConnectionError("The reply is lost.")
+
+    @mesh.workflow(name)
+    async def code(flow):
+        await flow.sleep(0)
+        await flow.step("reserve", reserve, undo=lambda _: None)
+        await flow.step("charge", charge)
+
+    async def failed(run):
+        with pytest.raises(quorate.WorkflowFailedError):
+            await run.result()
+        return run
+
+    async with mesh.serving():
+        run = await failed(await mesh.workflows.start(name))
+        for new_keys in False, False, True:
+            run = await failed(await run.rerun(new_keys=new_keys))
+    assert [[each.index(key) for key in each] for each in keys.values()] == [[0, 1, 2, 3], [0, 0, 0, 3]]
+
+
 async def test_concurrency_holds_and_an_invalid_step_does_not_run(mesh, name):
     running, counts = set(), []
 
