@@ -84,14 +84,15 @@ describe('commits', () => {
     await using all = await scene();
     const { book, caller } = all;
     const generated = { message: 'c', key: `auto.${'0'.repeat(32)}` };
-    for (const [call, reads] of [
+    for (const [call, reads, once = {}] of [
       [() => book.sign('a'), {}],
       [() => book.sign('b', keyed('b')), { 'journal.callers': 1 }],
-      [() => callAsClient(caller, generated), {}],
+      // A subject's default limits are stated beside its first call, which does not wait for that.
+      [() => callAsClient(caller, generated), {}, { 'subjects.limit': 1 }],
       [() => callAsClient(caller, { message: 'd', key: 'd' }), { 'journal.callers': 1 }],
     ] as const) {
       const { commands, queries } = await count(call);
-      expect([commands, queries]).toEqual([{ 'states.write': 1 }, reads]);
+      expect([commands, queries]).toEqual([{ 'states.write': 1, ...once }, reads]);
     }
     expect(await callAsClient(caller, generated)).toEqual({ result: 4 });
     await book.warm();
