@@ -234,7 +234,10 @@ export default {
       'faces-use-the-public-api',
       'Use the public API: applications may need whatever the command line and the integrations need.',
       { path: layers('cli', 'integrations') },
-      { path: internals, pathNot: '^src/node/(options|resolve-options|check-addresses|default-logger)\\.ts$' },
+      {
+        path: internals,
+        pathNot: '^src/node/(options|resolve-options|check-(addresses|project)|default-logger)\\.ts$',
+      },
     ),
     rule(
       'integrations-know-no-commands',

@@ -2,10 +2,12 @@
  * Deletes agents with all that they own. A kind can gain or lose `idleMs` in a deploy, so one agent may have left both
  * a record and a spec.
  */
+
+import { kindOfId } from '../base/identity/agent-id.ts';
 import { hubName } from '../base/links/links.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
 import type { AgentId } from '../base/value.ts';
-import { checkAgentId, kindOfId } from '../crdt/registry/record.ts';
+import { checkAgentId } from '../crdt/registry/record.ts';
 import { acrossLink } from '../work/homes/across-link.ts';
 import { homesUnder } from '../work/homes/listing.ts';
 import type { OwnedResources } from '../work/owned-resources.ts';

@@ -257,3 +257,6 @@ export class HostLost extends Error {
     this.mayHaveRun = mayHaveRun;
   }
 }
+
+/** The field in which a node wraps an older state whose `migrate` is the code of a client. */
+export const unmigrated = 'quorate.unmigrated';

@@ -56,3 +56,6 @@ export const maxStored = {
 export type AgentId = string;
 
 export const maxAgentIdBytes = 256;
+
+/** The latest time that a `Date` can hold, in milliseconds since 1970. */
+export const latestDate = 8.64e15;

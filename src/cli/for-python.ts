@@ -6,7 +6,7 @@ try {
   if (process.env['_QUORATE_PYTHON_ASKS'] === 'variables') {
     const files = loadProjectFiles().toReversed();
     console.log(JSON.stringify(Object.assign({}, ...files.map(({ variables }) => variables))));
-  } else await (await import('../node/neighbours/on-machine.ts')).checkProject();
+  } else await (await import('../node/check-project.ts')).checkProject();
 } catch (error) {
   if (!isQuorateError(error)) throw error;
   console.error(error.message);

@@ -2,18 +2,12 @@
  * Keeps clients of HTTP and MCP away from what the mesh keeps for itself: its queues, maps, locks, streams, schedules
  * and agents. The command line is the operator's, and reaches them. The node's own token reaches scheduled calls.
  */
+
+import { isInternal } from '../base/access/owned-ids.ts';
 import { QuorateError } from '../base/errors.ts';
-import { isNodeId } from '../base/identity/node-id.ts';
 import type { Mesh } from '../node/mesh.ts';
 import { isFields } from './json-form.ts';
 import type { Fields, Input, Operation } from './operation.ts';
-
-/** What belongs to a zone is stored below `zone/ZONE/`, and can be named like that too. */
-export function isInternal(name: unknown): boolean {
-  if (typeof name !== 'string') return false;
-  const outboxOwner = /^(?:zone\/.+\/)?outbox\/(\w+)$/s.exec(name)?.[1];
-  return /^(?:zone\/.+\/)?quorate[/\t]/s.test(name) || (outboxOwner !== undefined && isNodeId(outboxOwner));
-}
 
 /** The fields whose texts name nothing in the mesh. All others are checked, so a new operation needs no care. */
 const freeTexts: ReadonlySet<string> = new Set([

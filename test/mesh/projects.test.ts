@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { MeshOptions } from '../../src/index.ts';
 import { checkProject } from '../../src/node/neighbours/on-machine.ts';
-import { findProject } from '../../src/node/neighbours/project.ts';
+import { findProject } from '../../src/storage/project.ts';
 import { directory, node } from './mesh-nodes.ts';
 
 let home: string;

@@ -194,3 +194,9 @@ export interface Gate {
   /** Resolves with those of the durable calls of one agent that exist, and whose callers let the client use the verb. */
   reachable(client: Principal, verb: Verbs['runs'], ids: readonly string[]): Promise<readonly string[]>;
 }
+
+/** How a node reads for a client. Applications need none of it. */
+export interface Viewer {
+  /** Decides on what a call for a subject has written. The rest is as if it did not exist. @internal */
+  readonly shows?: ((stream: string, caller: readonly [subject: string, method: string]) => boolean) | undefined;
+}

@@ -4,6 +4,7 @@
  */
 
 import { hash } from 'node:crypto';
+import { isNodeId } from '../identity/node-id.ts';
 import type { AgentId } from '../value.ts';
 import { agentOfRun } from './agent-of-run.ts';
 
@@ -111,3 +112,10 @@ export const isAnswersMap = (map: string): boolean => map.replace(/^zone\/[^/]+\
 
 /** Names a client as a reporter of trials. No subject can pass for an agent or a node, whose ids have no tab. */
 export const reporterOf = (subject: string | undefined): string | undefined => subject && `\t${subject}`;
+
+/** Whether the mesh keeps this name for itself. What belongs to a zone is stored below `zone/ZONE/`. */
+export function isInternal(name: unknown): boolean {
+  if (typeof name !== 'string') return false;
+  const outboxOwner = /^(?:zone\/.+\/)?outbox\/(\w+)$/s.exec(name)?.[1];
+  return /^(?:zone\/.+\/)?quorate[/\t]/s.test(name) || (outboxOwner !== undefined && isNodeId(outboxOwner));
+}

@@ -2,18 +2,18 @@
 import { homesInWords } from '../../base/absent-homes.ts';
 import { custom } from '../../base/checks/arguments.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
-import { printable, printableJson } from '../../base/reporting/printable.ts';
+import { printable } from '../../base/reporting/printable.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
 import { columnOptions, csvRow } from '../../control/columns.ts';
 import { option, text } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
-import { writeWithHints } from '../../control/json-form.ts';
 import type { Input, Operation } from '../../control/operation.ts';
 import { chooseNode } from '../../control/shell/running-node.ts';
 import type { Terminal } from '../../control/shell/terminal.ts';
 import { paint, plural } from '../../control/text.ts';
 import { type ExportReply, exportReplies, unwritten } from '../../features/transfer/control/export.ts';
+import { lineText } from '../../features/transfer/control/line-text.ts';
 import { problemWithArchiveUrl } from '../../storage/archive-url.ts';
 import type { CliCommand, CommandContext } from '../command.ts';
 import { encryptionKeyFile, keyIn } from '../encryption-key.ts';
@@ -110,8 +110,7 @@ function written(reply: ExportReply, input: Given): readonly [ExportReply, strin
 
 function textOf(reply: ExportReply, { fields, csv }: Given): string {
   if (reply.type === 'progress') return '';
-  // The hints keep the types of values that Python has stored.
-  if (fields === undefined) return `${printableJson(writeWithHints(reply))}\n`;
+  if (fields === undefined) return lineText(reply);
   if (reply.type === 'row') return csv ? csvRow(fields.map((path) => reply.fields[path])) : `${toJson(reply.fields)}\n`;
   return csv && reply.type === 'export' ? csvRow(fields) : '';
 }

@@ -21,6 +21,7 @@ import { linkGrant } from '../../features/links/control/grants.ts';
 import type { Logger, MeshOptions } from '../../index.ts';
 import { projectSettings } from '../../integrations/process/project.ts';
 import { anyListenAddress, listenAddress } from '../../integrations/web/mounts.ts';
+import { findProject } from '../../storage/project.ts';
 import { addresses } from '../addresses.ts';
 import { encryptionKeyFile, keyIn } from '../encryption-key.ts';
 import { isStandardInput } from '../input.ts';
@@ -243,9 +244,7 @@ export function withProject(options: Options): Options {
 }
 
 /** Outside a project, a node without code of its own is only a tool. It joins the unnamed mesh of whichever project. */
-export async function withMesh(options: Options): Promise<Options> {
-  // The node loads this file in any case, so it costs the start no further one.
-  const { findProject } = await import('../../node/neighbours/on-machine.ts');
+export function withMesh(options: Options): Options {
   const hasCode = (options.load ?? options.program ?? options.untilIdle) !== undefined;
   return hasCode || findProject() !== undefined ? options : { mesh: 'default', ...options };
 }

@@ -110,7 +110,7 @@ async function pipedSecret({ networkKeyFile, httpTokenFile }: Options, shell: Sh
 }
 
 async function run(typed: Options, context: CommandContext): Promise<number> {
-  const options = await withMesh(withProject(typed));
+  const options = withMesh(withProject(typed));
   const modules = await loadAll(options.load);
   const piped = await pipedSecret(options, context);
   for (;;) {

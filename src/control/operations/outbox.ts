@@ -1,5 +1,5 @@
 /** Lists the entries that a node has stored until it can send them. */
-import { forEver } from '../../work/outbox/outbox.ts';
+import { latestDate } from '../../base/value.ts';
 import { flag, option } from '../field.ts';
 import { operation } from '../operation.ts';
 import { ago, paint, table, until } from '../text.ts';
@@ -22,7 +22,7 @@ export const outbox = operation({
         to,
         state,
         ago(keptAt, Date.now()),
-        state === 'kept' && keptUntil < forEver ? until(keptUntil) : '',
+        state === 'kept' && keptUntil < latestDate ? until(keptUntil) : '',
         error,
       ];
     });

@@ -1,9 +1,8 @@
 /** Operations that list, read and delete durable streams. */
 
-import type { Principal } from '../../base/access/access.ts';
+import type { Principal, Viewer } from '../../base/access/access.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { byteSize } from '../../base/reporting/figures.ts';
-import type { Viewer } from '../../work/streams/streams.ts';
 import { argument, flag, json, oneOf, option, text, timeout, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
 import { needs, type Operation, operation } from '../operation.ts';

@@ -16,7 +16,7 @@ export const maxNamed = 4;
 /** The maximum number of concerns of each kind. */
 export const maxEach = 20;
 /** How long a failed run is a concern. */
-export const failedForMs = 3_600_000;
+const failedForMs = 3_600_000;
 /** So many like failures are trouble, unless a node reports them as routine. The value is a guess. */
 export const manyFailures = 10;
 

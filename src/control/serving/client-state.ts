@@ -1,6 +1,7 @@
 /** How the state of an agent reaches a serving client. */
-import { unmigrated } from '../../agents/shared/states/stored-form.ts';
+
 import { noteOf, withNote } from '../../base/encoding/extensions.ts';
+import { unmigrated } from '../../base/forwarding.ts';
 
 type State = Record<string, unknown>;
 

@@ -4,11 +4,11 @@
  * the calls alike, however slow the client is.
  */
 
+import { isInternal } from '../../base/access/owned-ids.ts';
 import { whenSettled } from '../../base/catching.ts';
 import { forwarded, HostLost, type MarkedCall, type RunControl } from '../../base/forwarding.ts';
 import type { Attempt, Serving } from '../../base/served-calls.ts';
 import { describeThrown } from '../../base/thrown.ts';
-import { isInternal } from '../internal-names.ts';
 import { EagerStep } from './eager-step.ts';
 import type { FlowCall } from './messages.ts';
 import { openRun } from './open-runs.ts';

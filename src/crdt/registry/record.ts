@@ -178,24 +178,6 @@ export function claimsBefore(a: AgentRecord, b: AgentRecord): boolean {
   return a.claimedAt !== b.claimedAt ? a.claimedAt < b.claimedAt : a.node < b.node;
 }
 
-const anyReplicaSuffix = '@*';
-
-/** Returns the id that stands for any replica of a kind. No record has this id. */
-export const anyReplicaOf = (kind: string): AgentId => kind + anyReplicaSuffix;
-
-/** Returns the kind if the id stands for any of its replicas. */
-export const kindOfReplicas = (id: AgentId): string | undefined =>
-  id.endsWith(anyReplicaSuffix) ? id.slice(0, -anyReplicaSuffix.length) : undefined;
-
-/** Returns the part of `KIND/KEY` before the slash, or '' for another id. */
-export function kindOfId(id: AgentId): string {
-  const slash = id.indexOf('/');
-  return slash < 0 || slash === id.length - 1 ? '' : id.slice(0, slash);
-}
-
-/** Returns whether an agent has the id `KIND/KEY`, as all durable ones do. The key usually names a user or a case. */
-export const hasKey = ({ id = '', kind }: Partial<Pick<AgentRecord, 'id' | 'kind'>>): boolean => kindOfId(id) === kind;
-
 /** Throws `INVALID_ARGUMENT` unless an agent can have this id. */
 export function checkAgentId(id: unknown): void {
   const problem = agentIdProblem(id);

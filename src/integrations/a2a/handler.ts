@@ -1,14 +1,13 @@
 /** Serves chosen agents of the mesh over A2A: finds the agent of a request, and checks who asks. */
 import { isIP } from 'node:net';
 import { AGENT_CARD_PATH, AgentCard } from '@a2a-js/sdk';
+import { isInternal } from '../../base/access/owned-ids.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
+import { hasKey, namesAgents } from '../../base/identity/agent-id.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
+import { comparisonsOf } from '../../base/selection/criteria.ts';
 import { fairnessOf } from '../../control/access/fairness.ts';
-import { isInternal } from '../../control/internal-names.ts';
-import { compileCriteria } from '../../crdt/registry/criteria.ts';
-import { hasKey } from '../../crdt/registry/record.ts';
 import type { Criteria, Mesh, Principal } from '../../index.ts';
-import { namesAgents } from '../../protocols/registry/tools.ts';
 import { problemForClients, problemResponse } from '../http/problems.ts';
 import { HeapShare } from '../web/heap-share.ts';
 import { authenticate, readJsonText } from '../web/requests.ts';
@@ -165,7 +164,7 @@ class A2aServer {
     if (isIds(agents)) return agents.includes(id) ? { id, record: await registry.find(targetOf(id)) } : undefined;
     const record = registry.lookup(id) && registry.query({ id, ...agents }).find((found) => found.id === id);
     if (record === undefined) return undefined;
-    const isNamed = !hasKey(record) || client !== undefined || namesAgents(compileCriteria(agents));
+    const isNamed = !hasKey(record) || client !== undefined || namesAgents(comparisonsOf(agents, () => undefined));
     return isNamed ? { id, record } : undefined;
   }
 }

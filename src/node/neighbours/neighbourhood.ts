@@ -35,6 +35,7 @@ import { chooseRoot, joinedIn } from '../../migrate/joined-folder.ts';
 import { readWithCopy, replaceWithCopy } from '../../migrate/verbatim-files.ts';
 import { idOf } from '../../protocols/store/group/definition.ts';
 import { type DataDirLock, hasOwner, isHeld, lockDataDir } from '../../storage/data-dir.ts';
+import type { Project } from '../../storage/project.ts';
 import { ifThere, makeDirectory, replaceWhole, unusable } from '../../storage/whole-file.ts';
 import { ofWholeMesh } from '../files/group-directories.ts';
 import { enrol, groupIdIn, groupIn, hasIdentity, hasLog, nodesIn, validatorDirIn } from '../files/stored-nodes.ts';
@@ -43,7 +44,6 @@ import { type FolderNames, foldersOf, zonesIn } from './folders.ts';
 import { homesIn, homesSeatedIn, placeOfSeat, seatFolder, suits } from './home-seats.ts';
 import { followMoves } from './moves.ts';
 import { recordProject, refuseOtherProject } from './owning-project.ts';
-import type { Project } from './project.ts';
 import { chooseSet, type Newcomer, setsOf } from './sets.ts';
 import { tellWhereabouts } from './whereabouts.ts';
 

@@ -21,6 +21,7 @@ import { readDirectoryKey } from '../../storage/encryption/directory-key.ts';
 import { type EncryptionKeys, readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { isSyncForbidden } from '../../storage/file-system.ts';
 import { loadOrCreateIdentity } from '../../storage/key-file.ts';
+import { projectOfProcess } from '../../storage/project.ts';
 import { lacksStateDirectory, stateDirectory, stateDirectoryIn } from '../../storage/state-directory.ts';
 import { unusable } from '../../storage/whole-file.ts';
 import { assemble } from '../assemble.ts';
@@ -38,7 +39,6 @@ import { isRootless } from '../rootless.ts';
 import { defaultSeatsOfRoot } from '../seat-options.ts';
 import { mayFoundBesideArchive, requireLastingData, watchEphemeralData } from './ephemeral-data.ts';
 import {
-  claimRunningMesh,
   holdsIdentity,
   type Neighbourhood,
   type NeighbourhoodOptions,
@@ -46,7 +46,6 @@ import {
   type Seat,
 } from './neighbourhood.ts';
 import { requireOwnHome } from './own-home.ts';
-import { findProject, projectOfProcess } from './project.ts';
 import { realHost } from './real-host.ts';
 import { shareKeysBeside } from './shared-keys.ts';
 import { type SecondNode, StandbyValidator } from './standby-validator.ts';
@@ -408,10 +407,4 @@ function inCluster(
   return { home, ...(isOfRoot ? deciding({ roles: [], coordination }) : { roles: [], coordination }) };
 }
 
-/** Throws `INVALID_OPTIONS` if the unnamed mesh that runs on this machine is not this process's to use. */
-export async function checkProject(): Promise<void> {
-  const state = stateDirectory(undefined);
-  if (state !== undefined) await claimRunningMesh(state, projectOfProcess());
-}
-
-export { checkAddresses, findProject };
+export { checkAddresses };

@@ -7,9 +7,9 @@ import { readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { wrongOptions } from '../../base/checks/arguments.ts';
 import { checksummed, hasChecksum, verified } from '../../storage/checksum.ts';
+import type { Project } from '../../storage/project.ts';
 import { replaceWhole } from '../../storage/whole-file.ts';
 import { ifPresent, nodesIn } from '../files/stored-nodes.ts';
-import type { Project } from './project.ts';
 
 const fileIn = (root: string): string => join(root, 'project');
 
@@ -20,7 +20,7 @@ async function projectIn(root: string): Promise<Project | undefined> {
   return text === undefined ? undefined : JSON.parse(text);
 }
 
-export function isSameProject(owner: Project, project: Project, env = process.env): boolean {
+function isSameProject(owner: Project, project: Project, env = process.env): boolean {
   if (owner.folder === project.folder) return true;
   if (owner.name !== undefined && project.name !== undefined) return owner.name === project.name;
   // A folder alone is weak evidence. It yields to a state directory that the user has chosen, and to a move.

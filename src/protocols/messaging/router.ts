@@ -6,6 +6,7 @@
 import { addCount } from '../../base/collections/maps.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { passive } from '../../base/forwarding.ts';
+import { kindOfReplicas } from '../../base/identity/agent-id.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import { type Clock, delay } from '../../base/runtime/clock.ts';
@@ -14,7 +15,6 @@ import type { Runtime } from '../../base/runtime/runtime.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { ResolveOptions } from '../../crdt/registry/queries.ts';
-import { kindOfReplicas } from '../../crdt/registry/record.ts';
 import { RetryBudget } from './budget.ts';
 import type { CallOptions, CastOptions, StreamOptions } from './call-options.ts';
 import type { AttemptEnd, CallPolicy } from './call-policy.ts';

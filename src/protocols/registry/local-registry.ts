@@ -6,6 +6,7 @@
 import { ignorePromise } from '../../base/catching.ts';
 import { type OptionNames, refuseUnknown } from '../../base/checks/arguments.ts';
 import { QuorateError, stopped } from '../../base/errors.ts';
+import { namesAgents } from '../../base/identity/agent-id.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Rng } from '../../base/runtime/clock.ts';
 import { invalidCriteria } from '../../base/selection/criteria.ts';
@@ -29,7 +30,7 @@ import type {
 } from './registry.ts';
 import { select } from './select.ts';
 import { Strategies } from './strategies.ts';
-import { type AgentTool, namesAgents, type Replicas, toolsOf, withoutKey } from './tools.ts';
+import { type AgentTool, type Replicas, toolsOf, withoutKey } from './tools.ts';
 import type { Unlisted } from './unlisted.ts';
 import { WatchCursor } from './watch.ts';
 import type { Applied, WritesDependencies } from './writes.ts';

@@ -1,8 +1,9 @@
 /** Presents agents as tools for an LLM: functions with a name, a description and a JSON Schema. */
 import { hash } from 'node:crypto';
+import { anyReplicaOf, hasKey } from '../../base/identity/agent-id.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Test } from '../../crdt/registry/criteria.ts';
-import { type AgentRecord, anyReplicaOf, hasKey, type JsonSchema } from '../../crdt/registry/record.ts';
+import type { AgentRecord, JsonSchema } from '../../crdt/registry/record.ts';
 
 /** A method of an agent, in the form that LLM APIs and the Model Context Protocol accept. */
 export interface AgentTool {
@@ -27,10 +28,6 @@ export interface Replicas {
   /** False if the caller has chosen among them, so that a call must go to one of the given records. */
   readonly areAlike: boolean;
 }
-
-/** Whether criteria name agents by `id` or `kind`. Only those may give a model a durable agent, as that is somebody's. */
-export const namesAgents = (tests: readonly Test[]): boolean =>
-  tests.some(({ index }) => index === 'id' || index === 'kind');
 
 export const withoutKey: Test = {
   path: ['id'],

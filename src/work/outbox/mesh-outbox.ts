@@ -19,6 +19,7 @@ import { pause } from '../../base/runtime/clock.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
 import { describeThrown, withCauses } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
+import { latestDate } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import { newTaskCommand } from '../../protocols/coordination/primitives/tasks/new-task.ts';
@@ -36,7 +37,7 @@ import {
   type OutboxLinks,
 } from './delivery.ts';
 import { DeliveryNotes } from './delivery-notes.ts';
-import { forEver, type Kept, type Outbox, type OutboxEntry, type OutboxOptions, type Undelivered } from './outbox.ts';
+import type { Kept, Outbox, OutboxEntry, OutboxOptions, Undelivered } from './outbox.ts';
 import { OutboxStore, outboxOf, type StoredMessage } from './outbox-store.ts';
 
 export interface OutboxParts extends Omit<DeliveryParts, 'across'> {
@@ -231,7 +232,7 @@ export class MeshOutbox implements Outbox {
     signal?.throwIfAborted();
     const link = this.#delivery.linkOf(item);
     if (link !== undefined) throw notAcross(link, item.to);
-    const until = keepMs === undefined ? forEver : this.#parts.store.clock.wallNow() + keepMs;
+    const until = keepMs === undefined ? latestDate : this.#parts.store.clock.wallNow() + keepMs;
     const key = await untilAborted(this.#kept.add({ ...item, until, keepMs: keepMs ?? maxKeepMs }), signal);
     const {
       applied: { promise },

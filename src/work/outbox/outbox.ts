@@ -95,9 +95,6 @@ export interface OutboxEntry {
   readonly keptUntil: number;
 }
 
-/** The `keptUntil` of an entry that never expires. */
-export const forEver = 8.64e15;
-
 /**
  * Reports an entry that expired, was refused, or whose handler threw.
  *

@@ -1,6 +1,7 @@
 /** The handle of one stream: checks arguments, and passes the work on. */
 
 import * as v from 'valibot';
+import type { Viewer } from '../../base/access/access.ts';
 import { checkCall, checked, custom, functionOf, oneOf, wholeFrom } from '../../base/checks/arguments.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { beforeEffect, heldCopyOf, isInRunOf } from '../../base/run-scope.ts';
@@ -36,7 +37,6 @@ import type {
   StreamItem,
   StreamStatus,
   StreamWriter,
-  Viewer,
 } from './streams.ts';
 import type { Writer } from './writer.ts';
 import type { Writing } from './writing.ts';

@@ -1,4 +1,6 @@
 /** One loop over a stream: turns what its cursor fetches into entries, and decides when the loop ends. */
+
+import type { Viewer } from '../../base/access/access.ts';
 import { referenceIn } from '../../base/encoding/value-reference.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import { Condition } from '../../base/runtime/condition.ts';
@@ -8,7 +10,7 @@ import { Cursor, type Fetched } from './cursor.ts';
 import { failure, gone, removed, silent } from './errors.ts';
 import type { Feed, Reader } from './feed.ts';
 import { formatOffset, type Offset, parseOffset } from './offsets.ts';
-import type { ReadStreamOptions, StreamEntry, Viewer } from './streams.ts';
+import type { ReadStreamOptions, StreamEntry } from './streams.ts';
 
 export interface ReadingParts {
   readonly store: Store;

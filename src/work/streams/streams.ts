@@ -4,6 +4,7 @@
  * A stream is one of two things, depending on how it is first written. With `open` or `pipeFrom` it has one writer at a
  * time, and an end. With `append` it is a topic: it has any number of writers, and no end.
  */
+import type { Viewer } from '../../base/access/access.ts';
 import type { Thrown } from '../../base/thrown.ts';
 import type { ForSubject, OrderingOptions } from '../../protocols/store/options.ts';
 import type { AcrossHomes } from '../homes/listing-options.ts';
@@ -46,12 +47,6 @@ export interface StreamNotice extends StreamPosition {
 }
 
 export type StreamEntry<T = unknown> = StreamItem<T> | StreamNotice;
-
-/** How a node reads for a client. Applications need none of it. */
-export interface Viewer {
-  /** Decides on what a call for a subject has written. The rest is as if it did not exist. @internal */
-  readonly shows?: ((stream: string, caller: readonly [subject: string, method: string]) => boolean) | undefined;
-}
 
 /** To serve server-sent events, send each entry's `offset` as its `id`, and pass `Last-Event-ID` as `after`. */
 export interface ReadStreamOptions extends Viewer {

@@ -3,6 +3,7 @@ import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
 import { encodePayload } from '../../../base/encoding/codec.ts';
 import { maxLargeValueBytes } from '../../../base/encoding/value-reference.ts';
+import { kindOfId } from '../../../base/identity/agent-id.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import {
@@ -13,7 +14,6 @@ import {
   summarize,
 } from '../../../crdt/documents/comparison.ts';
 import type { Names } from '../../../crdt/documents/names.ts';
-import { kindOfId } from '../../../crdt/registry/record.ts';
 import type {
   Appended,
   ChangeListener,

@@ -16,8 +16,6 @@ import type { Value } from '../../../base/value.ts';
 import { isPlainObject } from '../../../crdt/registry/record.ts';
 
 const field = 'quorate.version';
-/** The field in which a node wraps an older state whose `migrate` is the code of a client. */
-export const unmigrated = 'quorate.unmigrated';
 const paths = v.array(v.array(v.string()));
 
 interface Versioning {

@@ -1,5 +1,5 @@
 /** Exports from the mesh of this process, or from an archive. */
-import { isInternal } from '../../../control/internal-names.ts';
+import { isInternal } from '../../../base/access/owned-ids.ts';
 import type { Mesh } from '../../../node/mesh.ts';
 import type { ArchiveExportOptions, DataType, ExportedLine, ExportOptions } from '../api/export.ts';
 import { linesOfArchive, linesOfMesh } from '../export/requests.ts';

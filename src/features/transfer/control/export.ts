@@ -2,6 +2,7 @@
 
 import * as v from 'valibot';
 import type { Need, Principal } from '../../../base/access/access.ts';
+import { isInternal } from '../../../base/access/owned-ids.ts';
 import { whenSettled } from '../../../base/catching.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import { realClock } from '../../../base/runtime/clock.ts';
@@ -13,7 +14,6 @@ import { notGranted } from '../../../control/access/guard.ts';
 import { checkColumns, columnOptions, pickFields } from '../../../control/columns.ts';
 import type { CommandGroup } from '../../../control/command-group.ts';
 import { argument, flag, names, option, text } from '../../../control/field.ts';
-import { isInternal } from '../../../control/internal-names.ts';
 import { type OperationContext, operation } from '../../../control/operation.ts';
 import * as replies from '../../../control/replies.ts';
 import type { Mesh } from '../../../node/mesh.ts';

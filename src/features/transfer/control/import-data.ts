@@ -1,11 +1,11 @@
 /** Imports into the mesh of this process. */
 import * as v from 'valibot';
 import type { Need, Principal } from '../../../base/access/access.ts';
+import { isInternal } from '../../../base/access/owned-ids.ts';
 import { checkCall, wholeFrom } from '../../../base/checks/arguments.ts';
 import { attributionOptions } from '../../../base/checks/attribution.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { demand, notGranted } from '../../../control/access/guard.ts';
-import { isInternal } from '../../../control/internal-names.ts';
 import { writeWithHints } from '../../../control/json-form.ts';
 import { allNames } from '../../../control/operation.ts';
 import type { Mesh } from '../../../node/mesh.ts';

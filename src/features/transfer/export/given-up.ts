@@ -1,12 +1,12 @@
 /** Exports a group that this validator has left, from its own disk, so that following another gives nothing up for good. */
-import { isInternal } from '../../../control/internal-names.ts';
-import { toJson } from '../../../control/json.ts';
+import { isInternal } from '../../../base/access/owned-ids.ts';
 import type { Assembly } from '../../../node/parts.ts';
 import { type CommandClient, ReadingClient } from '../../../protocols/store/store.ts';
 import type { FormerGroup, FormerState } from '../../../work/homes/former-group.ts';
 import { entriesOf } from '../../../work/workflows/handles/journal-pages.ts';
 import { listSchema } from '../../../work/workflows/journal/replies.ts';
 import { dataTypes } from '../api/export.ts';
+import { lineText } from '../control/line-text.ts';
 import { withUndefinedListed } from '../format/undefined.ts';
 import { Export } from './export.ts';
 import { omitted, type Source } from './source.ts';
@@ -42,8 +42,8 @@ export async function exportGivenUp(
   );
   async function* lines(): AsyncGenerator<string, void> {
     for await (const line of withUndefinedListed(all.lines())) {
-      if (line.type === 'export-end') for await (const run of openRuns(client, signal)) yield `${toJson(run)}\n`;
-      yield `${toJson(line)}\n`;
+      if (line.type === 'export-end') for await (const run of openRuns(client, signal)) yield lineText(run);
+      yield lineText(line);
     }
   }
   const path = await writeExport(lines());

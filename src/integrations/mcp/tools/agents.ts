@@ -1,14 +1,15 @@
 /** Tools that reach other agents of the mesh. */
 import * as z from 'zod';
+import { isInternal } from '../../../base/access/owned-ids.ts';
 import { QuorateError } from '../../../base/errors.ts';
+import { hasKey, kindOfReplicas } from '../../../base/identity/agent-id.ts';
 import { maxDepth, type Value } from '../../../base/value.ts';
-import { isInternal, refuseInternal } from '../../../control/internal-names.ts';
+import { refuseInternal } from '../../../control/internal-names.ts';
 import { plainValue } from '../../../control/json.ts';
 import { untagged } from '../../../control/json-form.ts';
 import { wantsPlainJson } from '../../../control/plain-json.ts';
 import { typeOf } from '../../../control/schema-text.ts';
 import { few } from '../../../control/text.ts';
-import { hasKey, kindOfReplicas } from '../../../crdt/registry/record.ts';
 import type { AgentRecord } from '../../../index.ts';
 import type { CodingSession } from '../../sessions/session.ts';
 import { longestWaitSeconds, tool } from '../../sessions/tool.ts';

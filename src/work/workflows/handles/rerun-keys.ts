@@ -9,10 +9,9 @@ import { type ErrorMessages, parseReply } from '../../../protocols/store/store.t
 import { decoded } from '../failures.ts';
 import { isKeysNote, isLargeValue, unendedNote } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
-import { foundSchema, type Head } from '../journal/replies.ts';
+import { foundSchema, type Head, type KeptKeys, keptKeysIn, unendedCallsIn } from '../journal/replies.ts';
 import { journalRules } from '../journal/rules.ts';
 import { Calls, childIdOf } from '../run/core/calls.ts';
-import { type KeptKeys, keptKeysIn, unendedCallsIn } from '../run/core/kept-keys.ts';
 import type { Shown } from '../run/jobs.ts';
 import type { RunStore } from '../run/tenure.ts';
 import type { WaitKind } from '../wait-kind.ts';

@@ -1,8 +1,8 @@
 /** What the journal answers, as its clients check it. */
 
 import * as v from 'valibot';
-import { bytes, integer, node, row } from '../../../protocols/store/declare.ts';
-import { entryRow, flag, states } from './commands.ts';
+import { bytes, integer, node, row, whole } from '../../../protocols/store/declare.ts';
+import { entryRow, flag, maxCalls, states } from './commands.ts';
 import { askingRound } from './rows/attestation.ts';
 import { chain } from './rows/message.ts';
 
@@ -156,3 +156,25 @@ export const appendedSchema = v.strictTuple([integer, integer, v.number(), nextC
 export const queuedSchema = v.array(v.any());
 
 export const namesSchema = v.object({ names: v.array(v.string()), next: v.optional(v.string()) });
+
+/** See `run/core/kept-keys.ts`. */
+const keptKeys = v.object({
+  /** What the keys of the unlisted steps begin with. Unset if those get keys of this run. */
+  prefix: v.optional(v.string()),
+  /** The key of each listed step, or null if it gets one of this run. */
+  steps: v.record(v.string(), v.nullable(v.string())),
+  /** The encoded `KeptKeys` of the child or callee that a call starts. */
+  below: v.record(
+    v.string(),
+    v.custom<Uint8Array>((value) => value instanceof Uint8Array),
+  ),
+});
+export type KeptKeys = v.InferOutput<typeof keptKeys>;
+
+const unendedCalls = v.array(v.tuple([whole(0, maxCalls - 1), v.string(), v.optional(v.string())]));
+/** The calls of a failed run that have no entry: the number, the name, and the id of a child. */
+export type UnendedCalls = v.InferOutput<typeof unendedCalls>;
+
+// Any member may have written these notes.
+export const keptKeysIn = (note: unknown): KeptKeys | undefined => (v.is(keptKeys, note) ? note : undefined);
+export const unendedCallsIn = (note: unknown): UnendedCalls => (v.is(unendedCalls, note) ? note : []);

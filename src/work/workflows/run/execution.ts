@@ -26,13 +26,13 @@ import {
 } from '../failures.ts';
 import { type Entry, isKeysNote, isLargeValue, type Written } from '../journal/commands.ts';
 import type { Head } from '../journal/replies.ts';
+import { keptKeysIn } from '../journal/replies.ts';
 import type { Pending } from '../reporter.ts';
 import { Attempts } from './attempts.ts';
 import { checkChain } from './chain-limits.ts';
 import { Children } from './children.ts';
 import { ClientCode } from './client-control.ts';
 import { lossNote } from './core/crashes.ts';
-import { keptKeysIn } from './core/kept-keys.ts';
 import { nextDelivery, plainEndOf, step } from './core/machine.ts';
 import type { Input, Opened, Output, Settled } from './core/messages.ts';
 import {

@@ -1,8 +1,9 @@
 /** Terms speak of a state as the code of its kind sees it: migrated, and with the defaults of newer fields. Pure. */
 
 import type { DescribedShape } from '../../../../agents/shared/kinds/metadata.ts';
-import { openState, readVersioned, type StateShape, unmigrated } from '../../../../agents/shared/states/stored-form.ts';
+import { openState, readVersioned, type StateShape } from '../../../../agents/shared/states/stored-form.ts';
 import { QuorateError } from '../../../../base/errors.ts';
+import { unmigrated } from '../../../../base/forwarding.ts';
 import { type Path, readPath } from '../../../../base/selection/criteria.ts';
 import type { Value } from '../../../../base/value.ts';
 

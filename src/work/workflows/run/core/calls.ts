@@ -9,8 +9,8 @@
 import { hash } from 'node:crypto';
 import { maxNameLength } from '../../../../protocols/store/declare.ts';
 import type { Entry } from '../../journal/commands.ts';
-import type { Head } from '../../journal/replies.ts';
-import { type KeptKeys, keptKeyOf } from './kept-keys.ts';
+import type { Head, KeptKeys } from '../../journal/replies.ts';
+import { keptKeyOf } from './kept-keys.ts';
 
 export interface KeyScheme extends Pick<Head, 'id'> {
   /** A number that sets the keys apart, if an earlier run may have had this id. */

@@ -2,8 +2,8 @@
 
 import type { StuckReason } from '../../failures.ts';
 import type { Entry, Written } from '../../journal/commands.ts';
+import type { KeptKeys } from '../../journal/replies.ts';
 import type { CallTerms } from './calls.ts';
-import type { KeptKeys } from './kept-keys.ts';
 import type { Outcome } from './state.ts';
 
 export interface CallInput<Call> {

@@ -1,9 +1,9 @@
 /** Finds the project that this process belongs to. */
 import { readFileSync, realpathSync } from 'node:fs';
 import { dirname, join, sep } from 'node:path';
-import { attempt, isSystemError } from '../../base/catching.ts';
-import { fieldOf } from '../../base/thrown-fields.ts';
-import { homeDirectory } from '../../storage/state-directory.ts';
+import { attempt, isSystemError } from '../base/catching.ts';
+import { fieldOf } from '../base/thrown-fields.ts';
+import { homeDirectory } from './state-directory.ts';
 
 export interface Project {
   readonly folder: string;
@@ -22,7 +22,7 @@ const manifests: Readonly<Record<string, (text: string) => unknown>> = {
 };
 
 /** Returns the nearest folder with a manifest. One in the home directory is usually left by a stray `npm install`. */
-export function projectAround(start: string): Project | undefined {
+function projectAround(start: string): Project | undefined {
   let nameless: Project | undefined;
   for (let folder = start; folder !== dirname(folder) && folder !== homeDirectory(); folder = dirname(folder)) {
     for (const [file, nameIn] of Object.entries(manifests)) {
