@@ -197,7 +197,7 @@ async def test_a_host_reaches_only_the_actions_that_its_grant_names(node, mesh, 
     async def code(flow):
         assert await flow.call("ts-relay", name).echo(7) == 7
         failure = await error_of(flow.call("ts-relay", name).refuse)
-        assert "overdrawn" in str(failure) and not failure.__cause__.fields
+        assert "failed on the server" in str(failure) and "overdrawn" not in repr(failure.__cause__)
         closed = [
             flow.call("ts-relay", "other").echo,
             flow.send("ts-relay", name).unnamed,

@@ -16,7 +16,8 @@ import { messagesService } from './messages/service.ts';
 import { pausesService } from './pauses/service.ts';
 import { roundsService } from './rounds/service.ts';
 import { scheduleSelectionsService, selectionsService } from './selections/service.ts';
-import { exportsService, givenUpService } from './transfer/export/service.ts';
+import { exportsService } from './transfer/export/service.ts';
+import { givenUpService } from './transfer/given-up/service.ts';
 import { importsService } from './transfer/import/service.ts';
 
 export const featureServices = {

@@ -1,5 +1,4 @@
 /** The forms of an agent's id. */
-import type { Comparison } from '../selection/criteria.ts';
 import type { AgentId } from '../value.ts';
 
 const anyReplicaSuffix = '@*';
@@ -22,5 +21,5 @@ export const hasKey = ({ id = '', kind }: { readonly id?: AgentId; readonly kind
   kindOfId(id) === kind;
 
 /** Whether criteria name agents by `id` or `kind`. Only those may give a model a durable agent, as that is somebody's. */
-export const namesAgents = (tests: readonly Comparison[]): boolean =>
+export const namesAgents = (tests: readonly { readonly path: readonly string[]; readonly op: string }[]): boolean =>
   tests.some(({ path: [field], op }) => (field === 'id' || field === 'kind') && ['match', 'eq', 'in'].includes(op));

@@ -3,7 +3,7 @@
 import * as v from 'valibot';
 import { givenName } from '../../protocols/store/store.ts';
 
-/** The option `patches` of a workflow or kind. Code without a list continues any run whose calls match. */
+/** The option `patches` of a workflow or kind. Code without a list knows only the patches that it asks for. */
 export type PatchList = readonly string[] | undefined;
 
 export const patchList = v.optional(v.array(givenName, 'must be a list of the names that flow.patched gets'));
@@ -17,13 +17,15 @@ export interface PatchConflict {
    * - `retired`: the run is on the old path, which the code no longer has.
    */
   readonly is: 'unknown' | 'unlisted' | 'retired';
+  /** Set if code without a list would stop at this patch too, unless it asks for it. */
+  readonly stopsAnyCode?: true;
 }
 
 export function describeConflict({ name, is }: PatchConflict): string {
   if (is === 'unlisted') return `the code asks for the patch '${name}', which is not in its option patches. Add it.`;
   if (is === 'retired')
     return `it began before the patch '${name}' and needs the old path, which this code has retired. Bring that path back.`;
-  return `it has taken the patch '${name}', which this code lacks. Deploy code that has the change, and lists it in patches.`;
+  return `it has taken the patch '${name}', which this code lacks. Deploy code that has the change. If it no longer asks for the patch, list that in patches.`;
 }
 
 /** The finding of a check about code without a list, which nothing stops. */

@@ -135,7 +135,7 @@ export const ofAgents: Checks = {
     );
     await says(
       'variables explain mood',
-      /^It is not known yet whether 'loud' and '7' differ; 'calm' is worse\.\nmood is/,
+      /^It is not known yet whether 'loud' and '7' differ; 'calm' is worse\. 'loud' leads, but there are too few trials of '7' .*\nmood is/,
     );
   },
 

@@ -20,6 +20,7 @@ const testedIn: Readonly<Record<string, string>> = {
   restore: 'cli/archive',
   recover: 'cli/backup',
   demo: 'process/demo',
+  dashboard: 'process/templates',
   mcp: 'integrations/mcp/stdio',
   repo: 'process/repo',
   lock: 'cli/agreement',

@@ -160,8 +160,8 @@ class Flow:
         """Whether this run takes the new path of a change: `if flow.patched("screen"): await flow.step(...)`.
 
         It is false for a run that had passed this line before the change, or whose process was lost right at it. The
-        answer for a name holds for the whole run. Put the name into the option `patches`. A run on the new path is
-        `stuck` under code whose list lacks it, as after a rollback.
+        answer for a name holds for the whole run. A run on the new path is `stuck` under code that lacks the patch, as
+        after a rollback. If you delete this call while such runs are open, put the name into the option `patches`.
 
         When you delete the old path, leave this call in its place with `retired=True`. New runs then still record the
         patch, and a run that needs the old path is `stuck`, which `quorate check app.py` tells you before.

@@ -131,9 +131,12 @@ export class Rescue {
     if (cause !== undefined || losses !== undefined) return false;
     // A host without a list must not go past the patch at which another host has stopped.
     if (conflict !== undefined && ignoredPatch !== undefined) return false;
-    // Code that cannot be tried dry gets a real try if it lists that patch. For other causes it gets one try.
+    // Code that cannot be tried dry gets a real try if it lists that patch. Otherwise it gets one try, if that is safe.
+    const isUntried = !this.#refusals.has(run.id);
     const isPromising =
-      conflict?.is === 'unknown' ? this.#code.patchesOf(run)?.includes(conflict.name) : !this.#refusals.has(run.id);
+      conflict?.is === 'unknown'
+        ? (this.#code.patchesOf(run)?.includes(conflict.name) ?? (conflict.stopsAnyCode && isUntried))
+        : isUntried;
     if (isUnknown && !isPromising) return false;
     if (this.#hasStopped) throw stopped();
     await this.#take?.(run);

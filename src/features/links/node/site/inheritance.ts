@@ -15,7 +15,7 @@ import type { Home } from '../../../../work/homes/homes.ts';
 import { accepted, batchBytes, batchSize, type Leftover } from '../../../messages/channels/commands.ts';
 import { leftoversIn } from '../../../messages/channels/leftovers.ts';
 import { loader } from '../../../messages/channels/loading.ts';
-import type { GivenUpParts } from '../../../transfer/export/given-up.ts';
+import type { GivenUpParts } from '../../../transfer/given-up/export.ts';
 import { type Uplink, uplinkRow } from '../../validator/rows.ts';
 import { linkRules } from '../../validator/rules.ts';
 import { withFormer } from './identities.ts';
@@ -92,7 +92,7 @@ export class Inheritance {
     if (uplink !== undefined) await this.#takeLink(uplink);
     if (takesMessages) await this.#offerMessages(former, state);
     if (originOf(home) !== origin) throw new QuorateError('CONFLICT', 'It has changed its group once more.');
-    const { exportGivenUp } = await import('../../../transfer/export/given-up.ts');
+    const { exportGivenUp } = await import('../../../transfer/given-up/export.ts');
     await exportGivenUp({ ...this.#parts, signal }, home.name, former, state);
     options.logger.info('The link and the unsent messages of the former group are taken over.', {
       former: former.group,

@@ -65,13 +65,13 @@ export class Patches {
 
   /** Returns the conflict if the run has taken a patch that is not in the code's list. */
   conflictWithList(): PatchConflict | undefined {
-    return this.#listed && unknown(this.unknownBefore(Infinity));
+    return this.#listed && this.#unknown(this.unknownBefore(Infinity));
   }
 
   /** Returns the conflict if the run took a patch before this call that the code does not know. */
   conflictBefore(call: number): PatchConflict | undefined {
-    if (this.#listed !== undefined) return unknown(this.unknownBefore(call));
-    return unknown(this.#lastUnknown((patch) => (patch.call ?? Infinity) <= call));
+    if (this.#listed !== undefined) return this.#unknown(this.unknownBefore(call));
+    return this.#unknown(this.#lastUnknown((patch) => (patch.call ?? Infinity) <= call));
   }
 
   /** Returns the latest patch that the run took before this call, and that the code neither lists nor has asked for. */
@@ -83,7 +83,9 @@ export class Patches {
     const isKnown = (name: string): boolean => this.answers.has(name) || this.#listed?.includes(name) === true;
     return [...this.recorded].findLast(([name, patch]) => isDue(patch) && !isKnown(name))?.[0];
   }
-}
 
-const unknown = (name: string | undefined): PatchConflict | undefined =>
-  name === undefined ? undefined : { name, is: 'unknown' };
+  #unknown(name: string | undefined): PatchConflict | undefined {
+    if (name === undefined) return undefined;
+    return { name, is: 'unknown', ...(this.recorded.get(name)?.call !== undefined && { stopsAnyCode: true }) };
+  }
+}

@@ -7,9 +7,9 @@ import { entriesOf } from '../../../work/workflows/handles/journal-pages.ts';
 import { listSchema } from '../../../work/workflows/journal/replies.ts';
 import { dataTypes } from '../api/export.ts';
 import { lineText } from '../control/line-text.ts';
+import { Export } from '../export/export.ts';
+import { omitted, type Source } from '../export/source.ts';
 import { withUndefinedListed } from '../format/undefined.ts';
-import { Export } from './export.ts';
-import { omitted, type Source } from './source.ts';
 
 export interface GivenUpParts extends Pick<Assembly<unknown>, 'options' | 'clock' | 'rng'> {
   readonly signal: AbortSignal;
