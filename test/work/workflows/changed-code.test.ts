@@ -128,7 +128,7 @@ it('a failed step with a key by position keeps that in its rerun, and no added s
 });
 
 it.each([
-  [3, { name: 'screen', is: 'unknown' }],
+  [3, { name: 'screen', is: 'unknown', stopsAnyCode: true }],
   [true, undefined],
 ])('code without a list stops at a patch whose note has its call, and not at an older one: %s', (value, conflict) => {
   const patches = new Patches(undefined);
