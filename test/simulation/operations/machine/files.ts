@@ -190,6 +190,8 @@ export const fs = inPlaceOf(realFs, {
   // An entry stands in for its own number.
   fstatSync: ({ file }: Descriptor) => ({ ino: file }),
   existsSync: (path: string) => current().machine.disk.find(path) !== undefined,
+  realpathSync: (path: string) => current().machine.disk.get(path) && path,
+  readFileSync: (path: string, encoding: Encoding) => decoded(asFile(current().machine.disk.get(path), path), encoding),
   statSync: (path: string) => ({ ino: current().machine.disk.get(path) }),
   close: (_: Descriptor, done: Callback<void>) => current().after(callMs, () => done(null)),
 });
