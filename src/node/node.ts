@@ -77,11 +77,18 @@ function holdProcess(): () => void {
   return () => clearInterval(timer);
 }
 
-function drainClockFor(stopWithinMs: number | undefined, clock: Clock, lifecycle: Lifecycle): DrainClock | undefined {
-  if (stopWithinMs === undefined) return undefined;
+function timeOfStop(
+  stopWithinMs: number | undefined,
+  clock: Clock,
+  { signal }: Lifecycle,
+): Pick<Clock, 'drain' | 'stoppingMs'> {
+  let beganAt: number | undefined;
+  signal.addEventListener('abort', () => (beganAt = clock.now()));
+  const stoppingMs = (): number => (beganAt === undefined ? 0 : clock.now() - beganAt);
+  if (stopWithinMs === undefined) return { stoppingMs };
   const drain = new DrainClock(clock);
-  lifecycle.signal.addEventListener('abort', () => clock.after(workMsWithin(stopWithinMs), () => drain.hurry()));
-  return drain;
+  signal.addEventListener('abort', () => clock.after(workMsWithin(stopWithinMs), () => drain.hurry()));
+  return { drain, stoppingMs };
 }
 
 export class Node<Custom> {
@@ -119,8 +126,8 @@ export class Node<Custom> {
       // Log the first failure, and later ones exponentially less often.
       if (Number.isInteger(Math.log2(failures))) this.#onError(error, `${part}, failure ${failures}`);
     };
-    const drain = drainClockFor(options.stopWithinMs, environment.clock, this.#lifecycle);
-    this.#faultBoundary = new FaultBoundary(environment.clock, onFailure, drain);
+    const ofStop = timeOfStop(options.stopWithinMs, environment.clock, this.#lifecycle);
+    this.#faultBoundary = new FaultBoundary(environment.clock, onFailure, ofStop);
   }
 
   async start(): Promise<void> {

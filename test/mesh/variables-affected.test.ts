@@ -55,8 +55,9 @@ describe('in a cluster', () => {
       expect(new Set(told.map(({ value }) => value))).toEqual(new Set([1, 1.5]));
     }
     await first.stop();
-    await pollUntil(() => two.contributions().length === 1);
+    await pollUntil(() => second.status().members.alive === 2);
     await two.set(1.8);
+    await pollUntil(() => two.contributions().length === 1);
     for (const told of [elsewhere, here]) await pollUntil(() => told.at(-1)?.value === 1.8);
   });
 

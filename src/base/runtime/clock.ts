@@ -26,6 +26,8 @@ export interface Clock extends WorkClock {
   readonly leaps?: Leaps | undefined;
   /** Only a node with `stopWithinMs` has it. Use it through `drainClockOf`. */
   readonly drain?: Pick<Clock, 'now' | 'after'> | undefined;
+  /** How long the node has been stopping. Use it through `leftOfStop`. */
+  readonly stoppingMs?: (() => number) | undefined;
 }
 
 export interface Leaps {

@@ -56,3 +56,7 @@ export class DrainClock implements Pick<Clock, 'now' | 'after'> {
 
 export const drainClockOf = (clock: Pick<Clock, 'now' | 'after' | 'drain'>): Pick<Clock, 'now' | 'after'> =>
   clock.drain ?? clock;
+
+/** Shortens a wait by the time that the node has been stopping, so that the waits of one stop do not add up. */
+export const leftOfStop = (clock: Pick<Clock, 'stoppingMs'>, waitMs: number): number =>
+  Math.max(0, waitMs - (clock.stoppingMs?.() ?? 0));

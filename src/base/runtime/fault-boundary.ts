@@ -42,7 +42,7 @@ interface Failing {
 
 export class FaultBoundary {
   readonly #clock: Clock;
-  readonly #drain: Clock['drain'];
+  readonly #ofStop: Pick<Clock, 'drain' | 'stoppingMs'>;
   readonly #onFailure: (part: string, error: unknown, failures: number) => void;
   readonly #failing = new Map<string, Failing>();
   #hasStopped = false;
@@ -50,10 +50,10 @@ export class FaultBoundary {
   constructor(
     clock: Clock,
     onFailure: (part: string, error: unknown, failures: number) => void,
-    drain?: Clock['drain'],
+    ofStop: Pick<Clock, 'drain' | 'stoppingMs'> = {},
   ) {
     this.#clock = clock;
-    this.#drain = drain;
+    this.#ofStop = ofStop;
     this.#onFailure = onFailure;
   }
 
@@ -105,7 +105,7 @@ export class FaultBoundary {
       };
     };
     const { bulk, hold, leaps } = clock;
-    return { now: () => clock.now(), wallNow: () => clock.wallNow(), after, bulk, hold, leaps, drain: this.#drain };
+    return { now: () => clock.now(), wallNow: () => clock.wallNow(), after, bulk, hold, leaps, ...this.#ofStop };
   }
 
   /** Records a failure and returns the delay before the retry. */

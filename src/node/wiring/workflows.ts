@@ -118,7 +118,7 @@ export const workflowsService = defineService({
 
 /**
  * Agents stop after the tasks and steps that may call them. If those take longer than this, the agents that can move
- * begin to, because the two waits in a row would outlast a platform's grace period. Milliseconds.
+ * begin to, so that they begin no steps which the stop would cut short. Milliseconds.
  */
 const agentsStayMs = 5_000;
 

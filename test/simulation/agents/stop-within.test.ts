@@ -51,6 +51,20 @@ it('takes most of a minute without a limit', async () => {
   expect(await stopOfBusyNode(undefined)).toSatisfy((ms) => ms > 40_000 && ms < 60_000);
 });
 
+it('waits once for a task and for an agent that cannot move', async () => {
+  await using sim = await simulateMesh({ nodes: 1 });
+  const [mesh] = sim.nodes;
+  const hang = () => new Promise<never>(() => undefined);
+  const kind = defineAgent({ name: 'writer', actions: { write: ({ flow }) => flow.step('write', hang) } });
+  await mesh.agents.host(kind).get('ada').write.start();
+  await mesh.coordination.tasks('letters').add({ input: '' });
+  void mesh.coordination.tasks('letters').work(hang);
+  await sim.advance(1_000);
+  const began = sim.now;
+  await mesh.stop();
+  expect(sim.now - began).toSatisfy((ms) => ms >= 40_000 && ms < 55_000);
+});
+
 it('lets a task and the step of a workflow work for 40 s', async () => {
   await using sim = await simulateMesh({ nodes: 2, validators: 1 });
   const [mesh, worker] = sim.nodes;

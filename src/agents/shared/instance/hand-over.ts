@@ -4,7 +4,7 @@
  */
 
 import type { Clock } from '../../../base/runtime/clock.ts';
-import { drainClockOf } from '../../../base/runtime/drain-clock.ts';
+import { drainClockOf, leftOfStop } from '../../../base/runtime/drain-clock.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { Invocation } from '../../../protocols/messaging/invocation.ts';
@@ -46,7 +46,7 @@ export class HandOver {
   /** Waits for the running steps, and then for the running queries that cannot be repeated. */
   async finishWork(runner: CallRunner | undefined, { stopTimeoutMs, answerMs }: KindConfig): Promise<void> {
     const clock = drainClockOf(this.#parts.clock);
-    const longestMs = Math.max(stopTimeoutMs, answerMs);
+    const longestMs = Math.max(stopTimeoutMs, leftOfStop(this.#parts.clock, answerMs));
     const beganAt = clock.now();
     await Promise.race([runner?.finishSteps(longestMs), this.#closed.promise]);
     this.#awaited = this.#running().filter((query) => !this.#isRepeatable(query));

@@ -10,7 +10,7 @@ import type { OnThrown } from '../../../base/reporting/log.ts';
 import type { Warn } from '../../../base/reporting/warn-once.ts';
 import { backoffDelay } from '../../../base/runtime/backoff.ts';
 import { pause } from '../../../base/runtime/clock.ts';
-import { drainClockOf } from '../../../base/runtime/drain-clock.ts';
+import { drainClockOf, leftOfStop } from '../../../base/runtime/drain-clock.ts';
 import type { Runtime } from '../../../base/runtime/runtime.ts';
 import { untilAborted, within } from '../../../base/runtime/waiting.ts';
 import { type Thrown, withCauses } from '../../../base/thrown.ts';
@@ -311,7 +311,7 @@ export class AgentInstance {
     const { messaging } = this.#parts;
     const clock = drainClockOf(this.#parts.clock);
     const { stopTimeoutMs, answerMs } = this.kind.config;
-    const answerBy = clock.now() + answerMs;
+    const answerBy = clock.now() + leftOfStop(this.#parts.clock, answerMs);
     if (this.#isHandOver && drain === 'mailbox' && this.#staysOpen) {
       this.#handOver = new HandOver(this.id, this.#parts);
       await this.#handOver.finishWork(this.#runner, this.kind.config);
