@@ -46,6 +46,8 @@ export class Business {
   readonly clerk = defineAgent({
     name: 'clerk',
     idleMs: 1_000,
+    // An outage must leave many owed messages for the operator.
+    retryMessages: { retries: 0 },
     actions: {
       check: async ({ flow, send, key }, sale: string) => {
         await flow.step('ask the provider', () => this.askProvider(`clerk/${key}`));
