@@ -61,6 +61,16 @@ const notes = (name: string) =>
 const site = (grant: object) => ({ zone: 'shop', link: { grant } });
 const reading = (name: string) => [{ name, can: ['read'] }];
 
+const diaryOf = (options: { consistency?: 'eventual' }, mostBytes: number): Case => ({
+  lowered: [[stateCap, mostBytes]],
+  async fill(mesh) {
+    mesh.agents.define('diary', (agent) => (length: number) => agent.save(text(length)), options);
+    await mesh.agents.start('diary', { id: 'ada' });
+    await mesh.call('ada', 0.8 * mostBytes);
+    return () => mesh.call('ada', 0);
+  },
+});
+
 const cases: Record<string, Case> = {
   'versions of a workflow': {
     says: '(pay): 80 of 100',
@@ -90,15 +100,8 @@ const cases: Record<string, Case> = {
       return () => agent.keep(0);
     },
   },
-  'the state of a supervised agent': {
-    lowered: [[stateCap, 1_000]],
-    async fill(mesh) {
-      mesh.agents.define('diary', (agent) => (length: number) => agent.save(text(length)));
-      await mesh.agents.start('diary', { id: 'ada' });
-      await mesh.call('ada', 800);
-      return () => mesh.call('ada', 0);
-    },
-  },
+  'the state of a supervised agent': diaryOf({}, 100_000),
+  'the state of an eventual agent': diaryOf({ consistency: 'eventual' }, 1_000),
   'the large states on a node': {
     lowered: [[statesCap, 100_000]],
     async fill(mesh, sim) {
