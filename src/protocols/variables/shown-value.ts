@@ -27,6 +27,7 @@ import type { Definition } from './definition.ts';
 import {
   type ContributionEntry,
   contributionKey,
+  definitionKey,
   isWithdrawal,
   writeContribution,
   writeWithdrawal,
@@ -211,7 +212,10 @@ export abstract class ShownValue<T> {
   /** Deletes this node's entry. Call it after `stop`. */
   protected forget(): void {
     this.keeper?.withdraw();
-    this.#others.withdraw();
+    const { entries } = this.#tools;
+    // The others may not have seen a withdrawal yet, and would then keep the contribution before it.
+    const isShared = [...entries.of(definitionKey(this.definition.name))].some(([node]) => node !== entries.self);
+    if (!isShared || !isWithdrawal(this.#ownEntry)) this.#others.withdraw();
   }
 
   /** Returns the verdicts of the other live nodes and of those that are gone. This node's last process is among them. */

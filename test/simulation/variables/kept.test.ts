@@ -78,3 +78,17 @@ it('is stored by a witness if its node had no quorum, and has crashed', async ()
   await sim.advance(settleMs);
   expect(await limitAt(sim.nodes[0]).get()).toBe(50);
 });
+
+it('ends with a withdrawal, even if its handle is disposed of at once and nobody stores it', async () => {
+  await using sim = await simulateMesh({ nodes: 3, validators: 1 });
+  const [own, other] = [limitAt(sim.nodes[1]), limitAt(sim.nodes[2])];
+  sim.crash(sim.nodes[0]);
+  const before = other.value;
+  await own.set(50);
+  await sim.advance(5_000);
+  expect(other.value).toBe(50);
+  own.withdraw();
+  own[Symbol.dispose]();
+  await sim.advance(5_000);
+  expect(other.value).toBe(before);
+});
