@@ -72,14 +72,14 @@ it('a call takes these commits, rows and packets', async () => {
   expect(`\n${table.join('\n')}\n`).toMatchInlineSnapshot(`
     "
                           commits    reads  lookups     puts  deletes rowBytes  packets    bytes
-    step host new               2        0       16       19        5     1257        4     1087
+    step host new               2        0       16       19        5     1256        4     1087
     step host warm              2        0        6       15        4     1089        4      903
     step host asleep            2        0        9       17        4     1244        4     1200
     step member new             2        0       16       19        5     1328        8     1484
     step member warm            2        0        6       15        4     1150        6     1002
     step member asleep          2        0        9       17        4     1305        8     1581
-    step user new               2        0       24       26        6     1885        4     1147
-    step user warm              2        0        9       16        5     1395        4      963
+    step user new               2        0       24       26        6     1882        4     1145
+    step user warm              2        0        9       16        5     1393        4      961
     step user asleep            2        0       12       18        5     1565        4     1260
     plain host new              2        0       17       18        5     1456        4     1035
     plain host warm             1        0        3        9        0      870        2      570

@@ -16,6 +16,7 @@ import {
 } from '../../../protocols/store/declare.ts';
 import { refused } from '../../../work/workflows/journal/refusals.ts';
 import { findRun, readRun } from '../../../work/workflows/journal/rows/run.ts';
+import { open } from '../../../work/workflows/journal/rows/tables.ts';
 import { type RoundQuery, roundQueries } from './commands.ts';
 import { participantsIn } from './named.ts';
 import type { ParticipantView, RoundSummaryView, RoundView } from './replies.ts';
@@ -68,14 +69,11 @@ export class RoundsReducer implements RowReducer<never, RoundQuery> {
     return command;
   }
 
-  upgraded(before: Follows, { rows, follows, nextToken }: RowContext): void {
+  upgraded(before: Follows, { rows, follows }: RowContext): void {
     const payer = { node: noNode, name: this.name };
-    if (follows(roundRules.strictRounds) && !before(roundRules.strictRounds))
-      rows.put(strictAfter, [], nextToken(), payer);
-  }
-
-  tokensWithoutData(rows: RowReader): number {
-    return Number(rows.has(strictAfter, []));
+    if (!follows(roundRules.strictRounds) || before(roundRules.strictRounds)) return;
+    const [newest] = rows.first(open, [], { reverse: true })?.[0] ?? [];
+    if (newest !== undefined) rows.put(strictAfter, [], newest, payer);
   }
 
   query(query: RoundQuery, rows: RowReader): Answer {

@@ -189,11 +189,11 @@ export class CoordinationMachine implements Application {
     return this.#sequencer.worked * workBytes;
   }
 
-  /** Returns true if nothing would be lost with this state: it has no data of users, and no token that stands for any. */
+  /** Returns true if nothing would be lost with this state: it has no data of users, and no token but those of copies. */
   isBlank(): boolean {
     const { reducers, store } = this.#rows;
-    const spare = reducers.reduce((sum, reducer) => sum + (reducer.tokensWithoutData?.(store.reader) ?? 0), 0);
-    if (this.#sequencer.token > spare || !this.#memory.isBlank()) return false;
+    const ofCopies = reducers.reduce((sum, reducer) => sum + (reducer.tokensOfCopies?.(store.reader) ?? 0), 0);
+    if (this.#sequencer.token > ofCopies || !this.#memory.isBlank()) return false;
     return reducers.every((reducer) => reducer.isBlank?.(store.reader) ?? true);
   }
 

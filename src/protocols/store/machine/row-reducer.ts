@@ -128,8 +128,8 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   guard?(command: { readonly kind: string }, context: GuardContext): Answer | undefined;
   /** Returns true if the rows hold no data of users, although the machine has granted no token. Default: true. */
   isBlank?(rows: RowReader): boolean;
-  /** Returns how many tokens it has taken for rows that hold nobody's only data, such as copies. A state with no others can still be blank. */
-  tokensWithoutData?(rows: RowReader): number;
+  /** Returns how many tokens it has taken for rows that are only copies. A state with no others can still be blank. */
+  tokensOfCopies?(rows: RowReader): number;
 }
 
 /** Yields falling numbers below `before`. Those of the subject's runs come with the run. */

@@ -106,7 +106,7 @@ export class MirroredMaps implements RowReducer<Command, Query> {
     onRestored(context);
   }
 
-  tokensWithoutData(rows: RowReader): number {
+  tokensOfCopies(rows: RowReader): number {
     return rows.get(mirrored, ['tokens']) ?? 0;
   }
 
@@ -147,7 +147,7 @@ export class MirroredMaps implements RowReducer<Command, Query> {
       if (answer.value !== false) tokens += 1;
     }
     if (context.follows(linkRules.formerGroups))
-      rows.put(mirrored, ['tokens'], this.tokensWithoutData(rows) + tokens, { node: client, name: command.name });
+      rows.put(mirrored, ['tokens'], this.tokensOfCopies(rows) + tokens, { node: client, name: command.name });
     if (maxMirrored === undefined) return answer;
     const total = (rows.get(mirrored, ['bytes']) ?? 0) + added;
     if (added > 0 && total > maxMirrored) return refused('LIMIT_EXCEEDED', { limit: maxMirrored });
