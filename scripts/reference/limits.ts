@@ -6,8 +6,7 @@
 import { globSync } from 'node:fs';
 import { join, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { duration } from '../../src/base/reporting/duration.ts';
-import { byteSize } from '../../src/base/reporting/figures.ts';
+import { byteSize, duration } from '../../src/base/reporting/figures.ts';
 import { ts } from '../docs/typescript.ts';
 import { contents, list, number } from './markdown.ts';
 import { commentOf, declared, fail, findAll, parse, read, root } from './source.ts';

@@ -3,10 +3,10 @@
  * a record and a spec.
  */
 
-import { kindOfId } from '../base/identity/agent-id.ts';
 import { hubName } from '../base/links/links.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
 import type { AgentId } from '../base/value.ts';
+import { kindOfId } from '../base/value.ts';
 import { checkAgentId } from '../crdt/registry/record.ts';
 import { acrossLink } from '../work/homes/across-link.ts';
 import { homesUnder } from '../work/homes/listing.ts';

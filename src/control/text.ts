@@ -1,8 +1,7 @@
 /** Formats tables, numbers and times, with colours if the output is a terminal that supports them. */
 
 import { stripVTControlCharacters, styleText } from 'node:util';
-import { duration, inDays } from '../base/reporting/duration.ts';
-import { byteSize, figure } from '../base/reporting/figures.ts';
+import { byteSize, duration, figure, inDays } from '../base/reporting/figures.ts';
 import type { Finding } from '../base/reporting/finding.ts';
 import type { StorageSummary } from '../base/reporting/storage-summary.ts';
 import type { Mesh } from '../node/mesh.ts';

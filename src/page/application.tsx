@@ -1,6 +1,6 @@
 /** The kinds of agents and the workflows, each with plots of its recent runs, its errors and its pauses. */
 import { type KindActivity, seriesLength, stepMs } from '../base/reporting/activity.ts';
-import { duration } from '../base/reporting/duration.ts';
+import { duration } from '../base/reporting/figures.ts';
 import { termFor } from '../base/terms.ts';
 import { pausingOf, pausingWorkflow } from '../control/overview/actions.ts';
 import type { FailureGroup, PauseRow, WorkPauseRow } from '../control/overview/application-rows.ts';

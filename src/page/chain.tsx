@@ -1,6 +1,6 @@
 /** The chain of a run: who has asked whom, as a tree on one time axis. */
 
-import { duration } from '../base/reporting/duration.ts';
+import { duration } from '../base/reporting/figures.ts';
 import { termFor } from '../base/terms.ts';
 import { stoppingOf } from '../control/overview/actions.ts';
 import type { RunTree } from '../control/overview/details.ts';

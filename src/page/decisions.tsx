@@ -1,7 +1,7 @@
 /** The votes and auctions, and the details of one. */
 
 import { useRef } from 'preact/hooks';
-import { duration } from '../base/reporting/duration.ts';
+import { duration } from '../base/reporting/figures.ts';
 import type { DecisionRow } from '../control/overview/overview.ts';
 import { absenceInWords } from '../control/overview/words.ts';
 import { Ago, Dot, Facts, Few, linkTo, Section, Title, timeOf, useMesh } from './pieces.tsx';

@@ -1,7 +1,6 @@
 /** The homes: the sites, regions and shards in which agents live. */
 
-import { inDays } from '../base/reporting/duration.ts';
-import { byteSize } from '../base/reporting/figures.ts';
+import { byteSize, inDays } from '../base/reporting/figures.ts';
 import type { HomeRow } from '../control/overview/overview.ts';
 import { homeInWords, stateOfHome, type Tone, toneOfHome } from '../control/overview/words.ts';
 import { Dot, Few, NodeName, plural, Section, useMesh } from './pieces.tsx';

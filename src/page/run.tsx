@@ -1,7 +1,7 @@
 /** The page of one run: why it waits, what the user can do, and its steps. */
 
 import { useState } from 'preact/hooks';
-import { duration } from '../base/reporting/duration.ts';
+import { duration } from '../base/reporting/figures.ts';
 import { nameOfWorkflow } from '../base/reporting/run-names.ts';
 import type { RunPage, RunWait } from '../control/overview/details.ts';
 import { nameOfRun, withoutOwnId } from '../control/overview/names.ts';

@@ -1,7 +1,6 @@
 /** How much the validators store, and for what. */
 
-import { inDays } from '../base/reporting/duration.ts';
-import { byteSize } from '../base/reporting/figures.ts';
+import { byteSize, inDays } from '../base/reporting/figures.ts';
 import { nameOfWorkflow } from '../base/reporting/run-names.ts';
 import { Few, Section, useMesh } from './pieces.tsx';
 

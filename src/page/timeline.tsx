@@ -1,7 +1,7 @@
 /** The steps of a run, as bars on a common time axis. */
 
 import { useState } from 'preact/hooks';
-import { duration } from '../base/reporting/duration.ts';
+import { duration } from '../base/reporting/figures.ts';
 import type { RunPage, StepRow } from '../control/overview/details.ts';
 import type { Tone } from '../control/overview/words.ts';
 import { type Axis, axisOf, type Span } from './axis.ts';

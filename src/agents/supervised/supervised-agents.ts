@@ -6,7 +6,7 @@ import { decodeValue, encodeLarge } from '../../base/encoding/codec.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { duration } from '../../base/reporting/duration.ts';
+import { duration } from '../../base/reporting/figures.ts';
 import { withoutStop } from '../../base/reporting/printable.ts';
 import { pause, type Rng } from '../../base/runtime/clock.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';

@@ -1,7 +1,7 @@
 /** The state of a channel, and the words in which health, the command line and the dashboard tell it. */
 import { homesInWords } from '../absent-homes.ts';
 import { hubName } from '../identity/hub-name.ts';
-import { duration } from './duration.ts';
+import { duration } from './figures.ts';
 import { type RefusalReason, refusals } from './link-refusals.ts';
 
 /** The messages that the agents and workflows of one home send to another. The name of the root is `''`. */

@@ -1,6 +1,6 @@
 /** Sums up halted work by its cause, and puts it into words. Pure. */
 import { shellTerm, shellWord } from '../terms.ts';
-import { duration } from './duration.ts';
+import { duration } from './figures.ts';
 import { type Finding, type HaltedWork, warn } from './finding.ts';
 import { printable } from './printable.ts';
 import { nameOfWorkflow, withReadableIds } from './run-names.ts';

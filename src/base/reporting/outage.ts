@@ -1,7 +1,7 @@
 /** Puts the recent errors of one node, or of all, into a finding. Pure. */
 import { shellTerm } from '../terms.ts';
 import type { ErrorGroup } from './activity.ts';
-import { duration } from './duration.ts';
+import { duration } from './figures.ts';
 import { type Finding, warn } from './finding.ts';
 import { printable } from './printable.ts';
 import { nameOfWorkflow } from './run-names.ts';

@@ -2,8 +2,8 @@
 
 import { ignoring } from '../../base/catching.ts';
 import { isQuorateError } from '../../base/errors.ts';
-import { duration } from '../../base/reporting/duration.ts';
 import { originOf } from '../../base/reporting/error-group.ts';
+import { duration } from '../../base/reporting/figures.ts';
 import { fieldProblem, type Vocabulary, type Where } from '../../base/selection/conditions.ts';
 import { ofSchedules, ofTasks } from '../../base/selection/vocabularies.ts';
 import { readTerm } from '../../base/terms.ts';

@@ -1,6 +1,6 @@
 /** Says how far the backup is behind, for `status`, `doctor` and the overview. `mesh.health()` tells what is wrong. */
 import { endOfId } from '../../base/identity/node-id.ts';
-import { duration } from '../../base/reporting/duration.ts';
+import { duration } from '../../base/reporting/figures.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import type { Mesh } from '../../node/mesh.ts';
 

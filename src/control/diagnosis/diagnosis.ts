@@ -10,7 +10,7 @@ import { isAbsolute, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { asMultiaddr } from '../../base/addresses.ts';
 import { directOnes } from '../../base/identity/relayed-address.ts';
-import { duration } from '../../base/reporting/duration.ts';
+import { duration } from '../../base/reporting/figures.ts';
 import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
 import { isKeyExposed, isOpenToOthers, type System, systemOf } from '../../base/system.ts';
 import { describeVersion, tooOld } from '../../base/version.ts';

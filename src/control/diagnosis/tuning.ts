@@ -3,8 +3,7 @@
  * and the announced variables.
  */
 
-import { duration } from '../../base/reporting/duration.ts';
-import { figure } from '../../base/reporting/figures.ts';
+import { duration, figure } from '../../base/reporting/figures.ts';
 import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { usedOf } from '../text.ts';

@@ -2,8 +2,7 @@
 
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { duration } from '../../base/reporting/duration.ts';
-import { figure } from '../../base/reporting/figures.ts';
+import { duration, figure } from '../../base/reporting/figures.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { argument, option, text, wholeFrom } from '../field.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';

@@ -1,6 +1,6 @@
 /** What the operations on workflow runs share: reading a run, and describing it. */
 import { QuorateError } from '../../base/errors.ts';
-import { duration } from '../../base/reporting/duration.ts';
+import { duration } from '../../base/reporting/figures.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { explainThrown, type Thrown, thrownIn } from '../../base/thrown.ts';

@@ -1,6 +1,6 @@
 /** The four measures of a kind of agents or a workflow, as the dashboard and `quorate top` show them. Pure. */
 import { type KindActivity, stepMs } from '../../base/reporting/activity.ts';
-import { duration } from '../../base/reporting/duration.ts';
+import { duration } from '../../base/reporting/figures.ts';
 
 export interface Measure {
   readonly label: 'Calls' | 'Failures' | 'Mean wait' | 'Backlog';

@@ -1,5 +1,5 @@
 import { takeFirst } from '../../base/collections/take-first.ts';
-import { duration } from '../../base/reporting/duration.ts';
+import { duration } from '../../base/reporting/figures.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { act } from './actions.ts';
 import { short } from './local-state.ts';

@@ -1,8 +1,8 @@
 /** Phrases and colours that the command line and the dashboard share. Pure. */
 
 import { type ChannelStatus, isLate } from '../../base/reporting/channel-status.ts';
-import { duration } from '../../base/reporting/duration.ts';
 import { notApprovedGroup } from '../../base/reporting/error-group.ts';
+import { duration } from '../../base/reporting/figures.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { termFor } from '../../base/terms.ts';
 import type { FailureGroup, Pause, PauseRow } from './application-rows.ts';

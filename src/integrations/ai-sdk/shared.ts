@@ -1,6 +1,6 @@
 /** A model middleware that applies the rate limits, the budget and the breaker of a mesh. */
 import type { LanguageModelMiddleware } from 'ai';
-import { duration } from '../../base/reporting/duration.ts';
+import { duration } from '../../base/reporting/figures.ts';
 import {
   type BreakerCall,
   type CircuitBreaker,

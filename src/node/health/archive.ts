@@ -2,7 +2,7 @@
 
 import * as v from 'valibot';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { duration } from '../../base/reporting/duration.ts';
+import { duration } from '../../base/reporting/figures.ts';
 import { type Finding, fail, unready, warn } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';

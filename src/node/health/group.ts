@@ -1,7 +1,6 @@
 /** The checks of one group of validators. Pure. */
 
-import { duration } from '../../base/reporting/duration.ts';
-import { byteSize } from '../../base/reporting/figures.ts';
+import { byteSize, duration } from '../../base/reporting/figures.ts';
 import { type Finding, fail, needed, unready, warn } from '../../base/reporting/finding.ts';
 import { describeFounding } from '../../protocols/store/group/founding.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';

@@ -6,7 +6,7 @@
  */
 
 import type { Overload } from '../../base/load/load-control.ts';
-import { duration } from '../../base/reporting/duration.ts';
+import { duration } from '../../base/reporting/figures.ts';
 import { type Finding, fail, type NodeHealth, unready, warn } from '../../base/reporting/finding.ts';
 import { causeOf } from '../../base/reporting/halted.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';

@@ -1,7 +1,6 @@
 /** What health says about the storage of the validators. None of it makes a node unready: open work must finish. */
 
-import { duration, inDays } from '../../base/reporting/duration.ts';
-import { byteSize } from '../../base/reporting/figures.ts';
+import { byteSize, duration, inDays } from '../../base/reporting/figures.ts';
 import { type Finding, fail, warn } from '../../base/reporting/finding.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';

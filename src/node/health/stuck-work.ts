@@ -8,7 +8,6 @@
 import type { Unwakeable } from '../../agents/durable/sleep/wake-failures.ts';
 import { isMessageId } from '../../base/access/owned-ids.ts';
 import { reportUnless } from '../../base/catching.ts';
-import { kindOfId } from '../../base/identity/agent-id.ts';
 import { type Finding, type HaltedWork, warn } from '../../base/reporting/finding.ts';
 import { byCause } from '../../base/reporting/halted.ts';
 import type { Logger } from '../../base/reporting/log.ts';
@@ -16,6 +15,7 @@ import { printable } from '../../base/reporting/printable.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
 import { asWord } from '../../base/terms.ts';
+import { kindOfId } from '../../base/value.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { isExpected, type Store } from '../../protocols/store/store.ts';
 import type { FailingCalls } from '../../work/schedules/schedules.ts';

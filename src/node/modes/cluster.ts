@@ -9,7 +9,7 @@ import { maxStatesInMemory, StatePeers, statesCap } from '../../agents/supervise
 import { isSuperseded } from '../../agents/supervised/specs/superseded.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Fill } from '../../base/reporting/caps.ts';
-import { duration } from '../../base/reporting/duration.ts';
+import { duration } from '../../base/reporting/figures.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';

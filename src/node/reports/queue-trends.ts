@@ -1,7 +1,7 @@
 /** The recent counts of one group's queues. They show a backlog that keeps growing, and a wave of failed tasks. Pure. */
 
 import { seriesLength, stepMs } from '../../base/reporting/activity.ts';
-import { duration } from '../../base/reporting/duration.ts';
+import { duration } from '../../base/reporting/figures.ts';
 import { type Finding, warn } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { shellTerm } from '../../base/terms.ts';

@@ -1,7 +1,7 @@
 /** The runs of this node whose steps are being retried. It follows their journals, so a deploy does not reset their age. */
 import { keepNewest } from '../../base/collections/maps.ts';
-import { duration } from '../../base/reporting/duration.ts';
 import { errorGroupOf } from '../../base/reporting/error-group.ts';
+import { duration } from '../../base/reporting/figures.ts';
 import { type Finding, warn } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';

@@ -2,11 +2,11 @@
 
 import type { SleepingKinds } from '../../agents/durable/sleep/kinds.ts';
 import { ignoring } from '../../base/catching.ts';
-import { kindOfId } from '../../base/identity/agent-id.ts';
 import { warnOnce } from '../../base/reporting/warn-once.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import { equalValues } from '../../base/selection/criteria.ts';
 import type { AgentId } from '../../base/value.ts';
+import { kindOfId } from '../../base/value.ts';
 import type { AgentRecord } from '../../crdt/registry/record.ts';
 import { Breakers } from '../../protocols/infrastructure/breaker/breakers.ts';
 import { Limiters } from '../../protocols/infrastructure/limiter/limiters.ts';

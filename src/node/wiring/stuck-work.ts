@@ -3,8 +3,8 @@
 import { unwakeable } from '../../agents/durable/sleep/wake-failures.ts';
 import { kindKey } from '../../agents/shared/hosts/entries.ts';
 import { agentInIds } from '../../base/access/owned-ids.ts';
-import { kindOfId } from '../../base/identity/agent-id.ts';
 import { fieldOf } from '../../base/thrown-fields.ts';
+import { kindOfId } from '../../base/value.ts';
 import { waitKinds } from '../../features/waits.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { rootName } from '../../work/homes/names.ts';

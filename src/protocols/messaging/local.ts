@@ -9,7 +9,6 @@
 import { ignoring, neverUnhandled } from '../../base/catching.ts';
 import { copyPayload, defensiveCopy } from '../../base/encoding/payload-copy.ts';
 import type { QuorateError } from '../../base/errors.ts';
-import { kindOfId } from '../../base/identity/agent-id.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { OnThrown } from '../../base/reporting/log.ts';
 import { during, type Telemetry } from '../../base/reporting/telemetry.ts';
@@ -18,6 +17,7 @@ import { openedLater } from '../../base/runtime/closable.ts';
 import type { Runtime } from '../../base/runtime/runtime.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../base/value.ts';
+import { kindOfId } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { MailboxProgress } from './agent-queues.ts';
 import type { CallAllOptions, CallOptions, CastAllOptions, CastOptions, StreamOptions } from './call-options.ts';

@@ -5,7 +5,7 @@ import { pathOf } from '../../base/checks/schema-issues.ts';
 import { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from '../../base/errors.ts';
 import { HostLost } from '../../base/forwarding.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { duration } from '../../base/reporting/duration.ts';
+import { duration } from '../../base/reporting/figures.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { describeThrown } from '../../base/thrown.ts';
 import type { AgentId } from '../../base/value.ts';

@@ -6,13 +6,13 @@
 import { addCount } from '../../base/collections/maps.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { passive } from '../../base/forwarding.ts';
-import { kindOfReplicas } from '../../base/identity/agent-id.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import { type Clock, delay } from '../../base/runtime/clock.ts';
 import { callListener } from '../../base/runtime/emitter.ts';
 import type { Runtime } from '../../base/runtime/runtime.ts';
 import type { AgentId } from '../../base/value.ts';
+import { kindOfReplicas } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { ResolveOptions } from '../../crdt/registry/queries.ts';
 import { RetryBudget } from './budget.ts';

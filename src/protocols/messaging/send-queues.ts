@@ -14,7 +14,7 @@ import { getOrInsert } from '../../base/collections/maps.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { type ErrorData, isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { duration } from '../../base/reporting/duration.ts';
+import { duration } from '../../base/reporting/figures.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import { currentCall } from './invocation.ts';

@@ -6,11 +6,11 @@
 import { ignorePromise } from '../../base/catching.ts';
 import { type OptionNames, refuseUnknown } from '../../base/checks/arguments.ts';
 import { QuorateError, stopped } from '../../base/errors.ts';
-import { namesAgents } from '../../base/identity/agent-id.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Rng } from '../../base/runtime/clock.ts';
 import { invalidCriteria } from '../../base/selection/criteria.ts';
 import type { AgentId, Value } from '../../base/value.ts';
+import { namesAgents } from '../../base/value.ts';
 import { type Criteria, compileCriteria, type Test } from '../../crdt/registry/criteria.ts';
 import type { QueryOptions, ResolveOptions, ResolveStrategy } from '../../crdt/registry/queries.ts';
 import { type AgentMetadata, type AgentRecord, makeRecord, type StrongClaim } from '../../crdt/registry/record.ts';

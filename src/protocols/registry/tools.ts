@@ -1,7 +1,7 @@
 /** Presents agents as tools for an LLM: functions with a name, a description and a JSON Schema. */
 import { hash } from 'node:crypto';
-import { anyReplicaOf, hasKey } from '../../base/identity/agent-id.ts';
 import type { AgentId } from '../../base/value.ts';
+import { anyReplicaOf, hasKey } from '../../base/value.ts';
 import type { Test } from '../../crdt/registry/criteria.ts';
 import type { AgentRecord, JsonSchema } from '../../crdt/registry/record.ts';
 

@@ -1,7 +1,6 @@
 /** The errors of streams. Each has the name of the stream and a `reason` in its data. */
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
-import { duration } from '../../base/reporting/duration.ts';
-import { byteSize } from '../../base/reporting/figures.ts';
+import { byteSize, duration } from '../../base/reporting/figures.ts';
 import { reviveThrown, type Thrown, thrownIn } from '../../base/thrown.ts';
 import { decodeStored } from '../../protocols/store/store.ts';
 import { type Mark, maxStreamReaders, type Problem } from './commands.ts';

@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { isMessageId } from '../../base/access/owned-ids.ts';
 import { decodeLarge, encodePayload } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
-import { duration } from '../../base/reporting/duration.ts';
+import { duration } from '../../base/reporting/figures.ts';
 import { isRefusalReason, refusals } from '../../base/reporting/link-refusals.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import {

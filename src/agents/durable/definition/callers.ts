@@ -2,10 +2,10 @@
 
 import { isMethodOpen, type KindMethods } from '../../../base/access/grant.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import { kindOfId } from '../../../base/identity/agent-id.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Warn } from '../../../base/reporting/warn-once.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { kindOfId } from '../../../base/value.ts';
 import { holdsAll, type Membership } from '../../../protocols/membership/membership.ts';
 import { senderOf } from '../../../protocols/messaging/invocation.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';

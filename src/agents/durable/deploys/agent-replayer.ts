@@ -6,10 +6,10 @@
 import { whenSettled } from '../../../base/catching.ts';
 import { messageOf, QuorateError } from '../../../base/errors.ts';
 import { forwarded, type OpenInClient } from '../../../base/forwarding.ts';
-import { kindOfId } from '../../../base/identity/agent-id.ts';
 import { OwnContext } from '../../../base/runtime/own-context.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
+import { kindOfId } from '../../../base/value.ts';
 import type { AgentHandler } from '../../../protocols/messaging/messaging.ts';
 import { durableCodeOf, findMethod, hasDurableMethods } from '../../../protocols/messaging/methods.ts';
 import type { StateReader, Store } from '../../../protocols/store/store.ts';

@@ -2,9 +2,9 @@
 
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { startSuffix } from '../../../base/access/owned-ids.ts';
-import { kindOfId } from '../../../base/identity/agent-id.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { kindOfId } from '../../../base/value.ts';
 import type { FormerFeed } from '../../../crdt/feeds/feed-file.ts';
 import type { AgentRecord } from '../../../crdt/registry/record.ts';
 import type { AgentAddress, KnownSleepers } from '../../../protocols/messaging/send-queues.ts';

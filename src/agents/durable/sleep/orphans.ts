@@ -1,11 +1,11 @@
 /** Wakes the agents of a kind that were awake when their process was lost, so that they can go on with their work. */
 
 import { archiveWaitMs, isQuorateError } from '../../../base/errors.ts';
-import { kindOfId } from '../../../base/identity/agent-id.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { kindOfId } from '../../../base/value.ts';
 import { ownerOf } from '../../../protocols/sharing/owner.ts';
 import type { CommandClient, Following } from '../../../protocols/store/store.ts';
 import { orphanTopic } from '../../../work/holds.ts';

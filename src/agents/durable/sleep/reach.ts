@@ -3,10 +3,10 @@
  * group of validators.
  */
 import { QuorateError } from '../../../base/errors.ts';
-import { kindOfId } from '../../../base/identity/agent-id.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { kindOfId } from '../../../base/value.ts';
 import { isPlainObject } from '../../../crdt/registry/record.ts';
 import { isGone, type Member, type Membership } from '../../../protocols/membership/membership.ts';
 import { isLive } from '../../../protocols/sharing/live-node-feeds.ts';

@@ -4,11 +4,11 @@ import * as v from 'valibot';
 import { ignoring, isOneOf } from '../../../base/catching.ts';
 import { getOrInsert } from '../../../base/collections/maps.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
-import { kindOfId } from '../../../base/identity/agent-id.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { printable } from '../../../base/reporting/printable.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { kindOfId } from '../../../base/value.ts';
 import { holdsAll, type Membership } from '../../../protocols/membership/membership.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import type {

@@ -3,12 +3,12 @@
 import * as v from 'valibot';
 import { reportUnless } from '../../../base/catching.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import { kindOfId } from '../../../base/identity/agent-id.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { every, pause } from '../../../base/runtime/clock.ts';
 import { drainClockOf } from '../../../base/runtime/drain-clock.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { kindOfId } from '../../../base/value.ts';
 import type { MailboxProgress } from '../../../protocols/messaging/agent-queues.ts';
 import { senderOf } from '../../../protocols/messaging/invocation.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';

@@ -4,8 +4,8 @@
  */
 import { reportUnless } from '../../../base/catching.ts';
 import { getOrInsert } from '../../../base/collections/maps.ts';
-import { kindOfId } from '../../../base/identity/agent-id.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { kindOfId } from '../../../base/value.ts';
 import type { UnheardKinds } from '../../../protocols/messaging/local.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';

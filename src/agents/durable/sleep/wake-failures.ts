@@ -6,10 +6,10 @@
  */
 import * as v from 'valibot';
 import { keepNewest } from '../../../base/collections/maps.ts';
-import { kindOfId } from '../../../base/identity/agent-id.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Clock, every } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { kindOfId } from '../../../base/value.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import { entryKeys } from '../../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';

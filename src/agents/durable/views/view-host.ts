@@ -5,7 +5,7 @@
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
-import { kindOfId } from '../../../base/identity/agent-id.ts';
+import { kindOfId } from '../../../base/value.ts';
 import type { CallContext } from '../../../protocols/messaging/messaging.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import { isExpected, isReleased } from '../../../protocols/store/store.ts';

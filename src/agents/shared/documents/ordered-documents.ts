@@ -3,9 +3,9 @@ import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
 import { encodePayload } from '../../../base/encoding/codec.ts';
 import { maxLargeValueBytes } from '../../../base/encoding/value-reference.ts';
-import { kindOfId } from '../../../base/identity/agent-id.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
+import { kindOfId } from '../../../base/value.ts';
 import {
   joinSummaries,
   type Range,

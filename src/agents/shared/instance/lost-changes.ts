@@ -1,8 +1,8 @@
 /** The errors for a change of an agent's state or lists that would be lost. Each says what to write instead. */
 
 import { QuorateError } from '../../../base/errors.ts';
-import { kindOfId } from '../../../base/identity/agent-id.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { kindOfId } from '../../../base/value.ts';
 
 const texts = {
   plain: (agent: AgentId) =>

@@ -1,6 +1,6 @@
 /** `workflows tree`: who has asked whom in a chain of calls. */
 
-import { duration } from '../../../base/reporting/duration.ts';
+import { duration } from '../../../base/reporting/figures.ts';
 import { printable } from '../../../base/reporting/printable.ts';
 import { nameOfWorkflow } from '../../../base/reporting/run-names.ts';
 import type { CommandGroup } from '../../../control/command-group.ts';

@@ -1,6 +1,6 @@
 /** The operations on crews. */
 import { QuorateError } from '../../../base/errors.ts';
-import { duration } from '../../../base/reporting/duration.ts';
+import { duration } from '../../../base/reporting/figures.ts';
 import type { CommandGroup } from '../../../control/command-group.ts';
 import { argument, objectInFile, requiredOption, text, timeout } from '../../../control/field.ts';
 import { toJson } from '../../../control/json.ts';

@@ -1,6 +1,6 @@
 /** The operations on enrolment keys and pending devices. */
 import { QuorateError } from '../../../base/errors.ts';
-import { duration } from '../../../base/reporting/duration.ts';
+import { duration } from '../../../base/reporting/figures.ts';
 import type { CommandGroup } from '../../../control/command-group.ts';
 import {
   argument,

@@ -2,8 +2,7 @@
 import { QuorateError } from '../../../base/errors.ts';
 import type { MirrorAge } from '../../../base/links/mirror-age.ts';
 import { reportsTrouble, troubles, troublesOf } from '../../../base/links/site-report.ts';
-import { duration } from '../../../base/reporting/duration.ts';
-import { byteSize } from '../../../base/reporting/figures.ts';
+import { byteSize, duration } from '../../../base/reporting/figures.ts';
 import { linkStates } from '../../../base/reporting/link-counts.ts';
 import { printable } from '../../../base/reporting/printable.ts';
 import { argument, oneOf, option, text, timeout } from '../../../control/field.ts';

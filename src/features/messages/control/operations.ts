@@ -1,7 +1,7 @@
 /** The channels that carry messages between homes. */
 
 import { type ChannelStatus, notesOn } from '../../../base/reporting/channel-status.ts';
-import { duration } from '../../../base/reporting/duration.ts';
+import { duration } from '../../../base/reporting/figures.ts';
 import { printable } from '../../../base/reporting/printable.ts';
 import type { CommandGroup } from '../../../control/command-group.ts';
 import { defaultHome } from '../../../control/default-home.ts';

@@ -1,7 +1,7 @@
 /** Tells health of the pauses in one group. A validator reads its own copy of the state, when a pause has changed. */
 
 import { reportUnless } from '../../../base/catching.ts';
-import { duration } from '../../../base/reporting/duration.ts';
+import { duration } from '../../../base/reporting/figures.ts';
 import { type Finding, warn } from '../../../base/reporting/finding.ts';
 import { printable } from '../../../base/reporting/printable.ts';
 import { queuePausesTopic } from '../../../protocols/coordination/primitives/tasks/commands.ts';

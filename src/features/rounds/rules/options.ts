@@ -41,7 +41,7 @@ export function settingsOf(
   return Object.fromEntries(Object.entries(copy).filter(([, value]) => value !== undefined));
 }
 
-/** The answers in rounds of runs that began before format 12. A replay must decide them as it did then. */
+/** The answers in rounds that are not `strict`. A replay must decide them as their run first did. */
 export const lenient = new WeakSet<RoundAnswer>();
 
 export const areLenient = (answers: readonly RoundAnswer[]): boolean => answers.some((answer) => lenient.has(answer));

@@ -91,7 +91,7 @@ export const openRounds = table<[round: number]>('rounds.open');
 export const heldRounds = table<[round: number]>('rounds.held');
 /** The round of each call, from its draft to the end of its wait. */
 export const roundOfCall = table<[run: number, call: number], number>('rounds.call');
-/** In a group that began in an earlier format: the number of the newest run that was open when `strictRounds` began. */
+/** The number of the newest run that was open when the rule `strictRounds` began, if there was one. */
 export const strictAfter = table<[], number>('rounds.strictAfter');
 /** The rounds that go when a run is forgotten. */
 export const keptRounds = table<[roundKey: number, round: number]>('rounds.kept');

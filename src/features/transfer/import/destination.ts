@@ -2,7 +2,7 @@
 
 import type { AgentStatus } from '../../../agents/api/agents.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import { kindOfId } from '../../../base/identity/agent-id.ts';
+import { kindOfId } from '../../../base/value.ts';
 import type { Mesh } from '../../../node/mesh.ts';
 import { groupOfName } from '../../../protocols/coordination/scope.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';

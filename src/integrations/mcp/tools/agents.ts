@@ -2,8 +2,7 @@
 import * as z from 'zod';
 import { isInternal } from '../../../base/access/owned-ids.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import { hasKey, kindOfReplicas } from '../../../base/identity/agent-id.ts';
-import { maxDepth, type Value } from '../../../base/value.ts';
+import { hasKey, kindOfReplicas, maxDepth, type Value } from '../../../base/value.ts';
 import { refuseInternal } from '../../../control/internal-names.ts';
 import { plainValue } from '../../../control/json.ts';
 import { untagged } from '../../../control/json-form.ts';

@@ -4,7 +4,7 @@
  */
 
 import { QuorateError } from '../../../base/errors.ts';
-import { duration } from '../../../base/reporting/duration.ts';
+import { duration } from '../../../base/reporting/figures.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { LimitersTools } from '../tools.ts';
 import { DemandMeter } from './demand-meter.ts';

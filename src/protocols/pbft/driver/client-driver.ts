@@ -5,7 +5,7 @@
 
 import { asError, QuorateError, stopped } from '../../../base/errors.ts';
 import type { NodeId, SignatureClaim } from '../../../base/identity/node-id.ts';
-import { duration } from '../../../base/reporting/duration.ts';
+import { duration } from '../../../base/reporting/figures.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { type Clock, pause, type Rng } from '../../../base/runtime/clock.ts';
 import { stepClient } from '../client.ts';

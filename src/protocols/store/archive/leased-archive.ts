@@ -1,6 +1,6 @@
 /** A validator's archive: the log that it writes (`archiver.ts`), under the lease that lets it confirm (`lease.ts`). */
 import { QuorateError, stopped } from '../../../base/errors.ts';
-import { duration } from '../../../base/reporting/duration.ts';
+import { duration } from '../../../base/reporting/figures.ts';
 import { delay } from '../../../base/runtime/clock.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import type { ReplicaEvent } from '../../pbft/effects.ts';

@@ -10,7 +10,7 @@ import * as v from 'valibot';
 import { getOrInsert } from '../../../base/collections/maps.ts';
 import { encodePayload } from '../../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
-import { duration } from '../../../base/reporting/duration.ts';
+import { duration } from '../../../base/reporting/figures.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import type { Runtime } from '../../../base/runtime/runtime.ts';

@@ -2,7 +2,7 @@
 
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { duration } from '../../../base/reporting/duration.ts';
+import { duration } from '../../../base/reporting/figures.ts';
 import { pause } from '../../../base/runtime/clock.ts';
 import { type ClientDriver, whoWasSilent } from '../../pbft/driver/client-driver.ts';
 import type { SignatureVerifier } from '../../pbft/driver/verifier.ts';

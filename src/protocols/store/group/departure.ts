@@ -8,7 +8,7 @@
 
 import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { duration } from '../../../base/reporting/duration.ts';
+import { duration } from '../../../base/reporting/figures.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import { drainClockOf } from '../../../base/runtime/drain-clock.ts';
 import { isGone } from '../../membership/membership.ts';

@@ -2,7 +2,7 @@
 
 import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { duration } from '../../../base/reporting/duration.ts';
+import { duration } from '../../../base/reporting/figures.ts';
 import type { SplitBrain } from './announcements.ts';
 import { describeFounding, type FoundingStatus } from './founding.ts';
 

@@ -7,7 +7,7 @@
 import { keepNewest } from '../../../base/collections/maps.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { duration } from '../../../base/reporting/duration.ts';
+import { duration } from '../../../base/reporting/figures.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { Criteria } from '../../../crdt/registry/criteria.ts';
 import type { AgentRecord } from '../../../crdt/registry/record.ts';

@@ -5,7 +5,7 @@ import { ignoring } from '../../../base/catching.ts';
 import { checkCall, checked, invalid, wholeFrom } from '../../../base/checks/arguments.ts';
 import { encodeLarge, encodeValue } from '../../../base/encoding/codec.ts';
 import { type ErrorData, isQuorateError, QuorateError } from '../../../base/errors.ts';
-import { duration } from '../../../base/reporting/duration.ts';
+import { duration } from '../../../base/reporting/figures.ts';
 import { closable, endsNormally } from '../../../base/runtime/closable.ts';
 import { Deadline, firstOf } from '../../../base/runtime/waiting.ts';
 import { thrownIn } from '../../../base/thrown.ts';

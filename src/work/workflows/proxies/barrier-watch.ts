@@ -4,9 +4,9 @@
  */
 import * as v from 'valibot';
 import { ignoring, reportUnless } from '../../../base/catching.ts';
-import { kindOfId } from '../../../base/identity/agent-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { kindOfId } from '../../../base/value.ts';
 import {
   maxReports,
   watchedPerPage,

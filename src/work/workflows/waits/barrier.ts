@@ -49,7 +49,7 @@ export const barrierWait: WaitKind = {
   step: undefined,
   rerun: { freedBy: undefined, blamedFor: undefined },
   namedBy: 'barrier.named',
-  onDeletion: 'keepsWaiting',
+  onDeletion: 'rejects',
   acrossHomes: 'standIn',
   acrossLink: 'refused',
 };

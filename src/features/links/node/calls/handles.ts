@@ -5,7 +5,7 @@ import { checkCall, checked } from '../../../../base/checks/arguments.ts';
 import { encodeLarge } from '../../../../base/encoding/codec.ts';
 import { copyPayload } from '../../../../base/encoding/payload-copy.ts';
 import { QuorateError, stopped } from '../../../../base/errors.ts';
-import { duration } from '../../../../base/reporting/duration.ts';
+import { duration } from '../../../../base/reporting/figures.ts';
 import { closable } from '../../../../base/runtime/closable.ts';
 import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';

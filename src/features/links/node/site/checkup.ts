@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { hubName } from '../../../../base/links/links.ts';
 import type { MirrorAge } from '../../../../base/links/mirror-age.ts';
-import { duration } from '../../../../base/reporting/duration.ts';
+import { duration } from '../../../../base/reporting/figures.ts';
 import { type Finding, fail, warn } from '../../../../base/reporting/finding.ts';
 import { within } from '../../../../base/runtime/waiting.ts';
 import { checkName, maxSiteFindings } from '../../wire/condition.ts';

@@ -13,7 +13,6 @@ import { kindsSchema } from '../../../../agents/shared/states/commands.ts';
 import { homesAbsent } from '../../../../base/absent-homes.ts';
 import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { QuorateError } from '../../../../base/errors.ts';
-import { kindOfId } from '../../../../base/identity/agent-id.ts';
 import { pause } from '../../../../base/runtime/clock.ts';
 import { agentFilter, prefixOf } from '../../../../base/selection/agent-filter.ts';
 import type { Where } from '../../../../base/selection/conditions.ts';
@@ -29,6 +28,7 @@ import {
 import type { Path } from '../../../../base/selection/criteria.ts';
 import { ofAgents } from '../../../../base/selection/vocabularies.ts';
 import type { Value } from '../../../../base/value.ts';
+import { kindOfId } from '../../../../base/value.ts';
 import type { Criteria } from '../../../../crdt/registry/criteria.ts';
 import { recordFields } from '../../../../crdt/registry/record-fields.ts';
 import { type Home, widestOf } from '../../../../work/homes/homes.ts';

@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { checkCall } from '../../../../base/checks/arguments.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { duration } from '../../../../base/reporting/duration.ts';
+import { duration } from '../../../../base/reporting/figures.ts';
 import { closable } from '../../../../base/runtime/closable.ts';
 import type { Certificate } from '../../../store/certificates/certificate.ts';
 import type { OrderingOptions } from '../../../store/options.ts';

@@ -3,7 +3,7 @@
  * node that served it is lost. Naming the generation makes it idempotent.
  */
 import { QuorateError } from '../../../../base/errors.ts';
-import { duration } from '../../../../base/reporting/duration.ts';
+import { duration } from '../../../../base/reporting/figures.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import type { Store } from '../../../store/store.ts';
 import { type GenerationRef, type Outcome, topicOf } from './commands.ts';

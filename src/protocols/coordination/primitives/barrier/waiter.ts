@@ -6,7 +6,7 @@
  */
 
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
-import { duration } from '../../../../base/reporting/duration.ts';
+import { duration } from '../../../../base/reporting/figures.ts';
 import { firstOf } from '../../../../base/runtime/waiting.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import type { Store } from '../../../store/store.ts';

@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { QuorateError } from '../../../../base/errors.ts';
 import { noNode } from '../../../../base/identity/node-id.ts';
-import { duration } from '../../../../base/reporting/duration.ts';
+import { duration } from '../../../../base/reporting/figures.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { Answer } from '../../../store/declare.ts';
 import type { ErrorMessages } from '../../../store/store.ts';

@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { checkCall } from '../../../../base/checks/arguments.ts';
 import { decodePayload, encodePayload } from '../../../../base/encoding/codec.ts';
 import { type ErrorData, QuorateError } from '../../../../base/errors.ts';
-import { duration } from '../../../../base/reporting/duration.ts';
+import { duration } from '../../../../base/reporting/figures.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Answer, maxValueBytes } from '../../../store/declare.ts';
 import { encodedWithin, orderingArguments, otherVersion, readArguments, type Store } from '../../../store/store.ts';

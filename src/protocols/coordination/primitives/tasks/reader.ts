@@ -2,7 +2,7 @@
 import { keepNewest } from '../../../../base/collections/maps.ts';
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
-import { duration } from '../../../../base/reporting/duration.ts';
+import { duration } from '../../../../base/reporting/figures.ts';
 import { endsNormally } from '../../../../base/runtime/closable.ts';
 import { reviveThrown } from '../../../../base/thrown.ts';
 import type { OrderingOptions, ReadOptions } from '../../../store/options.ts';

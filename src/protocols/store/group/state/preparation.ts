@@ -8,8 +8,7 @@
  */
 import { QuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { duration } from '../../../../base/reporting/duration.ts';
-import { byteSize } from '../../../../base/reporting/figures.ts';
+import { byteSize, duration } from '../../../../base/reporting/figures.ts';
 import { pause } from '../../../../base/runtime/clock.ts';
 import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
 import { encodeMessage } from '../../../pbft/encoding.ts';

@@ -3,7 +3,7 @@
  * With that, a new owner continues each wait and retry where the last owner was.
  *
  * A step may have taken effect although the journal says nothing of it, so its key must be the same under the code of the
- * next deploy. A key by name is. Only runs that began under an earlier release have keys by position.
+ * next deploy. A key by name is. A run whose head says so has keys by position, which move.
  */
 
 import { hash } from 'node:crypto';
