@@ -116,6 +116,7 @@ export const mayBeIdle: Reasons = {
     'journal.notedFor',
     'rounds.held',
   ),
+  'Only while storage is short, and until the key expires': tables('due.kept', 'journal.usedKey'),
   'One row for each kind that has onDelete': tables('states.onDelete'),
   'Simulated validators have no disk to measure': tables('storage.quota'),
   'Only while a change is too large for one command': tables(
