@@ -3,7 +3,7 @@ import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { MeshOptions } from '../../src/index.ts';
-import { checkProject } from '../../src/node/neighbours/on-machine.ts';
+import { checkProject } from '../../src/node/check-project.ts';
 import { findProject } from '../../src/storage/project.ts';
 import { directory, node } from './mesh-nodes.ts';
 
