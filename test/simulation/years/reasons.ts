@@ -88,6 +88,7 @@ export const mayBeIdle: Reasons = {
       'journal.unlistedNotes',
       'documents.prefix',
       'documents.exempt',
+      'rounds.strictAfter',
     ],
   ),
   'Only after a restore, or a correction of the date': tables(
