@@ -10,7 +10,7 @@ import { instantModel, question } from '../chat/model.ts';
 import { perSecond, quantile } from '../harness.ts';
 
 const idleMs = 1_000;
-const counterIn = (home: 'zone' | 'spread') =>
+const counterIn = (home: 'byKey' | 'spread') =>
   defineAgent({ name: 'counter', home, idleMs, state: { count: 0 }, actions: { add: ({ state }) => ++state.count } });
 
 /** Long enough for each home to give its three nodes a seat. */
@@ -30,11 +30,11 @@ export async function regionFigures(): Promise<Record<'zoneCallMs' | 'zoneFirstT
     latency: 1,
     zoneLatency: { minMs: 40, maxMs: 80 },
   });
-  const counter = counterIn('zone');
+  const counter = counterIn('byKey');
   const model = instantModel(() => undefined);
   const chats = sim.nodes.map((node) => {
     node.agents.host(counter, { idleMs: 600_000 });
-    return chatAgent(node, 'chat', () => ({ model }), { home: 'zone', idleMs: 600_000 });
+    return chatAgent(node, 'chat', () => ({ model }), { home: 'byKey', idleMs: 600_000 });
   });
   await untilSeated(sim, sim.nodes);
   const [callMs, tokenMs]: [number[], number[]] = [[], []];

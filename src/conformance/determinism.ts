@@ -121,7 +121,7 @@ function sameForAll(replicas: readonly Replica[], given: readonly string[], what
   }
 }
 
-const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
+const hex = (bytes: Uint8Array): string => bytes.toHex();
 const snapshots = (replicas: readonly Replica[]): string[] => replicas.map(({ running }) => hex(running.snapshot()));
 const bytesOf = (reaction: Answer): string =>
   reaction.ok ? hex(reaction.value as Uint8Array) : `refused: ${reaction.code} ${show(reaction.data)}`;

@@ -1,6 +1,5 @@
 /** Runs operations for the peer of a link. To save a site's memory, it loads only the files that have such operations. */
 
-import { getOrInsert } from '../base/collections/maps.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { OperatorContext, RunForPeer } from '../base/links/operations.ts';
 import type { Mesh } from '../node/mesh.ts';
@@ -24,7 +23,7 @@ const ofFeatures: Loader = async () =>
 
 /** Each file is imported once, so that requests start in the order of their arrival. */
 const loaded = new Map<Loader, ReturnType<Loader>>();
-const load = (loader: Loader = ofFeatures): ReturnType<Loader> => getOrInsert(loaded, loader, loader);
+const load = (loader: Loader = ofFeatures): ReturnType<Loader> => loaded.getOrInsertComputed(loader, loader);
 
 /** An import takes real time, so a simulation loads all files beforehand. */
 export const loadAllOperations = (): Promise<unknown> => Promise.all([...loaders.values(), ofFeatures].map(load));

@@ -155,7 +155,7 @@ function taggedObject(value: object, inner: Inner): unknown {
     return items.every((item, at) => item === value[at]) ? value : items;
   }
   if (value instanceof Uint8Array) {
-    return { $bytes: Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64') };
+    return { $bytes: value.toBase64() };
   }
   if (value instanceof Date) return { $date: value.toJSON() };
   if (value instanceof Map) return { $map: [...value].map(inner) };

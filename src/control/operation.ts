@@ -6,7 +6,6 @@
 
 import * as v from 'valibot';
 import type { Need, Principal, Resource, Verbs } from '../base/access/access.ts';
-import { getOrInsert } from '../base/collections/maps.ts';
 import type { Dependent } from '../base/dependent.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Mesh } from '../node/mesh.ts';
@@ -129,7 +128,7 @@ export function operation<Of extends Fields, Answer>(declared: Operation<Of, Ans
 const schemas = new WeakMap<Fields, v.GenericSchema<Input<Fields>>>();
 
 const schemaOf = (fields: Fields): v.GenericSchema<Input<Fields>> =>
-  getOrInsert(schemas, fields, () =>
+  schemas.getOrInsertComputed(fields, () =>
     v.strictObject(Object.fromEntries(Object.entries(fields).map(([name, { schema }]) => [name, schema]))),
   );
 

@@ -8,7 +8,7 @@ export const writePlain = (value: unknown, indent?: number): string =>
 
 function plain(value: unknown): unknown {
   if (typeof value === 'bigint') return { $bigint: String(value) };
-  if (value instanceof Uint8Array) return { $bytes: Buffer.from(value).toString('base64') };
+  if (value instanceof Uint8Array) return { $bytes: value.toBase64() };
   if (value instanceof Map) return { $map: plain([...value]) };
   if (value instanceof Error) return { $error: plain(describeThrown(value)) };
   if (Array.isArray(value)) return value.map(plain);

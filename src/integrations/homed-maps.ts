@@ -1,6 +1,5 @@
 /** The maps of an adapter whose threads or sessions may have a home. */
 import { invalid } from '../base/checks/arguments.ts';
-import { getOrInsert } from '../base/collections/maps.ts';
 import type { Mesh, StrongMap } from '../index.ts';
 
 /** Only the option `home` needs more than `coordination`. */
@@ -25,7 +24,7 @@ export function mapsOf<V>(taker: string, mesh: MeshOfMaps, name: string, home: u
   if (homes === undefined) throw invalid(`Cannot create a ${taker}`, { mesh: 'must be a whole mesh to have homes' });
   const made = new Map<string, StrongMap<V>>();
   const at = (zone: string): StrongMap<V> =>
-    getOrInsert(made, zone, () => homes.at(zone).coordination.map<V>(`zone/${zone}/${name}`));
+    made.getOrInsertComputed(zone, () => homes.at(zone).coordination.map<V>(`zone/${zone}/${name}`));
   return {
     of(id) {
       const [zone = ''] = id.split('/', 1);

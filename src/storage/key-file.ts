@@ -90,7 +90,7 @@ async function readKey(file: string): Promise<Buffer | undefined> {
 
 export function keyFileOf({ id, seed }: Identity, cipher: Cipher | undefined): string {
   const sealed = cipher?.seal(seed, `${keyName} ${id}`);
-  if (sealed !== undefined) return `encrypted key of node ${id}\n${Buffer.from(sealed).toString('base64')}\n`;
+  if (sealed !== undefined) return `encrypted key of node ${id}\n${sealed.toBase64()}\n`;
   const body = Buffer.concat([pkcs8Header, seed]).toString('base64');
   return checksummed(`-----BEGIN PRIVATE KEY-----\n${body}\n-----END PRIVATE KEY-----\n`);
 }

@@ -1,5 +1,4 @@
 /** An in-memory disk for the logs of simulated nodes. It survives simulated restarts and never fails. */
-import { getOrInsert } from '../base/collections/maps.ts';
 import type { KnownPeer } from '../protocols/membership/known-peers.ts';
 import type { PeersFile } from '../protocols/membership/seeker.ts';
 import type { GroupDefinition } from '../protocols/store/group/definition.ts';
@@ -108,7 +107,7 @@ export class MemoryStores implements StoreFiles {
   }
 
   async openStore(_: GroupDefinition, name: StoreName): Promise<ChunkStore> {
-    return getOrInsert(this.#stores, name, () => new MemoryChunks(this.#delay));
+    return this.#stores.getOrInsertComputed(name, () => new MemoryChunks(this.#delay));
   }
 
   async removeStore(_: GroupDefinition, name: StoreName): Promise<void> {

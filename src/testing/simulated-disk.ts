@@ -1,5 +1,4 @@
 /** The storage of a simulated node for one home: its validator's logs and stores, its feed journal and its documents. */
-import { getOrInsert } from '../base/collections/maps.ts';
 import type { Identity } from '../base/identity/identity.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import type { Clock } from '../base/runtime/clock.ts';
@@ -150,7 +149,7 @@ export class SimulatedDisk implements ValidatorFiles {
   }
 
   #filesOf(group: GroupDefinition): GroupFiles {
-    return getOrInsert(this.#groups, idOf(group), () => ({
+    return this.#groups.getOrInsertComputed(idOf(group), () => ({
       log: new MemoryFiles(this.#delay, this.#clock),
       stores: new MemoryStores(this.#delay),
       beganAt: undefined,

@@ -14,7 +14,7 @@ it('show a home, change its validators, and say what to do when it is gone', asy
   const ledger = defineAgent({ name: 'ledger', actions: { count: () => 1 } });
   const till = defineAgent({
     name: 'till',
-    home: 'zone',
+    home: 'byKey',
     actions: { sell: ({ send }) => send(ledger, 'all').count() },
   });
   const at = (name: string) => ({ name, dataDir: join(folder, name) });

@@ -30,7 +30,7 @@ const secret = (place: (typeof places)[number]): string => `zq7secret${place}xk3
 
 const till = defineAgent({
   name: 'till',
-  home: 'zone',
+  home: 'byKey',
   state: { text: '', tag: '', large: '' },
   local({ key }) {
     if (key.endsWith('broken')) throw new Error(secret('wake'));

@@ -15,7 +15,7 @@ import { checkDeploy } from '../../src/testing.ts';
 import { run } from '../cli/ran.ts';
 import { beside, directory, failure, node } from './mesh-nodes.ts';
 
-const defineTill = (name: string, home: 'zone' | 'spread') =>
+const defineTill = (name: string, home: 'byKey' | 'spread') =>
   defineAgent({
     name,
     home,
@@ -29,7 +29,7 @@ const defineTill = (name: string, home: 'zone' | 'spread') =>
     },
     queries: { sold: ({ state }) => state.sold },
   });
-const till = defineTill('till', 'zone');
+const till = defineTill('till', 'byKey');
 const cart = defineTill('cart', 'spread');
 const secret = 'a sale that stays in Europe';
 const large = secret + crypto.getRandomValues(Buffer.alloc(50_000)).toString('hex');
@@ -116,7 +116,7 @@ it('a lone validator that is restored with its group leaves a home its lock, and
   const path = (name: string): string => join(folder, name);
   const trainer = defineAgent({
     name: 'trainer',
-    home: 'zone',
+    home: 'byKey',
     actions: {
       async train({ flow }) {
         const { token } = await flow.lock('gpu');

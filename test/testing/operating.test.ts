@@ -6,7 +6,7 @@ import { type SimulatedMesh, simulateMesh } from '../../src/testing.ts';
 const count = (node: Mesh): Promise<number> => node.coordination.counter('n').add(1, { timeoutMs: 60_000 });
 const till = defineAgent({
   name: 'till',
-  home: 'zone',
+  home: 'byKey',
   state: { sold: 0 },
   actions: { sell: ({ state }) => ++state.sold },
 });

@@ -5,24 +5,11 @@ export function keepNewest<Key, T>(map: Map<Key, T>, key: Key, value: T, most: n
   if (map.size > most) map.delete(map.keys().next().value as Key);
 }
 
-/** Returns the value of a key. If there is none, it stores and returns the result of `make`. */
-export function getOrInsert<Key, T>(
-  map: { get(key: Key): T | undefined; set(key: Key, value: NoInfer<T>): unknown },
-  key: Key,
-  make: () => NoInfer<T>,
-): T {
-  const known = map.get(key);
-  if (known !== undefined) return known;
-  const made = make();
-  map.set(key, made);
-  return made;
-}
-
 /** Wraps a pure function so that it remembers up to `most` results. It forgets them all when it needs room. */
 export function memoized<Key, T>(most: number, make: (key: Key) => T): (key: Key) => T {
   const results = new Map<Key, T>();
   return (key) =>
-    getOrInsert(results, key, () => {
+    results.getOrInsertComputed(key, () => {
       if (results.size >= most) results.clear();
       return make(key);
     });
@@ -39,7 +26,7 @@ export function addCount<Key>(counts: Map<Key, number>, key: Key, change: number
 /** A map of sets, in which a key lasts only as long as it has items. */
 export class SetMap<Key, T> extends Map<Key, Set<T>> {
   add(key: Key, item: T): void {
-    getOrInsert(this, key, () => new Set<T>()).add(item);
+    this.getOrInsertComputed(key, () => new Set<T>()).add(item);
   }
 
   /** Returns whether the key had the item. */

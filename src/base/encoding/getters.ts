@@ -6,7 +6,6 @@
  * throws that error when the receiver reads it.
  */
 import { ignorePromise } from '../catching.ts';
-import { getOrInsert } from '../collections/maps.ts';
 import { describeThrown, reviveThrown, type Thrown } from '../thrown.ts';
 import type { Value } from '../value.ts';
 import { type Fields, gettersField } from './extensions.ts';
@@ -30,7 +29,7 @@ function namesIn(prototype: object | null): readonly string[] {
   const parent: object | null = prototype && Object.getPrototypeOf(prototype);
   // The root is `Object.prototype`, perhaps of another realm.
   if (prototype === null || parent === null) return [];
-  return getOrInsert(namesByPrototype, prototype, () => {
+  return namesByPrototype.getOrInsertComputed(prototype, () => {
     const own = Object.entries(Object.getOwnPropertyDescriptors(prototype));
     return [
       ...own.flatMap(([name, { get }]) => (get !== undefined && travels(name) ? [name] : [])),

@@ -420,7 +420,7 @@ export class PayloadReader {
     if (tag !== 2 && tag !== 3) throw new MalformedFrame(`Tag ${tag} is not used.`);
     const initial = this.u8();
     if (initial >> 5 !== 2) throw new MalformedFrame('A big number is not a byte string.');
-    const hex = Buffer.from(this.#byteString(initial & 31)).toString('hex');
+    const hex = this.#byteString(initial & 31).toHex();
     const magnitude = hex === '' ? 0n : BigInt(`0x${hex}`);
     return tag === 2 ? magnitude : -1n - magnitude;
   }

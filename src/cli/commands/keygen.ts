@@ -67,7 +67,7 @@ function makeKey(
   out: string | undefined,
   print: (facts: object, line: string) => void,
 ): void {
-  const key = Buffer.from(crypto.getRandomValues(new Uint8Array(32))).toString('hex');
+  const key = crypto.getRandomValues(new Uint8Array(32)).toHex();
   if (out === undefined) print({ [`${kind}Key`]: key }, `${key}\n`);
   else {
     writeSecret(out, `${key}\n`);

@@ -2,7 +2,7 @@
 
 import type { ClientLimits, Principal } from '../../base/access/access.ts';
 import { defaultLimits } from '../../base/access/grant.ts';
-import { addCount, getOrInsert, keepNewest } from '../../base/collections/maps.ts';
+import { addCount, keepNewest } from '../../base/collections/maps.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type Clock, realClock } from '../../base/runtime/clock.ts';
 import { TokenBucket } from '../../base/runtime/token-bucket.ts';
@@ -115,5 +115,5 @@ export class Fairness {
 const byNode = new WeakMap<Mesh['access'], Fairness>();
 
 export function fairnessOf({ access }: Pick<Mesh, 'access'>): Fairness {
-  return getOrInsert(byNode, access, () => new Fairness(realClock));
+  return byNode.getOrInsertComputed(access, () => new Fairness(realClock));
 }

@@ -3,7 +3,6 @@
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import * as v from 'valibot';
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { fillNotesOf } from '../../base/reporting/fill-notes.ts';
 import type { Mesh } from '../../node/mesh.ts';
@@ -51,7 +50,7 @@ const keyOf = (of: Input<typeof target>): string => JSON.stringify([of.agent, of
 
 function ofNode(mesh: Mesh): OfNode {
   const { infrastructure } = mesh;
-  return getOrInsert(byNode, infrastructure, () => ({
+  return byNode.getOrInsertComputed(infrastructure, () => ({
     calls: new Map(),
     declared: new Declarations({
       plural: 'breakers',

@@ -5,7 +5,6 @@ import type { Principal } from '../../base/access/access.ts';
 import { callKeyOf, peerKeyOf, runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
 import { errorForClient } from '../../base/access/redact.ts';
 import { CallTurns, nameOfCall } from '../../base/call-order.ts';
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { extraArgument } from '../../base/extra-argument.ts';
 import { forClient, sentBy } from '../../base/forwarding.ts';
@@ -264,7 +263,7 @@ export const calls: readonly Operation[] = [
 ];
 
 const turns = new WeakMap<Mesh['access'], CallTurns>();
-const turnsOf = ({ access }: Mesh): CallTurns => getOrInsert(turns, access, () => new CallTurns());
+const turnsOf = ({ access }: Mesh): CallTurns => turns.getOrInsertComputed(access, () => new CallTurns());
 
 function checkTarget({ agent, where }: { readonly agent?: unknown; readonly where?: unknown }): void {
   if (agent === undefined && where === undefined) throw refused('Which agent? Give its id, or --where terms.');

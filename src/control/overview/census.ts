@@ -4,7 +4,6 @@
  */
 import type { LoggedOperation } from '../../base/access/attribution.ts';
 import { ignoring } from '../../base/catching.ts';
-import { getOrInsert } from '../../base/collections/maps.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { Absence } from './absence.ts';
 import type { RunRow } from './overview.ts';
@@ -66,7 +65,7 @@ async function readAsking({ workflows }: Mesh, options: Options): Promise<Pick<C
   do {
     const page = await selection.page({ ...options, after, oldestFirst: true });
     for (const run of page.items) {
-      const rows = getOrInsert(listed, run.workflow, () => []);
+      const rows = listed.getOrInsertComputed(run.workflow, () => []);
       const approvals = run.waitsFor.filter(({ kind }) => kind === 'approval').length;
       const fits = rows.length < (room > 0 ? maxRuns : 1);
       if (fits) rows.push(runRow(run));

@@ -1,7 +1,6 @@
 /** A serving session defines one client's manifests on this node, and removes them when the client drains or is lost. */
 
 import { warnUnless } from '../../base/catching.ts';
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { copies, type WatchCopies } from '../../base/copies.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { forwarded, HostLost } from '../../base/forwarding.ts';
@@ -27,7 +26,7 @@ const byNode = new WeakMap<
 >();
 
 function sharedOn(mesh: Mesh) {
-  return getOrInsert(byNode, mesh.access, () => ({
+  return byNode.getOrInsertComputed(mesh.access, () => ({
     pools: new Map<string, Pool>(),
     resuming: new Resuming(mesh),
     counts: new ServedCounts(fillNotesOf(mesh)),
@@ -39,7 +38,7 @@ function poolOf(mesh: Mesh, manifest: Manifest): Pool {
   const key = keyOfManifest(manifest);
   const defineHere = (latest: Manifest, workers: Workers): Undefine | Promise<Undefine> =>
     define(mesh, latest, workers);
-  return getOrInsert(pools, key, () => new Pool(defineHere, resuming, () => pools.delete(key)));
+  return pools.getOrInsertComputed(key, () => new Pool(defineHere, resuming, () => pools.delete(key)));
 }
 
 function define(mesh: Mesh, manifest: Manifest, workers: Workers): Undefine | Promise<Undefine> {

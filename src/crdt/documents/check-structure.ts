@@ -5,7 +5,6 @@
  * throws only later, halfway through the honest update that deletes one of them.
  */
 import * as Y from 'yjs';
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { maxDepth, Refusal } from './limits.ts';
 import {
   type DeleteSet,
@@ -102,7 +101,7 @@ class Layout {
     const clock = Math.max(id.clock, from);
     const len = endOf(struct) - 1 - clock;
     if (len > 0) {
-      getOrInsert(this.overwritten.clients, id.client, () => []).push({ clock, len });
+      this.overwritten.clients.getOrInsertComputed(id.client, () => []).push({ clock, len });
     }
     return list;
   }

@@ -1,7 +1,6 @@
 /** An LRU cache of imported public keys, keyed by their raw bytes. Importing a key costs about 25 µs. */
 import type { KeyObject } from 'node:crypto';
 import { LRUCache } from 'lru-cache';
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { type NodeId, nodeIdFromPublicKey, verifyKeyFromPublicKey } from '../../base/identity/node-id.ts';
 
 export class AuthorKey {
@@ -22,14 +21,14 @@ export class AuthorKey {
 }
 
 export class AuthorKeys {
-  readonly #known: LRUCache<string, AuthorKey>;
+  readonly #known: LRUCache<string, AuthorKey, Uint8Array>;
 
   constructor(capacity: number) {
-    this.#known = new LRUCache({ max: capacity });
+    this.#known = new LRUCache({ max: capacity, memoMethod: (_text, _stale, { context }) => new AuthorKey(context) });
   }
 
   get(raw: Uint8Array): AuthorKey {
     const text = Buffer.from(raw.buffer, raw.byteOffset, raw.length).toString('latin1');
-    return getOrInsert(this.#known, text, () => new AuthorKey(raw));
+    return this.#known.memo(text, { context: raw });
   }
 }

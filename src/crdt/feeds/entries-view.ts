@@ -9,7 +9,7 @@
  * - `of(key)` holds exactly the entries of visible authors, and no undefined value;
  * - each call that changes `of(key)` or `hiddenOf(key)` notifies the listener once, after all its changes are applied.
  */
-import { getOrInsert, SetMap } from '../../base/collections/maps.ts';
+import { SetMap } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 import type { FeedChange } from './feeds.ts';
@@ -114,7 +114,7 @@ export class EntriesView {
       this.#keysOf.remove(author, key);
       return true;
     }
-    getOrInsert(this.#visible, key, () => new Map()).set(author, value);
+    this.#visible.getOrInsertComputed(key, () => new Map()).set(author, value);
     this.#keysOf.add(author, key);
     return true;
   }

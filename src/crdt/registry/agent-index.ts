@@ -6,7 +6,6 @@
  * Buckets are sorted by id, so results are ordered, but they are sorted lazily. Additions and removals are buffered
  * until the next read, which walks the bucket anyway. So the cost of a change does not depend on the number of agents.
  */
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { byText, partitionPoint } from '../../base/collections/sorted.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { IndexedField, Test } from './criteria.ts';
@@ -130,7 +129,7 @@ export class AgentIndex {
         if (bucket?.size === 0) buckets.delete(key);
       }
       for (const key of now) {
-        if (!old.includes(key)) getOrInsert(buckets, key, () => new Bucket()).add(slot);
+        if (!old.includes(key)) buckets.getOrInsertComputed(key, () => new Bucket()).add(slot);
       }
     }
   }

@@ -16,7 +16,7 @@
  *   to another node: that is a `down` and an `up`.
  */
 
-import { getOrInsert, SetMap } from '../../base/collections/maps.ts';
+import { SetMap } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
 import type { AgentId } from '../../base/value.ts';
@@ -112,7 +112,7 @@ export class RegistryView {
   }
 
   #claim(record: AgentRecord): ClaimSlot {
-    const slot = getOrInsert(this.#slots, record.id, () => ({ id: record.id, record: undefined, claims: [] }));
+    const slot = this.#slots.getOrInsertComputed(record.id, () => ({ id: record.id, record: undefined, claims: [] }));
     const at = slot.claims.findIndex((claim) => claim.node === record.node);
     if (at >= 0) {
       slot.claims[at] = record;

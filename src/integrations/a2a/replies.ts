@@ -119,7 +119,7 @@ export function partsOf(content: unknown): PartJson[] {
 export const hasContent = (part: PartJson | null): boolean =>
   (part?.text ?? part?.data ?? part?.raw ?? part?.url ?? null) !== null;
 
-const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64');
+const base64 = (bytes: Uint8Array): string => bytes.toBase64();
 
 /** Bytes become base64, bigints text, and maps objects. */
 const asJson = (value: unknown): unknown =>

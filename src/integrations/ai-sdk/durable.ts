@@ -14,7 +14,6 @@ import {
 } from 'ai';
 import * as v from 'valibot';
 import { checkCall, functionOf, wholeFrom } from '../../base/checks/arguments.ts';
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { type Flow, QuorateError } from '../../index.ts';
 import { boundCopy } from '../wrappers.ts';
 import { agentLike } from './agent-copy.ts';
@@ -224,7 +223,7 @@ function downloadSteps(steps: Steps, download: Download): Download {
         if (file.isUrlSupportedByModel && download === downloadUnsupported) return null;
         const key = `${file.isUrlSupportedByModel} ${file.url.href}`;
         // The input tells a chat's recorded downloads apart. The link itself may hold a secret.
-        return getOrInsert(fetched, key, () =>
+        return fetched.getOrInsertComputed(key, () =>
           steps.run('download', async () => (await download([file]))[0] ?? null, { input: hash('sha256', key) }),
         );
       }),

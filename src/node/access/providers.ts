@@ -5,7 +5,6 @@ import type { AccessGrant } from '../../base/access/access.ts';
 import { grantEntries } from '../../base/access/grant.ts';
 import type { IdentityProvider, TokenVerifier } from '../../base/access/identity-provider.ts';
 import { checked } from '../../base/checks/arguments.ts';
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import type { Runtime } from '../../base/runtime/runtime.ts';
@@ -143,7 +142,7 @@ export class Providers {
   #keysOf(provider: IdentityProvider): jose.JWTVerifyGetKey {
     const { jwks, issuer } = provider;
     if (jwks === undefined) throw this.#refusal(provider, 'alg', 'it is not signed with HS256, and trust has no jwks');
-    return getOrInsert(this.#keySets, provider, () =>
+    return this.#keySets.getOrInsertComputed(provider, () =>
       isAddress(jwks)
         ? new KeySet(new URL(jwks), issuer, this.#parts.clock, (text) => this.#log(provider, 'outage', text)).keyOf
         : jose.createLocalJWKSet(jwks as jose.JSONWebKeySet),

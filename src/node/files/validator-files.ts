@@ -91,7 +91,7 @@ export const adviceOnGroup =
 const anchorFile = 'anchor';
 const formerFile = 'former-validators';
 
-const hexOf = ({ id }: Pick<GroupDefinition, 'id'>): string => Buffer.from(id).toString('hex');
+const hexOf = ({ id }: Pick<GroupDefinition, 'id'>): string => id.toHex();
 
 /**
  * Returns the log directory for this group. The log of an earlier group is kept, so that the node still honours its
@@ -130,7 +130,7 @@ const isOther = (mark: string | undefined, group: string): boolean =>
 async function groupIn(file: string): Promise<string | undefined> {
   const header = await kept(file, headerOf(file));
   const group = header && groupOfLog(header);
-  return group && Buffer.from(group).toString('hex');
+  return group?.toHex();
 }
 
 async function headerOf(file: string): Promise<Uint8Array> {
@@ -209,7 +209,7 @@ export function groupMemory(dataDir: string | undefined, name = memoryFile): Gro
       const definition = await read(file);
       return definition === undefined ? undefined : Buffer.from(definition, 'hex');
     },
-    save: (definition) => replaceWhole(file, checksummed(Buffer.from(definition).toString('hex'))),
+    save: (definition) => replaceWhole(file, checksummed(definition.toHex())),
   };
 }
 

@@ -9,8 +9,7 @@ import { checksummed, hasChecksum, verified } from '../../storage/checksum.ts';
 import { type OpenFile, openFile } from '../../storage/file-system.ts';
 import { createWhole, ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
 
-const textOf = (content: Uint8Array): string =>
-  Buffer.from(content.buffer, content.byteOffset, content.length).toString('hex');
+const textOf = (content: Uint8Array): string => content.toHex();
 
 async function read(file: string): Promise<Uint8Array | undefined> {
   const content = (await ifThere(readFile(file, 'latin1'))) ?? '';

@@ -6,7 +6,6 @@ import { parseOnce } from '../../agents/shared/hosts/entries.ts';
 import type { KindHosts } from '../../agents/shared/hosts/kind-hosts.ts';
 import { checkCall } from '../../base/checks/arguments.ts';
 import { didYouMean } from '../../base/checks/known-names.ts';
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { latest } from '../../base/forwarding.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -213,8 +212,8 @@ export class HomeDirectory implements MeshHomes {
     const { hosts, homes, groups } = this.#parts;
     const byHome = new Map<string, Map<string, NodeId[]>>();
     const add = (home: string, kind: string, node: NodeId): void => {
-      const kinds = getOrInsert(byHome, home, () => new Map());
-      getOrInsert(kinds, kind, () => []).push(node);
+      const kinds = byHome.getOrInsertComputed(home, () => new Map());
+      kinds.getOrInsertComputed(kind, () => []).push(node);
     };
     for (const kind of hosts?.kinds() ?? []) {
       const isInRoot = groups.isAlone || homes.schemeOf(kind) !== 'zone';

@@ -1,7 +1,6 @@
 /** Connects one group of validators to the rest of a node. A member follows the root, and the group of its home. */
 
 import { reportUnless } from '../../base/catching.ts';
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Timer } from '../../base/runtime/clock.ts';
@@ -432,7 +431,7 @@ export class FollowedGroup<Custom> {
   async #hasValidatedBefore(definition = this.ordering.definition): Promise<boolean> {
     if (definition === undefined) return false;
     const hasLog = (await this.#parts.files.beganAt(definition)) !== undefined;
-    return getOrInsert(this.#hadLog, definition.id.join(), () => hasLog);
+    return this.#hadLog.getOrInsertComputed(definition.id.join(), () => hasLog);
   }
 
   /** A restarted validator reports its own former process, because there may be no other validator to notice the exit. */

@@ -46,7 +46,7 @@ export function localCoordination<Custom>(
     validators: new LocalValidators(identity.id, group),
     onUsage: usageLogger(assembly.options.logger, assembly.clock, nameOf),
     status: () => ({
-      group: Buffer.from(group).toString('hex'),
+      group: group.toHex(),
       validators: [identity.id],
       present: [identity.id],
       quorum: 1,

@@ -3,7 +3,7 @@
  * that one's run and stack. `Log` prints such repeats once a minute, with their count.
  */
 
-import { getOrInsert, keepNewest } from '../../base/collections/maps.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import { isDeclined, limitedForMs, rootCause } from '../../base/errors.ts';
 import { type ErrorGroup, seriesLength, stepMs } from '../../base/reporting/activity.ts';
 import { errorGroupOf, errorTypeOf, isFault, isRefusal } from '../../base/reporting/error-group.ts';
@@ -136,7 +136,7 @@ export class Failures {
     const error = fits ? own : `other errors (${isRefusal(own) ? 'declined' : type})`;
     const example = { since: now, attempts: 0 };
     const fresh = (): Group => ({ source, error, release, isFault: isFault(type), failed: [], example });
-    const group = getOrInsert(this.#groups, keyFor(error), fresh);
+    const group = this.#groups.getOrInsertComputed(keyFor(error), fresh);
     if (now - group.example.since > windowMs) group.example = example;
     keepNewest(this.#groups, keyFor(error), group, maxGroups);
     return group;

@@ -1,6 +1,5 @@
 /** The report of a run that has ended, and the names under which runs are counted. */
 
-import { getOrInsert } from '../../base/collections/maps.ts';
 import type { KindActivity } from '../../base/reporting/activity.ts';
 import { shellTerm } from '../../base/terms.ts';
 import type { Thrown } from '../../base/thrown.ts';
@@ -48,7 +47,7 @@ export function countByOwner(items: Iterable<Source & { readonly runs?: number }
   const totals = new Map<string, { readonly owner: Owner; runs: number }>();
   for (const item of items) {
     const owner = ownerOf(item);
-    getOrInsert(totals, keyOf(owner), () => ({ owner, runs: 0 })).runs += item.runs ?? 1;
+    totals.getOrInsertComputed(keyOf(owner), () => ({ owner, runs: 0 })).runs += item.runs ?? 1;
   }
   return totals;
 }

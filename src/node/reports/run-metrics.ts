@@ -1,5 +1,4 @@
 /** Turns reports into metrics. Labels have names from the code, and no id or message. */
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { errorTypeOf } from '../../base/reporting/error-group.ts';
 import type { Facts } from '../../base/reporting/telemetry.ts';
 import type { NodeTelemetry, Reading, RunReadings } from '../telemetry/figures.ts';
@@ -47,7 +46,7 @@ export class RunMetrics {
     const key = JSON.stringify(labels);
     const fits = this.#ended.has(key) || this.#ended.size < maxSeries;
     const counted = fits ? labels : { ...other, 'quorate.outcome': outcome };
-    getOrInsert(this.#ended, fits ? key : outcome, (): Count => [0, counted])[0] += 1;
+    this.#ended.getOrInsertComputed(fits ? key : outcome, (): Count => [0, counted])[0] += 1;
     this.#telemetry.record('quorate.run.wait', waitMs, fits ? names : other);
     this.#telemetry.record('quorate.run.duration', durationMs, fits ? names : other);
   }

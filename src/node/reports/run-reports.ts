@@ -1,5 +1,5 @@
 /** Makes one report of each run that ends on this node. Metrics, health, the log and the dashboard all come from it. */
-import { getOrInsert, keepNewest } from '../../base/collections/maps.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import { seriesLength, stepMs } from '../../base/reporting/activity.ts';
 import { isNotApproved } from '../../base/reporting/error-group.ts';
 import type { Logger } from '../../base/reporting/log.ts';
@@ -93,7 +93,7 @@ export class RunReports implements RunReporter {
 
   #count({ source, error, waitMs }: RunReport): void {
     const step = Math.floor(this.#parts.clock.now() / stepMs);
-    const recent = getOrInsert(this.recent, source.workflow, () => ({ source, buckets: [] }));
+    const recent = this.recent.getOrInsertComputed(source.workflow, () => ({ source, buckets: [] }));
     const { buckets } = recent;
     let bucket = buckets.at(-1);
     if (bucket?.step !== step) {

@@ -6,7 +6,7 @@
  * a node that reads much still gets its commands through.
  */
 import { pushable } from 'it-pushable';
-import { getOrInsert, keepNewest } from '../../base/collections/maps.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import { stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
@@ -110,7 +110,7 @@ export class ChunkExchange {
       if (hasFailed) this.#distrust(peer);
     };
     const protocol = this.#protocol;
-    return getOrInsert(this.#links, peer, () => new ChunkLink({ ...this.#parts, peer, protocol, onEnd }));
+    return this.#links.getOrInsertComputed(peer, () => new ChunkLink({ ...this.#parts, peer, protocol, onEnd }));
   }
 
   #distrust(peer: NodeId): void {

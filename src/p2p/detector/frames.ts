@@ -53,9 +53,7 @@ export function decodeControlFrame(bytes: Uint8Array): ControlFrame | undefined 
     case 2:
       return bytes.length === 15 ? { type: 'ack', seq, lagMs: u16At(bytes, 5), digest: bytes.slice(7, 15) } : undefined;
     case 3:
-      return bytes.length === 13
-        ? { type: 'ping-req', seq, target: Buffer.from(bytes.subarray(5, 13)).toString('hex') }
-        : undefined;
+      return bytes.length === 13 ? { type: 'ping-req', seq, target: bytes.subarray(5, 13).toHex() } : undefined;
     case 4: {
       const ok = bytes[5] as number;
       return bytes.length === 6 && ok <= 1 ? { type: 'ping-reply', seq, ok: ok === 1 } : undefined;

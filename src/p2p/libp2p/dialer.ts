@@ -4,7 +4,6 @@ import { lookup } from 'node:dns/promises';
 import type { Connection } from '@libp2p/interface';
 import { tryGetNetConfig } from '@libp2p/utils';
 import { CODE_P2P, type Multiaddr, multiaddr } from '@multiformats/multiaddr';
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { relayOf } from '../../base/identity/relayed-address.ts';
@@ -79,7 +78,7 @@ export class Dialer {
     // Refuse only a peer that the address names. The peer that last answered there may have been replaced.
     const denial = named === undefined ? undefined : this.#port.denial(named);
     if (denial !== undefined) throw refusalError('NOT_ALLOWED', denial, 'us', address);
-    const dial = getOrInsert(this.#dials, address, () =>
+    const dial = this.#dials.getOrInsertComputed(address, () =>
       this.#dial(target, address, options).finally(() => this.#dials.delete(address)),
     );
     return untilAborted(dial, options.signal);

@@ -35,7 +35,7 @@ export class Tunnels {
 
   offer(to: Destination): Tunnel | undefined {
     if (this.#all.size >= maxTunnels) return undefined;
-    const ticket = Buffer.from(this.#randomBytes(16)).toString('hex');
+    const ticket = this.#randomBytes(16).toHex();
     const ending = new AbortController();
     const expiry = this.#clock.after(ticketMs, () => this.#unused.get(ticket)?.close());
     const close = (): void => {

@@ -175,7 +175,7 @@ type Choice = AgentId | null | undefined;
 const all = <Reply>(value: Reply): unknown => value;
 
 /** Returns a key that is equal for values with equal content. */
-const keyOf = (value: unknown): string => Buffer.from(canonical(encodeHeld(value))).toString('base64');
+const keyOf = (value: unknown): string => canonical(encodeHeld(value)).toBase64();
 
 /** Returns the candidates that have a valid weight, with their weights. */
 function weigh<Reply>(

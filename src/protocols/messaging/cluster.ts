@@ -3,7 +3,6 @@
  * to the node listed in the registry. The transport authenticates the caller, so the caller itself follows an agent
  * that moved, and no intermediate node forwards the call (decision record 0012).
  */
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { within } from '../../base/runtime/waiting.ts';
@@ -212,11 +211,11 @@ export class ClusterMessaging extends LocalMessaging {
   }
 
   #channelsTo(peer: NodeId): StreamChannels {
-    return getOrInsert(this.#streamChannels, peer, () => new StreamChannels({ ...this.#host, peer }));
+    return this.#streamChannels.getOrInsertComputed(peer, () => new StreamChannels({ ...this.#host, peer }));
   }
 
   #link(peer: NodeId): PeerLink {
-    return getOrInsert(this.#links, peer, () => new PeerLink({ ...this.#host, peer }));
+    return this.#links.getOrInsertComputed(peer, () => new PeerLink({ ...this.#host, peer }));
   }
 
   #makeHost(): PeerHost {

@@ -7,7 +7,6 @@
  * repeat runs again if it arrives after `dedupMs`, or after newer keys have evicted its entry.
  */
 
-import { getOrInsert } from '../../base/collections/maps.ts';
 import type { MessagingLimits } from './limits.ts';
 
 type DedupLimits = Pick<MessagingLimits, 'dedupMs' | 'dedupEntries' | 'dedupEntriesPerCaller' | 'dedupBytes'>;
@@ -63,7 +62,7 @@ export class DedupWindow<Run, Outcome> {
       return undefined;
     if (this.#entries >= this.#limits.dedupEntries && !this.#forgetOldest(this.#settled)) return undefined;
     const entry: DedupEntry<Run, Outcome> = { caller, key, run, outcome: undefined, bytes: 0, settledAt: 0 };
-    getOrInsert(this.#callers, caller, () => new Map()).set(key, entry);
+    this.#callers.getOrInsertComputed(caller, () => new Map()).set(key, entry);
     this.#entries += 1;
     return entry;
   }

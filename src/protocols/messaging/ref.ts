@@ -1,7 +1,6 @@
 /** The types of `ref`, and the small proxy behind it. */
 
 import type { Arrived } from '../../base/arrived.ts';
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { defensiveCopy } from '../../base/encoding/payload-copy.ts';
 import { hasExtraArgument } from '../../base/extra-argument.ts';
 import type { AgentId } from '../../base/value.ts';
@@ -95,7 +94,7 @@ export function createRef<Api>(messaging: RefTarget, given: AgentId | Criteria, 
       if (typeof name !== 'string' || name === 'then' || name === 'toJSON') return undefined;
       if (name in Object.prototype) return Reflect.get(Object.prototype, name);
       if (lifecycleHooks.has(name) && hasMethod?.(name) === false) return undefined;
-      return getOrInsert(methods, name, () => refMethod(messaging, target, name));
+      return methods.getOrInsertComputed(name, () => refMethod(messaging, target, name));
     },
   }) as AgentRef<Api>;
 }

@@ -10,7 +10,6 @@
  */
 
 import { CallOrder, type Place } from '../../base/call-order.ts';
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { type ErrorData, isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -204,7 +203,7 @@ export class SendQueues {
   }
 
   #queueOf(agent: AgentId): SendQueue {
-    return getOrInsert(this.#queues, agent, () => new SendQueue());
+    return this.#queues.getOrInsertComputed(agent, () => new SendQueue());
   }
 
   #onChange(agent: AgentId, queue: SendQueue): void {

@@ -7,7 +7,6 @@
  * Otherwise a program's call carries on when its caller gives up, as a stored call does. A subject's call must not be
  * admitted after its request has ended, because its token may have ended too.
  */
-import { getOrInsert } from '../../base/collections/maps.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import { type BacklogMeter, type Begin, patienceMsOf, userPatienceMs } from '../../base/load/admission.ts';
 import type { LoadControl } from '../../base/load/load-control.ts';
@@ -122,7 +121,7 @@ export class WaitingCalls {
     const name = laneOf(invocation);
     const refusal = isNew ? this.#refusalOf(invocation, this.#lanes.get(name), isAwaited) : undefined;
     if (refusal !== undefined) return refusal;
-    const lane = getOrInsert(this.#lanes, name, () => this.#newLane());
+    const lane = this.#lanes.getOrInsertComputed(name, () => this.#newLane());
     lane.open += 1;
     const call = new OpenCall(this.#load, lane, isAwaited);
     const mustWait = isNew && !this.#load.tryBegin();
@@ -153,7 +152,7 @@ export class WaitingCalls {
 
   #enqueue(invocation: Invocation, call: OpenCall, run: (call: OpenCall) => void): void {
     const { agent, subject } = invocation;
-    const calls = getOrInsert(this.#byAgent, agent, () => new Map<Invocation, Begin>());
+    const calls = this.#byAgent.getOrInsertComputed(agent, () => new Map<Invocation, Begin>());
     if (subject === undefined) invocation.phase = 'running';
     const begin = (): boolean => {
       this.#load.withdraw(begin);

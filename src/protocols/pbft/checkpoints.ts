@@ -9,7 +9,6 @@
  * - A replica signs a checkpoint only after the executed batches are on disk. So every proof has f + 1 honest signers
  *   that can recompute the state after a crash. New views start from that state, and drop what came before.
  */
-import { getOrInsert } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { encodeMessage, encodeStable, headDigest } from './encoding.ts';
 import { type Group, isValidator, quorumOf } from './group.ts';
@@ -125,7 +124,7 @@ export function resumeCheckpoints(turn: Turn): void {
 }
 
 function votesFor(state: ReplicaState, seq: number): Map<NodeId, Checkpoint> {
-  return getOrInsert(state.checkpoints, seq, () => new Map<NodeId, Checkpoint>());
+  return state.checkpoints.getOrInsertComputed(seq, () => new Map<NodeId, Checkpoint>());
 }
 
 export function onCheckpoint(turn: Turn, vote: Checkpoint): void {

@@ -178,7 +178,7 @@ function takePart(state: ReplicaState, transfer: Transfer, part: number, bytes: 
     transfer.parts.set(part, Uint8Array.from(bytes));
     return true;
   }
-  const hex = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('hex');
+  const hex = bytes.toHex();
   const chunks = hex.match(/.{64}/g) ?? [];
   if (chunks.length !== Math.ceil(head.bytes / parametersOf(state).chunkBytes)) return false;
   if (bytes.length !== chunks.length * 32 || rootOf(chunks) !== head.root) return false;

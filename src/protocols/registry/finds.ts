@@ -8,7 +8,6 @@
 
 import * as v from 'valibot';
 import { ignoring } from '../../base/catching.ts';
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { decodeAnyForm, encodeValue } from '../../base/encoding/codec.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
@@ -153,7 +152,7 @@ export class Finds {
       return known === undefined ? this.#ask({ criteria: target }, 'matching agents') : undefined;
     }
     if (registry.lookup(target) !== undefined) return undefined;
-    return getOrInsert(this.#running, target, () =>
+    return this.#running.getOrInsertComputed(target, () =>
       this.#ask({ ids: [target] }, `agent '${target}'`).finally(() => this.#running.delete(target)),
     );
   }

@@ -3,7 +3,6 @@
  * Nothing is sent periodically. Envelopes that are new to this node are forwarded.
  */
 
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Rng } from '../../base/runtime/clock.ts';
@@ -126,7 +125,7 @@ export class Exchanges {
     if (this.#stopping || !this.#parts.network.isConnected(peer)) {
       return Promise.reject(new QuorateError('PEER_UNREACHABLE', `${peer} is not connected.`, { peer }));
     }
-    const { promise } = getOrInsert(this.#awaited, peer, () => Promise.withResolvers());
+    const { promise } = this.#awaited.getOrInsertComputed(peer, () => Promise.withResolvers());
     this.request(peer, 'urgent');
     return promise;
   }
@@ -157,7 +156,7 @@ export class Exchanges {
       await this.#run(await this.#open(peer), 'initiator');
       this.#awaited.get(peer)?.resolve();
       this.#awaited.delete(peer);
-      return Buffer.from(store.rootDigest()).toString('hex');
+      return store.rootDigest().toHex();
     } catch (error) {
       log('debug', 'An exchange of feeds failed; it is tried again later.', { peer, error: messageOf(error) });
       // Retry explicitly. Otherwise only a probe's ack would trigger a retry, and not every neighbour is probed.

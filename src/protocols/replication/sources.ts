@@ -8,7 +8,6 @@
  */
 
 import { isOneOf } from '../../base/catching.ts';
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { asError } from '../../base/errors.ts';
 import { type NodeId, publicKeyFromNodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
@@ -110,7 +109,7 @@ export class Sources {
   caughtUp(peer: NodeId): Promise<void> {
     if ([...this.#sources.values()].some(({ owed }) => owed === 0)) return Promise.resolve();
     if (this.#hasStopped || !this.#parts.network.isConnected(peer)) return Promise.reject(connectionLost(peer));
-    const { promise } = getOrInsert(this.#awaited, peer, () => Promise.withResolvers());
+    const { promise } = this.#awaited.getOrInsertComputed(peer, () => Promise.withResolvers());
     this.reconcile();
     return promise;
   }

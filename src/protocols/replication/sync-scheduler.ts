@@ -6,7 +6,6 @@
  * Concurrency is limited because a joining node that asked all its neighbours at once would get everything from each.
  */
 
-import { getOrInsert } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { backoffDelay } from '../../base/runtime/backoff.ts';
 import type { Clock, Rng, Timer } from '../../base/runtime/clock.ts';
@@ -80,7 +79,7 @@ export class SyncScheduler {
   }
 
   #state(peer: NodeId): PeerState {
-    return getOrInsert(this.#peers, peer, () => ({
+    return this.#peers.getOrInsertComputed(peer, () => ({
       running: false,
       wanted: undefined,
       lastStart: Number.NEGATIVE_INFINITY,

@@ -79,7 +79,7 @@ export { ValueStore } from './values/value-store.ts';
 export type KnownAgent = Pick<AgentRecord, 'node' | 'zone'> & Partial<AgentRecord>;
 
 /** Returns a random unique id of 32 hexadecimal digits. */
-export const newId = ({ rng }: Pick<Store, 'rng'>): string => Buffer.from(rng.bytes(16)).toString('hex');
+export const newId = ({ rng }: Pick<Store, 'rng'>): string => rng.bytes(16).toHex();
 
 /** The stamp in the last id that each node made up. */
 const stamps = new WeakMap<Store, number>();
@@ -91,7 +91,7 @@ const stamps = new WeakMap<Store, number>();
 export function newAscendingId(store: Store): string {
   const stamp = Math.max((stamps.get(store) ?? 0) + 1, Math.floor(store.clock.wallNow()) * 1_024);
   stamps.set(store, stamp);
-  return stamp.toString(16).padStart(14, '0').slice(-14) + Buffer.from(store.rng.bytes(9)).toString('hex');
+  return stamp.toString(16).padStart(14, '0').slice(-14) + store.rng.bytes(9).toHex();
 }
 
 /** The agents that may be asleep, and that a message wakes. */

@@ -21,8 +21,7 @@ export const staged = '.encrypting';
 
 export const createDirectoryKey = (keys: EncryptionKeys): DataKey => keys.createDataKey(context);
 
-export const withChecksum = (wrapped: Uint8Array): string =>
-  `${Buffer.from(wrapped).toString('base64')} ${crc32(wrapped)}\n`;
+export const withChecksum = (wrapped: Uint8Array): string => `${wrapped.toBase64()} ${crc32(wrapped)}\n`;
 
 /** Returns undefined if the text is damaged. */
 export function wrappedIn(text: string): Uint8Array | undefined {

@@ -1,6 +1,5 @@
 /** Finds out which conditions of a write a server honours, because some ignore them and report success. */
 import { ignoring } from '../../base/catching.ts';
-import { getOrInsert } from '../../base/collections/maps.ts';
 import { isUnsupported } from './s3-errors.ts';
 
 export type Header = 'If-None-Match' | 'If-Match';
@@ -55,7 +54,7 @@ export class Conditions {
   }
 
   #trial(header: Header): Promise<boolean> {
-    return getOrInsert(this.#trials, header, () => this.#run(header));
+    return this.#trials.getOrInsertComputed(header, () => this.#run(header));
   }
 
   async #run(header: Header): Promise<boolean> {

@@ -69,7 +69,7 @@ function verifyLink(
   ifOther: string,
 ): Certified {
   const certificate = certificateFromJson(link.certificate);
-  if (!trusted.includes(Buffer.from(certificate.group).toString('hex'))) throw unproved('other-group', ifOther);
+  if (!trusted.includes(certificate.group.toHex())) throw unproved('other-group', ifOther);
   if ('local' in link.founders && anchor !== undefined)
     throw unproved('other-epoch', 'its mesh is one process, which has no anchor');
   const trust = { ...link.founders, anchor };

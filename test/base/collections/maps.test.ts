@@ -1,10 +1,10 @@
 import { expect, it, vi } from 'vitest';
-import { addCount, getOrInsert, memoized, SetMap } from '../../../src/base/collections/maps.ts';
+import { addCount, memoized, SetMap } from '../../../src/base/collections/maps.ts';
 
 it('makes the value of a key once, even a falsy one', () => {
   const map = new Map<string, number>();
-  expect(getOrInsert(map, 'a', () => 0)).toBe(0);
-  expect(getOrInsert(map, 'a', () => 1)).toBe(0);
+  expect(map.getOrInsertComputed('a', () => 0)).toBe(0);
+  expect(map.getOrInsertComputed('a', () => 1)).toBe(0);
 });
 
 it('remembers results until it needs room', () => {

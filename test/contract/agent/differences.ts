@@ -12,11 +12,11 @@ export interface Setting extends KindOptions {
 }
 
 const kinds = {
-  "with `home: 'byKey'`, in a mesh": ({ home, isAlone }) => home === 'zone' && !isAlone,
+  "with `home: 'byKey'`, in a mesh": ({ home, isAlone }) => home === 'byKey' && !isAlone,
   'with `hosts`': ({ hosts }) => hosts !== undefined,
   "with `home: 'byKey'`, or spread in a mesh": ({ home, isAlone }) =>
-    home === 'zone' || (home === 'spread' && !isAlone),
-  "without `home: 'byKey'`": ({ home }) => home !== 'zone',
+    home === 'byKey' || (home === 'spread' && !isAlone),
+  "without `home: 'byKey'`": ({ home }) => home !== 'byKey',
   'at a linked site': ({ isLinked }) => isLinked === true,
 } satisfies Record<string, (setting: Setting) => boolean>;
 

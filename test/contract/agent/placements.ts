@@ -29,7 +29,7 @@ function host(mesh: Mesh, kind: Member): readonly AsyncDisposable[] {
 const keysOf =
   ({ home }: KindOptions): Stage['keyOf'] =>
   (name) =>
-    home === 'zone' ? `${name.endsWith('bo') ? 'west' : 'east'}/${name}` : name;
+    home === 'byKey' ? `${name.endsWith('bo') ? 'west' : 'east'}/${name}` : name;
 
 const oneProcess =
   (options: KindOptions): Placement =>
@@ -137,7 +137,7 @@ const neighbours: Placement = async (logger, seed) => {
   const names = ['hub', 'desk', 'east', 'west'];
   const nodes = names.map((zone) => ({ logger, ...(zone !== 'hub' && { zone, link }) }));
   const sim = await simulateMesh({ nodes, crews: { all: { agents: grant.agents } }, validators: 1, seed });
-  const options = { home: 'zone' } as const;
+  const options = { home: 'byKey' } as const;
   const kind = member('member', { ...options, idleMs });
   const at = (name: unknown): Mesh => sim.nodes[Math.max(0, names.indexOf(String(name)))] as Mesh;
   const restart = async (...sites: string[]): Promise<void> => {
@@ -201,11 +201,11 @@ const neighbours: Placement = async (logger, seed) => {
 
 export const placements = {
   process: oneProcess({}),
-  'process-zone': oneProcess({ home: 'zone' }),
+  'process-zone': oneProcess({ home: 'byKey' }),
   'process-spread': oneProcess({ home: 'spread', eager: true }),
   cluster: simulated([{}, {}], () => ({})),
-  zone: simulated([{ mode: 'hybrid', zone: 'east' }, { home: 'west' }], () => ({ home: 'zone' })),
-  link: simulated([{ zone: 'east', link: { grant } }, { home: 'west' }], () => ({ home: 'zone', eager: true })),
+  zone: simulated([{ mode: 'hybrid', zone: 'east' }, { home: 'west' }], () => ({ home: 'byKey' })),
+  link: simulated([{ zone: 'east', link: { grant } }, { home: 'west' }], () => ({ home: 'byKey', eager: true })),
   spread: simulated([{ home: 'east' }, { home: 'west' }], () => ({ home: 'spread', eager: true })),
   'shard-of-three': simulated([{ home: 'east' }, { home: 'east' }, { home: 'east' }], () => ({ home: 'spread' })),
   hosts: simulated([{}, {}], (hosts) => ({ hosts })),

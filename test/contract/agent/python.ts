@@ -72,7 +72,7 @@ const hostedByPython =
     return {
       kind: member('member', options),
       setting: options,
-      keyOf: (name) => (options.home === 'zone' ? `east/${name}` : name),
+      keyOf: (name) => (options.home === 'byKey' ? `east/${name}` : name),
       ask: (operation) => operation(caller),
       pause: (ms) => sim.advance(ms),
       patienceMs: 60_000,
@@ -87,6 +87,6 @@ const hostedByPython =
 
 export const pythonPlacements = {
   python: hostedByPython({}, {}),
-  'python-zone': hostedByPython({ mode: 'hybrid', zone: 'east' }, { home: 'zone' }),
+  'python-zone': hostedByPython({ mode: 'hybrid', zone: 'east' }, { home: 'byKey' }),
   'python-spread': hostedByPython({ home: 'east' }, { home: 'spread' }),
 } satisfies Record<string, Placement>;

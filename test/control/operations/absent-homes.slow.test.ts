@@ -22,7 +22,7 @@ const code = `
 import { defineAgent } from '${new URL('../../../src/index.ts', import.meta.url)}';
 export const till = defineAgent({
   name: 'till',
-  home: 'zone',
+  home: 'byKey',
   state: { sold: 0 },
   actions: {
     async sell({ state, flow, streams, alarms }) {

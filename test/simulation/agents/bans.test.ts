@@ -9,7 +9,7 @@ const banned = { code: 'NOT_PERMITTED', data: { reason: 'revoked', isBanned: tru
 type Starts = Record<string, { start(message: unknown, options: object): Promise<unknown> }>;
 
 /** Returns a kind whose steps are noted in `effects`, by key. */
-function outboxOf(effects: string[], name = 'outbox', more: { home?: 'zone' | 'spread'; hosts?: string[] } = {}) {
+function outboxOf(effects: string[], name = 'outbox', more: { home?: 'byKey' | 'spread'; hosts?: string[] } = {}) {
   return defineAgent({
     name,
     ...more,
@@ -230,7 +230,7 @@ it('only the hosts of a kind can cancel its calls by a ban', async () => {
 });
 
 it.each([
-  ['site', { mode: 'hybrid', zone: 'shop' }, 'zone'],
+  ['site', { mode: 'hybrid', zone: 'shop' }, 'byKey'],
   ['shard', { home: 'shop' }, 'spread'],
 ] as const)('a %s that was away takes over a ban and its lifting', async (_, options, home) => {
   await using sim = await simulateMesh({ nodes: [{}, options], validators: 1 });

@@ -49,8 +49,8 @@ const grant = { agents: [{ prefix: 'draft/', methods: ['edit', 'checked', 'edits
 const placements: Record<string, Placement> = {
   cluster: { hosts: [{}, {}] },
   'durable methods': { hosts: [{}, {}], isByName: true },
-  home: { hosts: [{ home: 'east' }, { home: 'east' }, { home: 'east' }], options: { home: 'zone', eager: true } },
-  link: { hosts: [{ zone: 'east', link: { grant } }], options: { home: 'zone' } },
+  home: { hosts: [{ home: 'east' }, { home: 'east' }, { home: 'east' }], options: { home: 'byKey', eager: true } },
+  link: { hosts: [{ zone: 'east', link: { grant } }], options: { home: 'byKey' } },
 };
 
 function defineByName({ agents }: Mesh): void {

@@ -54,7 +54,7 @@ const growing = (mesh: Mesh) => mesh.health().findings.filter(({ check }) => che
 describe('the origin', () => {
   async function members(nodes: readonly SimulatedNodeOptions[]) {
     const { sim, mesh } = await simulate(nodes);
-    const kind = member('member', { home: 'zone', eager: true });
+    const kind = member('member', { home: 'byKey', eager: true });
     for (const host of sim.nodes.slice(1)) {
       host.agents.host(kind);
       defineWorkflow(host, 'chore');

@@ -181,7 +181,7 @@ it.each([0.5, 1.5, 3.5, 4.5, 5.5])('keeps calls in order and once if the host is
   expect(steps).toEqual(['a', 'b']);
 });
 
-it.each(['zone', 'spread'] as const)('stores the call of an agent whose home is by %s', async (home) => {
+it.each(['byKey', 'spread'] as const)('stores the call of an agent whose home is by %s', async (home) => {
   await using mesh = await simulateMesh({ nodes: [{}, { home: 'eu' }], validators: 1, latency: 1 });
   const [office, shop] = mesh.nodes;
   const till = defineAgent({

@@ -4,7 +4,7 @@ import { chatsOf, defineChat } from '../../../src/ai-sdk.ts';
 import { type AgentDefinition, defineAgent, type Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
-type Home = 'zone' | 'spread' | undefined;
+type Home = 'byKey' | 'spread' | undefined;
 
 /** A caller, and three nodes of one home, of which the first hosts the kind. */
 async function meshIn(home: Home) {
@@ -73,7 +73,7 @@ async function meshIn(home: Home) {
   };
 }
 
-describe.each([undefined, 'zone', 'spread'] as const)('with home: %s', (home) => {
+describe.each([undefined, 'byKey', 'spread'] as const)('with home: %s', (home) => {
   it('a draining agent answers queries, and its actions run once and in order', async () => {
     await using all = await meshIn(home);
     const { sim, caller, first, second } = all;

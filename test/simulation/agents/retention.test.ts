@@ -13,7 +13,7 @@ async function shop({
   writers,
   skipIdle = false,
 }: {
-  home?: 'zone' | 'spread';
+  home?: 'byKey' | 'spread';
   accounts?: number;
   writers?: number;
   skipIdle?: boolean;
@@ -89,7 +89,7 @@ it.each<[string, (t: Shop, n: number) => Promise<unknown>]>([
   ]);
 });
 
-describe.each([{}, { home: 'zone' }, { home: 'spread' }] as const)('with %o', (where) => {
+describe.each([{}, { home: 'byKey' }, { home: 'spread' }] as const)('with %o', (where) => {
   it('health warns before the first result goes, and its key then refuses a repeat', async () => {
     await using t = await shop(where);
     const seen = new Set<string>();

@@ -31,7 +31,7 @@ async function start(shape: Shape, seed = 1) {
   const read = (where: string, now: number) => readings.set(where, (readings.get(where) ?? new Set<number>()).add(now));
   const till = defineAgent({
     name: 'till',
-    ...(prefix !== '' && { home: 'zone' as const }),
+    ...(prefix !== '' && { home: 'byKey' as const }),
     state: { sold: 0 },
     actions: {
       sell: ({ state }) => ++state.sold,

@@ -6,7 +6,7 @@ import { MeshSaver } from '../../../src/langgraph.ts';
 import { MeshSession } from '../../../src/openai-agents.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
-const home = { home: 'zone' } as const;
+const home = { home: 'byKey' } as const;
 const item = { role: 'user', content: 'Hello' } as const;
 const put = (saver: MeshSaver, thread_id: string) =>
   saver.put({ configurable: { thread_id } }, emptyCheckpoint(), { source: 'input', step: -1, parents: {} }, {});

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { defineAgent, type Mesh } from '../../../src/index.ts';
 import { checkDeploy, simulateMesh } from '../../../src/testing.ts';
 
-const till = (home?: 'zone' | 'spread') =>
+const till = (home?: 'byKey' | 'spread') =>
   defineAgent({
     name: 'till',
     ...(home && { home }),
@@ -11,7 +11,7 @@ const till = (home?: 'zone' | 'spread') =>
     actions: { sell: ({ state }) => ++state.sold },
     queries: { sold: ({ state }) => state.sold },
   });
-const [inRoot, inZones] = [till(), till('zone')];
+const [inRoot, inZones] = [till(), till('byKey')];
 const officeAndShop = () => simulateMesh({ nodes: [{}, { mode: 'hybrid', zone: 'shop' }], validators: 1 });
 const findingOf = (mesh: Mesh) => mesh.health().findings.find(({ check }) => check === 'home rules');
 const conflict = (text: RegExp) => ({ code: 'CONFLICT', message: expect.stringMatching(text) });
@@ -87,9 +87,9 @@ it('names the stream that is in the way', async () => {
 });
 
 it.each([
-  [undefined, 'zone', /root keeps agents/],
-  ['zone', 'spread', /never changes/],
-  ['spread', 'zone', /never changes/],
+  [undefined, 'byKey', /root keeps agents/],
+  ['byKey', 'spread', /never changes/],
+  ['spread', 'byKey', /never changes/],
 ] as const)('a deploy from %s to %s fails the check, and then each call at once', async (before, after, why) => {
   await using sim = await officeAndShop();
   const [office, shop] = sim.nodes;

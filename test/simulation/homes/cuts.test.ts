@@ -5,7 +5,7 @@ import { simulateMesh } from '../../../src/testing.ts';
 
 type Id = readonly [kind: 'till' | 'ledger', key: string];
 
-const kindOf = (name: string, home?: 'zone') =>
+const kindOf = (name: string, home?: 'byKey') =>
   defineAgent({
     name,
     ...(home && { home }),
@@ -17,7 +17,7 @@ const kindOf = (name: string, home?: 'zone') =>
     },
     queries: { count: ({ state }) => state.count },
   });
-const kinds: Record<Id[0], ReturnType<typeof kindOf>> = { till: kindOf('till', 'zone'), ledger: kindOf('ledger') };
+const kinds: Record<Id[0], ReturnType<typeof kindOf>> = { till: kindOf('till', 'byKey'), ledger: kindOf('ledger') };
 
 /** Node 0 is the office, which hosts the ledgers. The shops `a` and `b` host the tills. */
 async function chain() {

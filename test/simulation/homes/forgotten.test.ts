@@ -8,8 +8,8 @@ import { startSimulation } from '../../../src/testing/simulation.ts';
 import { half } from '../seeds.ts';
 
 const homes = {
-  site: { rule: 'zone', node: { mode: 'hybrid', zone: 'b' }, size: 1 },
-  region: { rule: 'zone', node: { home: 'b' }, size: 3 },
+  site: { rule: 'byKey', node: { mode: 'hybrid', zone: 'b' }, size: 1 },
+  region: { rule: 'byKey', node: { home: 'b' }, size: 3 },
   shard: { rule: 'spread', node: { home: 'b' }, size: 1 },
 } as const;
 const keys = Array.from({ length: 10 }, (_, at) => `b/${at}`);
@@ -87,11 +87,11 @@ describe.each(half(Object.entries(homes)))('a forgotten %s', (_, { rule, node, s
     const [b] = members as [Mesh];
     sim.heal();
     while (!root.homes.list().some(({ name }) => name === 'b')) await sim.advance(20);
-    expect(await all.addVia(root)).toEqual([rule === 'zone' ? 'NO_VALIDATORS' : 1]);
+    expect(await all.addVia(root)).toEqual([rule === 'byKey' ? 'NO_VALIDATORS' : 1]);
     await sim.advance(3_000);
     const before = { ...effects };
     expect(Math.min(before.alarms, before.steps)).toBeGreaterThan(0);
-    expect(await all.addVia(b)).toEqual([rule === 'zone' ? 'CONFLICT' : 2]);
+    expect(await all.addVia(b)).toEqual([rule === 'byKey' ? 'CONFLICT' : 2]);
     if (rule === 'spread') await all.log.append('after');
     else expect(await b.agents.inspect('account/b/0')).toMatchObject({ state: { sum: 100 } });
     await sim.advance(40_000);
@@ -103,7 +103,7 @@ describe.each(half(Object.entries(homes)))('a forgotten %s', (_, { rule, node, s
     for (const member of back) member.agents.host(account);
     await expect(back[0].homes.at('b').coordination.map('zone/b/stock').set('tea', 1)).rejects.toMatchObject(dissolved);
     await sim.advance(30_000);
-    expect(await all.addVia(back[0])).toEqual([rule === 'zone' ? 'CONFLICT' : 'NOT_DELIVERED']);
+    expect(await all.addVia(back[0])).toEqual([rule === 'byKey' ? 'CONFLICT' : 'NOT_DELIVERED']);
     expect(back[0].health().findings).toContainEqual(forgotten);
     expect([effects, all.logged.filter((text) => !text.includes('has been forgotten'))]).toEqual([before, []]);
   });

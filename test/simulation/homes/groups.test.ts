@@ -11,7 +11,7 @@ const eu = { home: 'eu' };
 const patiently = { timeoutMs: 120_000 };
 const till = defineAgent({
   name: 'till',
-  home: 'zone',
+  home: 'byKey',
   state: { sold: 0 },
   actions: { sell: ({ state }) => ++state.sold },
 });

@@ -11,7 +11,7 @@ import { simulateMesh } from '../../../src/testing.ts';
 const defineTill = (step: string) =>
   defineAgent({
     name: 'till',
-    home: 'zone',
+    home: 'byKey',
     state: { text: '' },
     actions: {
       keep({ state }, text: string) {
@@ -160,7 +160,7 @@ it('a full home is named with its largest user, and the others take new work', a
 it('the overview has the votes of a home, and leaves out the runs that answer them', async () => {
   await using sim = await simulateMesh({ nodes: [{}, { home: 'eu' }], validators: 1 });
   const [office, eu] = sim.nodes;
-  const voter = defineAgent({ name: 'voter', home: 'zone', actions: { greet: () => 'hello' }, vote: () => true });
+  const voter = defineAgent({ name: 'voter', home: 'byKey', actions: { greet: () => 'hello' }, vote: () => true });
   await eu.agents.host(voter).get('eu/1').greet();
   await eu.coordination.propose({ proposal: 'open late', participants: ['voter/eu/1'], scope: 'zone' });
   await sim.advance(10_000);

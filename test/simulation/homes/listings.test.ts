@@ -127,7 +127,7 @@ describe.each(rules)("with home: '%s'", (rule) => {
 });
 
 it('flow.find records no partial answer, and searches a site alone if it is asked to', async () => {
-  await using all = await stocked('zone');
+  await using all = await stocked('byKey');
   const { sim, east, till, inEast } = all;
   await all.cutOff(east);
   const asker = east.agents.get(till, 'east/1');
@@ -143,7 +143,7 @@ it('flow.find records no partial answer, and searches a site alone if it is aske
 
 it("a single process gives scope: 'zone' the same meaning", async () => {
   await using mesh = await createMesh();
-  const tills = mesh.agents.host(tillOf('zone'));
+  const tills = mesh.agents.host(tillOf('byKey'));
   for (const key of ['east/1', 'east/2', 'west/1']) await tills.get(key).sell();
   expect(await tills.get('east/1').search({ criteria: {}, scope: 'zone' })).toEqual(['till/east/1', 'till/east/2']);
   expect(await Array.fromAsync(mesh.agents.all('till', { prefix: 'we' }), ({ key }) => key)).toEqual(['west/1']);

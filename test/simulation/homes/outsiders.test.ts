@@ -6,10 +6,10 @@ import { simulateMesh } from '../../../src/testing.ts';
 it("another node runs a shard's children only while the shard lacks their code, and never those of a zone", async () => {
   await using sim = await simulateMesh({ nodes: [{}, { home: 'eu' }], validators: 1 });
   const [office, eu] = sim.nodes;
-  const host = (home: 'zone' | 'spread') =>
+  const host = (home: 'byKey' | 'spread') =>
     eu.agents.host(defineAgent({ name: `of-${home}`, home, actions: { where: ({ flow }) => flow.child('where') } }));
   const spread = host('spread').get('ada');
-  const resident = host('zone').get('eu/bo');
+  const resident = host('byKey').get('eu/bo');
   office.workflows.define('where', () => 'office');
   await sim.advance(8_000);
   const waiting = await resident.where.start();

@@ -15,7 +15,7 @@ import { node } from '../../mesh/mesh-nodes.ts';
 
 const till = defineAgent({
   name: 'till',
-  home: 'zone',
+  home: 'byKey',
   state: { sold: 0 },
   actions: { sell: ({ state }) => ++state.sold },
   clients: ['sell'],
@@ -113,7 +113,7 @@ it('a person answers rounds on both sides of a cut link', async () => {
   await using sim = await chain();
   const [office, shop] = sim.nodes;
   const poll = async (flow: MeshFlow) => (await flow.ask('hours', { participants: [{ subject: 'ada' }] })).answers;
-  const boss = defineAgent({ name: 'boss', home: 'zone', state: {}, actions: { poll: ({ flow }) => poll(flow) } });
+  const boss = defineAgent({ name: 'boss', home: 'byKey', state: {}, actions: { poll: ({ flow }) => poll(flow) } });
   const sides = [
     { mesh: shop, prefix: 'boss/shop/', run: await shop.agents.host(boss).get('shop/1').poll.start() },
     { mesh: office, prefix: '', run: await office.workflows.define('poll', poll).start() },
@@ -140,7 +140,7 @@ it('a chat at a site that is cut off finishes its answer after a crash, and the 
     }
   }
   const model = new MockLanguageModelV4({ doStream: async () => ({ stream: ReadableStream.from(slowly()) }) });
-  const host = (mesh: Mesh) => chatAgent(mesh, 'chat', () => ({ model }), { home: 'zone' });
+  const host = (mesh: Mesh) => chatAgent(mesh, 'chat', () => ({ model }), { home: 'byKey' });
   const pageOf = (chats: ReturnType<typeof host>, messages?: Page['messages']) =>
     new Page((_, request) => chats.respond('shop/ada', request), messages);
   const [atOffice, first] = [host(sim.nodes[0]), host(sim.nodes[1])];

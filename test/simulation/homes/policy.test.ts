@@ -117,7 +117,7 @@ it('a removed rule returns for a site that has used it before it heard of that',
   await using sim = await simulateMesh({ nodes: [{}, {}, { mode: 'hybrid', zone: 'shop' }], validators: 1 });
   sim.crash(sim.nodes[2]); // The root has not heard of its home yet.
   const [office, laptop] = sim.nodes;
-  const draft = laptop.agents.host(till({ home: 'zone' }));
+  const draft = laptop.agents.host(till({ home: 'byKey' }));
   await sim.advance(5_000);
   await draft[Symbol.asyncDispose]();
   await sim.advance(1_000);

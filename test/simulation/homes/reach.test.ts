@@ -47,7 +47,7 @@ describe.each(rules)("with home: '%s'", (rule) => {
       expect(await Array.fromAsync(aborted)).toEqual([]);
     }
     // None of those reads has given a spread name its home.
-    expect(await office.homes.of(early.id)).toBe(rule === 'zone' ? 'east' : '');
+    expect(await office.homes.of(early.id)).toBe(rule === 'byKey' ? 'east' : '');
 
     await east.agents.get(till, 'east/1').sell('tea', { idempotencyKey: 'first' });
     expect([await attached.result(), (await views.next()).value]).toEqual([1, 1]);
@@ -159,7 +159,7 @@ describe.each(rules)("with home: '%s'", (rule) => {
 });
 
 it('a handle says at once that a zone is no home', async () => {
-  await using all = await twoHomes('zone', tillOf('zone'));
+  await using all = await twoHomes('byKey', tillOf('byKey'));
   const none = { code: 'NO_VALIDATORS', data: { home: 'north' } };
   await expect(all.office.workflows.get('till/north/1/sell:a').result()).rejects.toMatchObject(none);
   await expect(all.office.streams.get('till/north/1/display').append(1)).rejects.toMatchObject(none);
@@ -169,7 +169,7 @@ it('a handle says at once that a zone is no home', async () => {
 });
 
 it('the outbox of a shop delivers to an agent of another home', async () => {
-  await using all = await twoHomes('zone', tillOf('zone'));
+  await using all = await twoHomes('byKey', tillOf('byKey'));
   await all.cutOff(all.east);
   await all.east.outbox.cast('till/west/1', 'tea', { method: 'sell' });
   all.sim.heal();

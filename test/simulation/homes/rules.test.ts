@@ -3,16 +3,16 @@ import { expect, it } from 'vitest';
 import { defineAgent, type Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
-const till = (options: { home?: 'zone' | 'spread'; name?: string; hosts?: readonly Mesh['id'][] } = {}) =>
+const till = (options: { home?: 'byKey' | 'spread'; name?: string; hosts?: readonly Mesh['id'][] } = {}) =>
   defineAgent({ name: 'till', ...options, state: { sold: 0 }, actions: { sell: ({ state }) => ++state.sold } });
-const inZones = till({ home: 'zone' });
+const inZones = till({ home: 'byKey' });
 const officeAndShop = () => simulateMesh({ nodes: [{}, { mode: 'hybrid', zone: 'shop' }], validators: 1 });
 const findingOf = (mesh: Mesh) => mesh.health().findings.find(({ check }) => check === 'home rules');
 
 it('refuses a home beside hosts, and for a kind whose name leaves no room for that of a home', async () => {
   await using sim = await simulateMesh({ nodes: 1 });
   const [{ agents, id }] = sim.nodes;
-  expect(() => agents.host(till({ home: 'zone', hosts: [id] }))).toThrow(/cannot be given with hosts/);
+  expect(() => agents.host(till({ home: 'byKey', hosts: [id] }))).toThrow(/cannot be given with hosts/);
   expect(() => agents.host(till({ home: 'spread', name: 'a'.repeat(31) }))).toThrow(/at most 30/);
 });
 

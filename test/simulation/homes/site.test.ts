@@ -7,7 +7,7 @@ it('keeps its calls, children, lists, streams and alarms through a crash, withou
   const charged: string[] = [];
   const till = defineAgent({
     name: 'till',
-    home: 'zone',
+    home: 'byKey',
     state: { sold: 0, rang: 0 },
     actions: {
       async sell({ state, flow, lists, streams, alarms }, item: string) {

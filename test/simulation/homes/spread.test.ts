@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { defineAgent, type Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
-const counter = <Home extends 'zone' | 'spread' | undefined>(home: Home) =>
+const counter = <Home extends 'byKey' | 'spread' | undefined>(home: Home) =>
   defineAgent({
     name: 'chat',
     ...(home && { home }),

@@ -4,14 +4,14 @@ import { redacted } from '../../../src/base/access/redact.ts';
 import { defineAgent } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
-const kind = (name: string, home?: 'zone') =>
+const kind = (name: string, home?: 'byKey') =>
   defineAgent({
     name,
     ...(home && { home }),
     state: { text: '' },
     actions: { note: ({ state }, text: string) => void Object.assign(state, { text }) },
   });
-const [profile, cart] = [kind('profile'), kind('cart', 'zone')];
+const [profile, cart] = [kind('profile'), kind('cart', 'byKey')];
 
 it('limits, usage, export and erasure reach each home, and name one that is away', async () => {
   await using sim = await simulateMesh({ nodes: [{}, { mode: 'hybrid', zone: 'shop' }], validators: 1 });

@@ -12,7 +12,7 @@ async function chain(scripts: Record<string, Script>) {
   const [quiet, log] = [() => {}, (text: string) => void logged.push(text)];
   const logger = { debug: quiet, info: quiet, warn: quiet, error: log };
   const sim = await simulateMesh({ nodes: [{ logger }, { logger, mode: 'hybrid', zone: 'shop' }], validators: 1 });
-  const kind = (name: string, home?: 'zone') =>
+  const kind = (name: string, home?: 'byKey') =>
     defineAgent({
       name,
       ...(home && { home }),
@@ -21,7 +21,7 @@ async function chain(scripts: Record<string, Script>) {
       vote: async ({ flow, key }) => !key.endsWith('slow') || (await flow.approve('vote', 'Well?')).approved,
       bid: ({ key }) => Number(key.split('/').at(-1)),
     });
-  const [clerks, tills] = [kind('clerk'), kind('till', 'zone')];
+  const [clerks, tills] = [kind('clerk'), kind('till', 'byKey')];
   const office = sim.nodes[0];
   office.agents.host(clerks);
   sim.nodes[1].agents.host(tills);
@@ -314,7 +314,7 @@ it('agents of a home arrive at barriers that their host has opened, whichever no
   const [, host] = sim.nodes;
   const till = defineAgent({
     name: 'till',
-    home: 'zone',
+    home: 'byKey',
     actions: {
       async meet({ flow, id }, barrier: string) {
         const participants = [id];

@@ -6,7 +6,7 @@ import { defineAgent, type Mesh } from '../../../src/index.ts';
 import { beyondHome } from '../../../src/node/access/own-names.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
-const till = defineAgent({ name: 'till', home: 'zone', queries: { open: () => true } });
+const till = defineAgent({ name: 'till', home: 'byKey', queries: { open: () => true } });
 const expiresInMs = 300 * 86_400_000;
 const grant = (mesh: Mesh, subject = 'ada', agents: Permissions['agents'] = [{ prefix: 'till/shop/' }]) =>
   mesh.access.grant({ subject, agents, expiresInMs });

@@ -3,7 +3,7 @@ import { expect } from 'vitest';
 import type { AgentDefinition, Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
-export const rules = ['zone', 'spread'] as const;
+export const rules = ['byKey', 'spread'] as const;
 export type Rule = (typeof rules)[number];
 
 /** `before` gets the office while no node has heard of the kind. */
@@ -16,7 +16,7 @@ export async function twoHomes<Api, View>(
   const quiet = () => {};
   const logger = { debug: quiet, info: quiet, warn: quiet, error: (text: string) => void logged.push(text) };
   const inHome = (name: string) =>
-    rule === 'zone' ? ({ logger, mode: 'hybrid', zone: name } as const) : { logger, home: name };
+    rule === 'byKey' ? ({ logger, mode: 'hybrid', zone: name } as const) : { logger, home: name };
   const sim = await simulateMesh({ nodes: [{ logger }, inHome('east'), inHome('west')], validators: 1, replay });
   const [office, east, west] = sim.nodes;
   before?.(office);

@@ -9,7 +9,7 @@ interface Till {
 
 const till = defineAgent({
   name: 'till',
-  home: 'zone',
+  home: 'byKey',
   idleMs: 10_000,
   capabilities: ['sell'],
   state: { sold: 0, tier: 'free' },

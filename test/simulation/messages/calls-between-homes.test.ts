@@ -18,7 +18,7 @@ it('results, errors and cancellations cross homes, also for a kind that nobody h
     },
   });
   let early: Promise<unknown> | undefined;
-  await using scene = await twoHomes('zone', relay, {
+  await using scene = await twoHomes('byKey', relay, {
     before(office) {
       const { start } = office.workflows.define('ask', (flow, path: string[]) => flow.call(relay, 'east/1').pass(path));
       early = start(['west/1', 'east/2']).then((run) => run.result());

@@ -34,7 +34,7 @@ async function company(scripts: Record<string, Script>, { hasShop = false, idleM
   const sim = await simulateMesh({ nodes: [{ logger }, second], validators: 1 });
   const [office, other] = sim.nodes;
   const play = (flow: MeshFlow, script: string) => scripts[script]?.(flow);
-  const kind = (name: string, home?: 'zone') =>
+  const kind = (name: string, home?: 'byKey') =>
     defineAgent({
       name,
       ...(home && { home }),
@@ -45,7 +45,7 @@ async function company(scripts: Record<string, Script>, { hasShop = false, idleM
       },
     });
   const clerks = (hasShop ? office : other).agents.host(kind('clerk'));
-  const tills = hasShop ? other.agents.host(kind('till', 'zone')) : clerks;
+  const tills = hasShop ? other.agents.host(kind('till', 'byKey')) : clerks;
   office.workflows.define('play', play);
   await sim.advance(5_000);
   const agent = (who: string) => (who.startsWith('shop/') ? tills : clerks).get(who);

@@ -3,7 +3,6 @@
  * and each stores and runs its calls in order. Every run checks the order, and that no refused call has run.
  */
 import assert from 'node:assert/strict';
-import { getOrInsert } from '../../../src/base/collections/maps.ts';
 import type { QuorateError } from '../../../src/base/errors.ts';
 import { LoadControl } from '../../../src/base/load/load-control.ts';
 import { type Clock, seededRng, type Timer } from '../../../src/base/runtime/clock.ts';
@@ -54,7 +53,7 @@ class StepClock implements Clock {
 
   after(delayMs: number, fire: () => unknown): Timer {
     const step = Math.max(this.#step + 1, Math.ceil((this.time + delayMs) / stepMs));
-    const timers = getOrInsert(this.#timers, step, () => new Set()).add(fire);
+    const timers = this.#timers.getOrInsertComputed(step, () => new Set()).add(fire);
     return { cancel: () => void timers.delete(fire) };
   }
 
@@ -103,7 +102,7 @@ class Host {
 
   call(kind: number, callers: Callers, tally: Tally, followUps = callers.followUps ?? 0): void {
     const id = `${kind}/${this.rng.below(callers.agents)}`;
-    const agent = getOrInsert(this.#agents, id, () => ({ callers, intake: [], lastStored: 0, freeAt: 0 }));
+    const agent = this.#agents.getOrInsertComputed(id, () => ({ callers, intake: [], lastStored: 0, freeAt: 0 }));
     const beganAt = this.clock.time;
     const header = { method: 'add', beganAt } as TimedHeader;
     const call = new Call(this.#dispatcher, id, null, beganAt + (callers.timeoutMs ?? 60_000), header);

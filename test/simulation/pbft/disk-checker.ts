@@ -5,7 +5,6 @@
  * - A batch is reported as executed only when a quorum has its votes of one view on disk.
  * - A primary proposes only when its disk shows the view.
  */
-import { getOrInsert } from '../../../src/base/collections/maps.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import type { LogRecord } from '../../../src/protocols/pbft/effects.ts';
 import { type Group, preparesNeededBy, quorumOf } from '../../../src/protocols/pbft/group.ts';
@@ -32,7 +31,7 @@ export class DiskChecker {
     if (kind === 'checkpoint') this.#groups.set(epoch, groupOfRecords([record])!);
     const group = this.#groups.get(epoch)!;
     if (kind !== (preparesNeededBy(group) > 0 ? 'prepared' : 'proposal')) return;
-    const voters = getOrInsert(this.#voters, `${epoch}/${view}/${seq}`, () => new Set()).add(replica);
+    const voters = this.#voters.getOrInsertComputed(`${epoch}/${view}/${seq}`, () => new Set()).add(replica);
     const possible = group.validators.filter((id) => voters.has(id) || this.#liars.has(id));
     if (possible.length >= quorumOf(group)) this.#final.add(seq);
   }

@@ -2,7 +2,6 @@
 
 import * as v from 'valibot';
 import { ignoring, isOneOf } from '../../../base/catching.ts';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { printable } from '../../../base/reporting/printable.ts';
@@ -76,7 +75,7 @@ export class RelayedWaker implements Waker {
     const kind = kindOfId(id);
     const spot = this.addressOf(id);
     if (kind === '' || this.#kinds.has(kind) || (spot !== undefined && spot.claim === undefined)) return undefined;
-    return getOrInsert(this.#learning, kind, () => this.#learn(kind).finally(() => this.#learning.delete(kind)));
+    return this.#learning.getOrInsertComputed(kind, () => this.#learn(kind).finally(() => this.#learning.delete(kind)));
   }
 
   async #learn(kind: string): Promise<void> {

@@ -3,7 +3,6 @@
  * sleeps, so durable work can tell an agent whose hosts are away from a mistaken id.
  */
 import { reportUnless } from '../../../base/catching.ts';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { kindOfId } from '../../../base/value.ts';
 import type { UnheardKinds } from '../../../protocols/messaging/local.ts';
@@ -37,7 +36,7 @@ export class StoredKinds implements UnheardKinds {
     const kind = kindOfId(id);
     if (kind === '' || this.#isHeard(kind) || registry.lookup(id) !== undefined || supervised.runs(id))
       return undefined;
-    return getOrInsert(this.#asking, kind, () =>
+    return this.#asking.getOrInsertComputed(kind, () =>
       this.#parts.client
         .retry((options) => this.#ask(kind, options), resendForever)
         .catch(reportUnless(onError, `looking up the kind '${kind}'`))

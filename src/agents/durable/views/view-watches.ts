@@ -2,7 +2,6 @@
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
 import { checkCall } from '../../../base/checks/arguments.ts';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import { closable, endsNormally } from '../../../base/runtime/closable.ts';
@@ -78,7 +77,10 @@ export class ViewWatches {
     if (over.aborted) return;
     const name = kindOfId(id);
     const kinds = this.#kinds.at(home);
-    const kind = getOrInsert(kinds, name, () => new KindWatch(this.#parts, home, name, () => kinds.delete(name)));
+    const kind = kinds.getOrInsertComputed(
+      name,
+      () => new KindWatch(this.#parts, home, name, () => kinds.delete(name)),
+    );
     let news = Promise.withResolvers<void>();
     const tell = (): void => news.resolve();
     const agent = kind.join(id, tell);
@@ -145,7 +147,7 @@ class KindWatch {
 
   join(id: AgentId, tell: () => void): Watched {
     const since = this.#parts.clock.now();
-    const agent = getOrInsert(this.#agents, id, () => ({
+    const agent = this.#agents.getOrInsertComputed(id, () => ({
       id,
       since,
       watchers: new Set<() => void>(),

@@ -1,7 +1,6 @@
 /** Chooses the home of a new spread key. The choice is for good, so it asks each home whether it can store the key now. */
 import { homesInWords } from '../../../base/absent-homes.ts';
 import { ignoring } from '../../../base/catching.ts';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import { ownerOf } from '../../../protocols/sharing/owner.ts';
@@ -67,7 +66,7 @@ export class NewKeys {
   }
 
   #ask(home: string): Promise<Standing> {
-    return getOrInsert(this.#reads, home, () => this.#read(home).finally(() => this.#reads.delete(home)));
+    return this.#reads.getOrInsertComputed(home, () => this.#read(home).finally(() => this.#reads.delete(home)));
   }
 
   /** Only a quorum answers this read. */

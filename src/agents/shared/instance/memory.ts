@@ -8,7 +8,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { attempt } from '../../../base/catching.ts';
 import { freezeAll, isChangeOfFrozen } from '../../../base/collections/frozen.ts';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import type { Fields } from '../../../base/encoding/extensions.ts';
 import { copyPayload } from '../../../base/encoding/payload-copy.ts';
 import { snapshotOf } from '../../../base/encoding/snapshot.ts';
@@ -321,7 +320,7 @@ export class Memory {
     if (step !== undefined) {
       const { state } = draft;
       return state
-        ? getOrInsert(snapshotsForSteps, step, () => forReaders(state.snapshot(), this.isStrict))
+        ? snapshotsForSteps.getOrInsertComputed(step, () => forReaders(state.snapshot(), this.isStrict))
         : this.#shown;
     }
     draft.uses += 1;

@@ -38,7 +38,7 @@ export type Place = 'field' | 'item';
 
 /** Metadata travels as base64, because bytes in a full command may be replaced by a reference. None is ''. */
 export const encodeMetadata = (metadata: Metadata): string =>
-  Object.keys(metadata).length === 0 ? '' : Buffer.from(encodeValue(metadata)).toString('base64');
+  Object.keys(metadata).length === 0 ? '' : encodeValue(metadata).toBase64();
 
 /** Returns undefined unless the text holds an object. */
 export function decodeMetadata(text: string): Metadata | undefined {

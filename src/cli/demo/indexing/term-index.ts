@@ -1,6 +1,5 @@
 /** Counts the words of texts, and builds an inverted index for searching them. */
 import { isDeepStrictEqual } from 'node:util';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 
 export interface TextFile {
   readonly path: string;
@@ -39,7 +38,7 @@ export class TermIndex {
     const words = wordsOf(file.text);
     this.#wordsOfFile.set(file.path, words.length);
     for (const word of words) {
-      const files = getOrInsert(this.#postings, word, () => new Map());
+      const files = this.#postings.getOrInsertComputed(word, () => new Map());
       files.set(file.path, (files.get(file.path) ?? 0) + 1);
     }
   }

@@ -9,7 +9,6 @@
  * about other peers.
  */
 import { attempt } from '../../../base/catching.ts';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { MalformedFrame } from '../../../base/encoding/payload-reader.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import type { Cap, Fill } from '../../../base/reporting/caps.ts';
@@ -215,7 +214,7 @@ export class ChunkCache {
     entry.use = use;
     if (!this.#entries.delete(entry)) this.#bytes += bytes;
     this.#entries.add(entry);
-    getOrInsert(this.#owners, owner.id, () => new Map()).set(keyOfValue(reference), entry);
+    this.#owners.getOrInsertComputed(owner.id, () => new Map()).set(keyOfValue(reference), entry);
     this.#sweepSoon();
     return entry;
   }

@@ -7,7 +7,7 @@
  * While nothing waits, nothing is sent or written.
  */
 import { reportUnless } from '../../../base/catching.ts';
-import { addCount, getOrInsert, SetMap } from '../../../base/collections/maps.ts';
+import { addCount, SetMap } from '../../../base/collections/maps.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../../base/errors.ts';
 import { hubName } from '../../../base/links/links.ts';
 import type { Fill } from '../../../base/reporting/caps.ts';
@@ -195,7 +195,7 @@ export class Couriers implements SealedMail {
   #tenderOf(crew: string): Follower {
     const make = (): Follower =>
       new Follower(this.#parts, crew, (changes, signal) => this.#tend(crew, changes, signal));
-    const follower = getOrInsert(this.#tending, crew, make);
+    const follower = this.#tending.getOrInsertComputed(crew, make);
     if (this.#hasStopped) follower.stop();
     return follower;
   }

@@ -1,7 +1,6 @@
 /** This node's half-received values. When a link moves to another node, that node collects them from the others. */
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
@@ -64,7 +63,7 @@ export class LinkChunks {
    * one that it has replaced.
    */
   of(peer: string, key: Uint8Array): PeerChunks {
-    const owner = { peer, id: `${peer} ${Buffer.from(key).toString('base64')}` };
+    const owner = { peer, id: `${peer} ${key.toBase64()}` };
     // No other node gets anything new from the peer while this connection lasts, so each is asked once.
     const answers = new Map<NodeId, Promise<MayHold>>();
     return {
@@ -73,7 +72,9 @@ export class LinkChunks {
         const others = this.#routes
           .possibleHolders()
           .filter((node) => node !== this.#parts.entries.self)
-          .map((node) => [node, getOrInsert(answers, node, () => this.#askWhatItHolds(node, owner.id))] as const);
+          .map(
+            (node) => [node, answers.getOrInsertComputed(node, () => this.#askWhatItHolds(node, owner.id))] as const,
+          );
         for (const [node, answer] of others) {
           const mayHold = await untilAborted(answer, signal);
           if (!mayHold(keyOfValue(value.reference))) continue;

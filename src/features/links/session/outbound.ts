@@ -2,7 +2,6 @@
  * Sends the requests and replies of a session. Of a large one it sends an outline, then the chunks that the peer lacks,
  * and then the rest. The peer can ask only for chunks of an open outline, so it cannot read anything by its hash.
  */
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { MalformedFrame } from '../../../base/encoding/payload-reader.ts';
 import { inSlices, type WorkClock } from '../../../base/runtime/slices.ts';
 import { numbersIn } from '../chunks/bitmap.ts';
@@ -101,7 +100,7 @@ export class Outbound {
   /** Resolves with what is left to send, once the peer has all chunks or the value is withdrawn. */
   async #sendChunks(value: Outgoing, withdrawn: AbortSignal): Promise<Outgoing> {
     const { type, id, bytes } = value;
-    const { spans, rest } = await getOrInsert(outlines, bytes, () => inSlices(this.#clock, outlineOf(bytes)));
+    const { spans, rest } = await outlines.getOrInsertComputed(bytes, () => inSlices(this.#clock, outlineOf(bytes)));
     if (spans.length === 0 || withdrawn.aborted) return value;
     const transfer = transferOf(type, id);
     await new Promise<void>((onTaken) => {

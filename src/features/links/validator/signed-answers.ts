@@ -61,7 +61,7 @@ function ballotOf(rows: RowReader, run: Run, { terms, seat }: Pledge) {
   const ballot = { terms, seat, agent: run.agent, answer };
   const unique = JSON.stringify(['quorate/round/salt', terms, run.number, answer]);
   const salt = createHmac('sha256', seed).update(unique).digest('hex');
-  const sign = (text: Uint8Array): string => Buffer.from(createIdentity(seed).sign(text)).toString('hex');
+  const sign = (text: Uint8Array): string => createIdentity(seed).sign(text).toHex();
   return { ballot, salt, commitment: commitmentTo(ballot, salt), sign };
 }
 

@@ -28,7 +28,7 @@ export const digestOf = (purpose: string, ...parts: readonly Value[]): string =>
 export const seedOfSite = (siteSecret: Uint8Array, invitationSecret: Uint8Array): Uint8Array =>
   new Uint8Array(hash('sha256', statement('seed', siteSecret, invitationSecret), 'buffer'));
 
-export const randomWord = (rng: Rng): string => Buffer.from(rng.bytes(12)).toString('base64url');
+export const randomWord = (rng: Rng): string => rng.bytes(12).toBase64({ alphabet: 'base64url', omitPadding: true });
 
 export const bytesOfKey = (key: NodeId): Uint8Array => publicKeyFromNodeId(key) as Uint8Array;
 

@@ -9,7 +9,6 @@
  */
 import * as v from 'valibot';
 import { reportUnless } from '../../../base/catching.ts';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { stopped } from '../../../base/errors.ts';
 import type { ChannelStatus } from '../../../base/reporting/channel-status.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
@@ -102,7 +101,7 @@ export class ChannelDriver implements Reasons {
       carrier,
       large: new Semaphore(largeAtOnce),
       largeOfLinks: new Semaphore(largeOfLinksAtOnce),
-      slotsOf: (ring) => getOrInsert(slots, ring, () => new Semaphore(largeOfLinksAtOnce)),
+      slotsOf: (ring) => slots.getOrInsertComputed(ring, () => new Semaphore(largeOfLinksAtOnce)),
       signal: this.#stopping.signal,
     };
     this.#router = new Router(this.#parts);
@@ -251,12 +250,12 @@ export class ChannelDriver implements Reasons {
   }
 
   #awaitLink(watched: Watched, { peer }: LinkState): void {
-    getOrInsert(this.#awaitingLink, peer, () => new Set()).add(watched);
+    this.#awaitingLink.getOrInsertComputed(peer, () => new Set()).add(watched);
   }
 
   #watch(channel: ChannelKey): Watched {
     const make = (): Watched => ({ channel, forwarder: new Forwarder(this.#parts, channel), stall: new Stall() });
-    return getOrInsert(this.#watched, String(channel), make);
+    return this.#watched.getOrInsertComputed(String(channel), make);
   }
 
   /** Returns how many validators before this one are present. */

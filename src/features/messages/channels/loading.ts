@@ -1,5 +1,4 @@
 /** Loads the large values of messages, because their receiver has a store of its own. */
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { storedApart } from '../../../base/encoding/value-reference.ts';
 import { referencesIn } from '../../../protocols/store/declare.ts';
 import type { Store } from '../../../protocols/store/store.ts';
@@ -20,7 +19,7 @@ export function loader(
 
   async function withValues(part: unknown): Promise<unknown> {
     if (referencesIn(part).length === 0) return part;
-    if (part instanceof Uint8Array) return getOrInsert(loads, part.join(), () => load(part));
+    if (part instanceof Uint8Array) return loads.getOrInsertComputed(part.join(), () => load(part));
     if (Array.isArray(part)) return Promise.all(part.map(withValues));
     return Object.fromEntries((await withValues(Object.entries(part as object))) as [string, unknown][]);
   }

@@ -8,7 +8,6 @@
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
 import { invalid } from '../../../base/checks/arguments.ts';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
 import { maxLargeValueBytes, valueBytes } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../../base/errors.ts';
@@ -215,7 +214,7 @@ export class OpenRound {
     return Promise.all(
       stored.map((participant, index) => {
         if (participant.value === undefined) return { participant, correction: undefined };
-        return getOrInsert(this.#checked, index, () => this.#check(participant, index, schema));
+        return this.#checked.getOrInsertComputed(index, () => this.#check(participant, index, schema));
       }),
     );
   }

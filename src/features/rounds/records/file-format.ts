@@ -54,5 +54,4 @@ function replaceUnsupported(_: string, value: unknown): unknown {
   return value instanceof Error ? value.message : value;
 }
 
-const base64Of = (bytes: Uint8Array): string =>
-  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64');
+const base64Of = (bytes: Uint8Array): string => bytes.toBase64();

@@ -1,5 +1,4 @@
 /** Finds the candidate that a name in an answer stands for, under `match: 'loose'`. */
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { byName, isChoice, type Matcher } from './ballots.ts';
 import { ascending } from './decimal-scale.ts';
 import { looseKeyOf } from './loose-key.ts';
@@ -13,7 +12,7 @@ export function looseMatcher(candidates: readonly RoundChoice[]): Matcher {
     const [first = name, second] = byKey.get(looseKeyOf(name)) ?? [];
     return second === undefined ? first : name;
   };
-  return (name) => (isChoice(name) ? getOrInsert(known, name, () => match(name)) : name);
+  return (name) => (isChoice(name) ? known.getOrInsertComputed(name, () => match(name)) : name);
 }
 
 /** Returns one of each group of matching names: the most frequent, or else the shortest, or else that in lower case. */

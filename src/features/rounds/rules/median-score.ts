@@ -1,5 +1,4 @@
 import { invalid } from '../../../base/checks/arguments.ts';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import type { RoundAnswer, RoundRule } from '../api/round.ts';
 import { readNumber, readScores } from './ballots.ts';
 import { ascending, DecimalScale, max, sum } from './decimal-scale.ts';
@@ -81,7 +80,7 @@ function decideWinner<Choice extends string>(poll: ScorePoll): MedianOutcome<Cho
 function majorityJudgment(byCandidate: ReadonlyMap<RoundChoice, readonly Ballot<number>[]>): Count['tieBreak'] {
   const profiles = new Map<RoundChoice, MeritProfile>();
   const of = (candidate: RoundChoice): MeritProfile =>
-    getOrInsert(profiles, candidate, () => profileOf(byCandidate.get(candidate) ?? []));
+    profiles.getOrInsertComputed(candidate, () => profileOf(byCandidate.get(candidate) ?? []));
   return { name: 'majority judgment', compare: (a, b) => compareProfiles(of(a), of(b)) };
 }
 

@@ -143,7 +143,7 @@ function noteDecision({ rows }: Change, run: Run, { id, value }: Act<'decides'>)
   if (round?.ended === undefined || round.asker.roundKey !== keyOfRounds.of(run)) return;
   if (rows.has(heldRounds, [round.number])) rows.delete(heldRounds, [round.number]);
   if (round.isRedacted || round.decisions === maxDecisions) return;
-  const digest = Buffer.from(digestOfStored(value)).toString('base64');
+  const digest = digestOfStored(value).toBase64();
   if (rows.has(decisionDigests, [round.number, 'digest', digest])) return;
   rows.put(decisionDigests, [round.number, 'digest', digest], true, payerOfRound(round));
   rows.put(decisions, [round.number, 'decision', round.decisions], value, payerOfRound(round));

@@ -1,7 +1,7 @@
 /** The operation `import`, which takes one portion of lines. */
 import * as v from 'valibot';
 import { hasStoreLimits } from '../../../base/access/grant.ts';
-import { getOrInsert, keepNewest } from '../../../base/collections/maps.ts';
+import { keepNewest } from '../../../base/collections/maps.ts';
 import { notGranted } from '../../../control/access/guard.ts';
 import type { CommandGroup } from '../../../control/command-group.ts';
 import { argument, flag, json, type Kind, milliseconds, option, text } from '../../../control/field.ts';
@@ -39,7 +39,7 @@ const recentImports = new WeakMap<Mesh, Map<string, Importer['log']>>();
 const maxRecent = 100;
 
 function logOf(mesh: Mesh, key: string): Importer['log'] {
-  const recent = getOrInsert(recentImports, mesh, () => new Map());
+  const recent = recentImports.getOrInsertComputed(mesh, () => new Map());
   const log = recent.get(key) ?? {};
   keepNewest(recent, key, log, maxRecent);
   return log;

@@ -3,7 +3,6 @@
  * null. A line therefore lists those places in `undefinedAt`. A step into a Map is the position of an entry for its
  * value, and `key` with that position for its key. Pure.
  */
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { isPlainObject } from '../../../crdt/registry/record.ts';
 import type { ExportLine } from './lines.ts';
 
@@ -39,7 +38,7 @@ export async function* withUndefinedListed(lines: AsyncIterable<ExportLine>): As
 export function restoreUndefined(line: ExportLine): void {
   // A key cannot change in place, so each Map on a path is changed as a copy by steps, and then filled again.
   const maps = new Map<Map<unknown, unknown>, Map<Step, unknown>>();
-  const stepsOf = (map: Map<unknown, unknown>): Map<Step, unknown> => getOrInsert(maps, map, () => byStep(map));
+  const stepsOf = (map: Map<unknown, unknown>): Map<Step, unknown> => maps.getOrInsertComputed(map, () => byStep(map));
   const partAt = (value: unknown, step: Step): unknown =>
     value instanceof Map ? stepsOf(value).get(step) : Object.getOwnPropertyDescriptor(value ?? {}, step)?.value;
   for (const path of ('undefinedAt' in line && line.undefinedAt) || []) {

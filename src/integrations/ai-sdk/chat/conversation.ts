@@ -1,6 +1,5 @@
 /** One chat while its agent is awake: what its turns and the methods of its pages share. */
 import * as v from 'valibot';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { type Surroundings, surroundings } from '../../../base/forwarding.ts';
 import type { AgentList, LocalContext, Stream, Streams, WorkflowStatus, Workflows } from '../../../index.ts';
 import { Files } from './files.ts';
@@ -101,7 +100,7 @@ export class Conversation {
   readonly report = (error: unknown): undefined => void this.context.keepAwake(Promise.reject(error));
 
   stopOf(run: string): Stop {
-    return getOrInsert(this.stops, run, () => new Stop());
+    return this.stops.getOrInsertComputed(run, () => new Stop());
   }
 
   /** Returns the history as it will be when the open turns have begun, and the first of their runs that answers. */

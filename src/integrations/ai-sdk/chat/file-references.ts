@@ -65,7 +65,7 @@ export async function asWanted(streams: FileSource, { wantsDataUrls, ...view }: 
 }
 
 function base64Of(bytes: Uint8Array): string {
-  if (typeof Buffer !== 'undefined') return Buffer.from(bytes).toString('base64');
+  if (typeof Buffer !== 'undefined') return bytes.toBase64();
   let text = '';
   for (let at = 0; at < bytes.length; at += 8_192) text += String.fromCharCode(...bytes.subarray(at, at + 8_192));
   return btoa(text);

@@ -5,7 +5,6 @@
 import { randomUUID } from 'node:crypto';
 import type { UIMessage, UIMessageChunk } from 'ai';
 import { ignoring } from '../../../base/catching.ts';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { passive } from '../../../base/forwarding.ts';
 import { type Clock, every, pause } from '../../../base/runtime/clock.ts';
 import { type Flow, isQuorateError, type Mesh, type Stream } from '../../../index.ts';
@@ -26,7 +25,7 @@ const ticks = new WeakMap<Clock, Promise<unknown>>();
 
 /** All answers of a node wait for the same tick, so that their tokens share a command. */
 function nextTick(clock: Clock): Promise<unknown> {
-  return getOrInsert(ticks, clock, () => pause(clock, storeEveryMs).then(() => ticks.delete(clock)));
+  return ticks.getOrInsertComputed(clock, () => pause(clock, storeEveryMs).then(() => ticks.delete(clock)));
 }
 
 interface LiveParts {

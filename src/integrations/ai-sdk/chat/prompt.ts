@@ -1,6 +1,5 @@
 /** Makes the prompts of one turn from the history, the steps so far and a window (`window.ts`). */
 import { convertToModelMessages, isToolUIPart, type ModelMessage, type ToolSet, type UIMessage } from 'ai';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { guessTokens } from '../token-count.ts';
 import { type Entry, type Excerpt, withoutOutput } from './excerpt.ts';
 import { type FileSource, isReference, withDataUrls } from './file-references.ts';
@@ -62,7 +61,7 @@ export class Prompt {
     const at = excerpt.answerAt;
     this.#pieces ??= [...excerpt.entries, { at, message: before, isUnanswered: false }].flatMap(piecesOf);
     const own = rounds.slice(1, round + 1).map((one, index) => {
-      const sizes = getOrInsert(this.#sizes, one, () => sizesOf(one));
+      const sizes = this.#sizes.getOrInsertComputed(one, () => sizesOf(one));
       return { at, step: first + index, isUnanswered: false, hasFiles: false, ...sizes };
     });
     const [approved] = rounds as [Round];

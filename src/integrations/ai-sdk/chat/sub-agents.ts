@@ -4,7 +4,6 @@
  *
  * It follows calls and children, but not a queue: the run ahead of ours may be another user's.
  */
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import type { WorkflowStatus, WorkflowStep, Workflows } from '../../../index.ts';
 import type { Sight } from '../steps.ts';
@@ -55,11 +54,13 @@ export class SubAgents {
     const following = new Map<string, object>();
     const reads = new Map<string, ReturnType<Read>>();
     const readFor = (delegated: Delegated, id: string): ReturnType<Read> =>
-      getOrInsert(reads, id, () => this.#read(id, following)).catch((error: unknown) => {
-        if (!isQuorateError(error)) throw error;
-        if (error.code === 'NOT_FOUND') return 'ended';
-        return void (error.code === 'NOT_PERMITTED' ? this.#onAcrossLink(delegated) : onUnread?.(error));
-      });
+      reads
+        .getOrInsertComputed(id, () => this.#read(id, following))
+        .catch((error: unknown) => {
+          if (!isQuorateError(error)) throw error;
+          if (error.code === 'NOT_FOUND') return 'ended';
+          return void (error.code === 'NOT_PERMITTED' ? this.#onAcrossLink(delegated) : onUnread?.(error));
+        });
     const found = await Promise.all(all.map((one) => sightingOf(one, (id) => readFor(one, id))));
     this.#following = following;
     return found.filter((one) => one !== undefined);
@@ -77,7 +78,7 @@ export class SubAgents {
     const run = this.#workflows.get(id);
     const status = await run.status({ timeoutMs });
     if (status.endedAt !== undefined) return 'ended';
-    const known = getOrInsert(following, id, () => this.#following.get(id) ?? {});
+    const known = following.getOrInsertComputed(id, () => this.#following.get(id) ?? {});
     return { status, calls: await run.steps({ following: known, largeValues: false, timeoutMs }) };
   }
 }

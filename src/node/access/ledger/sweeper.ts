@@ -42,7 +42,7 @@ export class Sweeper {
   }
 
   async #sweepAll(): Promise<void> {
-    const start = Buffer.from(this.#runtime.rng.bytes(6)).toString('base64url');
+    const start = this.#runtime.rng.bytes(6).toBase64({ alphabet: 'base64url', omitPadding: true });
     this.#isSweeping = true;
     try {
       for (const prefix of allPrefixes.map((one) => this.#prefix + one))

@@ -7,7 +7,7 @@
  */
 import * as v from 'valibot';
 import { isOneOf } from '../../../base/catching.ts';
-import { addCount, getOrInsert } from '../../../base/collections/maps.ts';
+import { addCount } from '../../../base/collections/maps.ts';
 import { messageOf, QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
@@ -165,7 +165,7 @@ export class Meetings {
     const chosen = new Map<string, readonly NodeId[]>();
     for (const name of new Set([...this.#held.names(), ...kept.filter((one) => holders.keeps(one))])) {
       const candidates = holders.wanting(name).filter((peer) => this.#meeting.isAllowed(peer, name));
-      for (const peer of getOrInsert(chosen, candidates.join(), () => neighboursOf(holders.self, candidates)))
+      for (const peer of chosen.getOrInsertComputed(candidates.join(), () => neighboursOf(holders.self, candidates)))
         shared.set(peer, shared.get(peer) ?? 0);
       const keepers = holders.keepersOf(name);
       for (const peer of candidates) if (shared.has(peer) && !keepers.includes(peer)) addCount(shared, peer, 1);
@@ -176,7 +176,7 @@ export class Meetings {
 
   #partner(peer: NodeId): Partner {
     const isLive = (name: string): boolean => this.#holders.areBothOpen(this.#held.keyOf(name), peer);
-    return getOrInsert(this.#partners, peer, () => new Partner(peer, this.#parts, this.#meeting, isLive));
+    return this.#partners.getOrInsertComputed(peer, () => new Partner(peer, this.#parts, this.#meeting, isLive));
   }
 }
 

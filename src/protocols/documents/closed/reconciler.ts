@@ -5,7 +5,6 @@
  * Invariant: a name that was added is exchanged afterwards, unless the reconciler stops.
  */
 import { whenSettled } from '../../../base/catching.ts';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { asError, QuorateError, stopped } from '../../../base/errors.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { Backoff, backoffDelay } from '../../../base/runtime/backoff.ts';
@@ -84,7 +83,10 @@ export class Reconciler {
 
   /** Resolves after an exchange that begins from now on, or rejects with its error. */
   exchange(name: string): Promise<void> {
-    const running = getOrInsert(this.#running, name, () => ({ callers: 0, run: sharedRun(() => this.#attempt(name)) }));
+    const running = this.#running.getOrInsertComputed(name, () => ({
+      callers: 0,
+      run: sharedRun(() => this.#attempt(name)),
+    }));
     running.callers += 1;
     return running.run().finally(() => {
       if (--running.callers === 0) this.#running.delete(name);

@@ -188,7 +188,7 @@ function readHeader(file: Buffer, groupId: Uint8Array): Header | { readonly why:
   const header = validHeader(file);
   if ('why' in header) return header;
   if (Buffer.compare(header.groupId, groupId) !== 0) {
-    return { why: `it is the log of another group, ${Buffer.from(header.groupId).toString('hex')}` };
+    return { why: `it is the log of another group, ${header.groupId.toHex()}` };
   }
   return file.length >= header.length ? header : { why: `the file ends, and it had ${header.length} bytes` };
 }

@@ -1,5 +1,4 @@
 /** The batches that a validator has executed, and keeps in memory until the archive has them. Pure. */
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import type { Batch, CheckpointProof } from '../../pbft/messages.ts';
@@ -54,7 +53,7 @@ export class Backlog {
   }
 
   onUsed(seq: number, value: ValueReference): void {
-    getOrInsert(this.#early, seq, () => []).push(value);
+    this.#early.getOrInsertComputed(seq, () => []).push(value);
   }
 
   add(seq: number, { bytes, digest, time }: Batch, at: number): void {

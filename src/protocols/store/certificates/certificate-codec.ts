@@ -124,8 +124,7 @@ const jsonSchema = v.strictObject({
 
 /** Copies bytes, so that a certificate neither retains its network frame nor changes with it. */
 const own = (bytes: Uint8Array): Uint8Array => new Uint8Array(bytes);
-const toBase64 = (bytes: Uint8Array): string =>
-  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64');
+const toBase64 = (bytes: Uint8Array): string => bytes.toBase64();
 
 function malformed(why: string): QuorateError {
   return new QuorateError('CERTIFICATE_INVALID', `This is not a valid certificate: ${why}. Ask for another.`, {

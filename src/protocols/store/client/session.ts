@@ -7,7 +7,6 @@
  */
 
 import * as v from 'valibot';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { encodePayload } from '../../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { duration } from '../../../base/reporting/figures.ts';
@@ -154,7 +153,7 @@ export class Sessions {
     const { leaseMs, marginMs = 0 } = holding;
     const key = leaseMs + marginMs / leaseMs;
     const begin = (): Session => new Session(this.#client, this.#runtime, holding, () => this.#open.delete(key));
-    return getOrInsert(this.#open, key, begin).add(holding);
+    return this.#open.getOrInsertComputed(key, begin).add(holding);
   }
 
   /** Call it when the process follows another group. That counts its tokens anew, so its numbers may look like the old. */
@@ -322,7 +321,7 @@ class Session {
   }
 
   async #renew(): Promise<void> {
-    this.#renewing ??= { id: Buffer.from(this.#runtime.rng.bytes(8)).toString('hex'), over: new AbortController() };
+    this.#renewing ??= { id: this.#runtime.rng.bytes(8).toHex(), over: new AbortController() };
     const { id, over } = this.#renewing;
     const lease = leaseFromNow(this.clock, this.#usableMs);
     const round = { number: ++this.#lastRound, lease, signal: over.signal, timeoutMs: lease.endsAt - lease.beganAt };

@@ -62,7 +62,7 @@ export function presentGroups(entries: ReadonlyMap<NodeId, Value>): PresentGroup
     const parsed = v.safeParse(claimSchema, entry);
     if (!parsed.success || !parsed.output.v.includes(author)) continue;
     const claim = parsed.output;
-    const key = `${Buffer.from(claim.g).toString('hex')}/${claim.f}/${claim.v.join()}`;
+    const key = `${claim.g.toHex()}/${claim.f}/${claim.v.join()}`;
     claims.set(key, [claim, ...(claims.get(key) ?? [])]);
   }
   const present: PresentGroup[] = [];
@@ -71,7 +71,7 @@ export function presentGroups(entries: ReadonlyMap<NodeId, Value>): PresentGroup
     if (new Set(validators).size < validators.length || resilienceProblem(validators.length, f) !== undefined) continue;
     const since = alike.map(({ s }) => s).sort((a, b) => a - b)[quorum(validators.length, f) - 1];
     const isBlank = alike.every(({ b }) => b);
-    if (since !== undefined) present.push({ group: Buffer.from(g).toString('hex'), validators, f, since, isBlank });
+    if (since !== undefined) present.push({ group: g.toHex(), validators, f, since, isBlank });
   }
   return present.sort(inOrder);
 }
@@ -85,7 +85,7 @@ export function announcedSeats(entries: Pick<GroupEntries, 'of'>): {
   const claims = [...entries.of(validatorsKey)].flatMap(([author, entry]) => {
     const { success, output } = v.safeParse(claimSchema, entry);
     const isValid = success && output.v.includes(author) && resilienceProblem(output.v.length, output.f) === undefined;
-    return isValid ? [{ author, ...output, g: Buffer.from(output.g).toString('hex') }] : [];
+    return isValid ? [{ author, ...output, g: output.g.toHex() }] : [];
   });
   const alike = [...Map.groupBy(claims, ({ g, v: validators }) => `${g}/${validators.join()}`).values()];
   const [[most] = []] = alike.sort((a, b) => b.length - a.length);
@@ -158,7 +158,7 @@ export class GroupAnnouncements {
     this.#announced ??= new Map(
       [...this.#parts.entries.of(validatorsKey)].flatMap(([author, entry]) => {
         const { success, output } = v.safeParse(claimSchema, entry);
-        return success ? [[author, Buffer.from(output.g).toString('hex')] as const] : [];
+        return success ? [[author, output.g.toHex()] as const] : [];
       }),
     );
     return this.#announced.get(node);

@@ -110,7 +110,7 @@ export class Candidacies {
     for (const [member, entry] of this.#entries.of(entriesKey)) {
       if (among?.includes(member) === false) continue;
       const parsed = v.safeParse(candidacySchema, entry);
-      if (!parsed.success || Buffer.from(parsed.output.g).toString('hex') !== group) continue;
+      if (!parsed.success || parsed.output.g.toHex() !== group) continue;
       const { h, l, k, m, r, a, d, c, s } = parsed.output;
       candidacies.set(member, {
         isFounder: h,

@@ -69,7 +69,7 @@ export function encodeDefinition({ name, founders: { validators, f }, recovers }
   return encodePayload({ name, validators, f, ...(recovers.length > 0 && { recovers }) }, maxDefinitionBytes);
 }
 
-export const idOf = ({ id }: GroupDefinition): string => Buffer.from(id).toString('hex');
+export const idOf = ({ id }: GroupDefinition): string => id.toHex();
 
 /** A recovered group has the origin of the first that it continues. */
 export const originOf = (definition: GroupDefinition): string => definition.recovers.at(-1)?.group ?? idOf(definition);

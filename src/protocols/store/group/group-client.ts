@@ -129,7 +129,7 @@ export class GroupClient {
   async complete(certificate: Certificate, options: ClientRequestOptions): Promise<Certificate> {
     const { group, epoch } = certificate;
     if (!sameBytes(group, this.#definition.id)) {
-      const proofs = await this.history.formerProofs(Buffer.from(group).toString('hex'), epoch, options);
+      const proofs = await this.history.formerProofs(group.toHex(), epoch, options);
       return { ...certificate, succession: encodeSuccession(proofs) };
     }
     // The certificate may be from a node that is ahead. Any read brings this one to the current epoch.

@@ -12,7 +12,6 @@
  * A node has at most one home, so the sender of `/guest` tells which group is meant. A node thus handles a fixed number
  * of protocols, all before the network starts, however many homes it follows.
  */
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { chunkProtocol } from '../../../p2p/chunks/frames.ts';
 import type { Channel, Network } from '../../../p2p/network.ts';
@@ -170,7 +169,7 @@ class PeersOfHome {
   }
 
   #of(peer: NodeId): PeerOfHome {
-    return getOrInsert(this.#connected, peer, () => ({ spokeAsOutsider: undefined, channels: new Map() }));
+    return this.#connected.getOrInsertComputed(peer, () => ({ spokeAsOutsider: undefined, channels: new Map() }));
   }
 }
 

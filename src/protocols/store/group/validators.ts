@@ -103,7 +103,7 @@ export class LocalValidators implements Validators {
 
   constructor(self: NodeId, group: Uint8Array) {
     this.#self = self;
-    this.#group = Buffer.from(group).toString('hex');
+    this.#group = group.toHex();
   }
 
   list(): ValidatorSet {

@@ -1,6 +1,5 @@
 /** Checks a command or query against the schema of its reducer, and against the format of the group. */
 import * as v from 'valibot';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { forwardedFormat, newestFormat } from './formats.ts';
 import { isKnownIn } from './since.ts';
 
@@ -23,7 +22,7 @@ const optionsByKind = new WeakMap<Kinded, ReadonlyMap<unknown, Kinded>>();
 
 /** Returns the option of a variant that checks this kind, or else the whole schema, which tries its options in turn. */
 export function schemaFor(schema: Kinded, kind: string): Kinded {
-  const options = getOrInsert(optionsByKind, schema, () => soleOptions(schema));
+  const options = optionsByKind.getOrInsertComputed(schema, () => soleOptions(schema));
   return options.get(kind) ?? schema;
 }
 

@@ -4,7 +4,6 @@
  * The tree may be hostile. Each chunk must have the level and the size that its parent gives it, and a level may not
  * have more parts than `cut` can make. So the work is bounded by the declared size, whatever the tree repeats.
  */
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import { inSlices, type Sliced, type WorkClock } from '../../../base/runtime/slices.ts';
 import type { ChunkStore, Hash } from '../../../storage/chunk-store.ts';
@@ -94,7 +93,7 @@ export async function assemble(reference: ValueReference, fetch: FetchChunks): P
   const ranges = new Map<Hash, { readonly at: number; readonly bytes: number }[]>();
   let at = 0;
   for (const { hash, bytes } of parts) {
-    getOrInsert(ranges, hash, () => []).push({ at, bytes });
+    ranges.getOrInsertComputed(hash, () => []).push({ at, bytes });
     at += bytes;
   }
   const value = new Uint8Array(reference.bytes);

@@ -102,7 +102,7 @@ export class CompositeKind<S extends StandardSchemaV1> implements Kind<StandardS
   }
 
   keyOf(value: StandardSchemaV1.InferOutput<S>): string {
-    return Buffer.from(encodeValue(value)).toString('base64');
+    return encodeValue(value).toBase64();
   }
 
   #validate(value: unknown): Checked<StandardSchemaV1.InferOutput<S>> {

@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { subjectSchema } from '../../../base/access/grant.ts';
 import { reporterOf } from '../../../base/access/owned-ids.ts';
 import { checkCall, invalid, text } from '../../../base/checks/arguments.ts';
-import { getOrInsert, keepNewest } from '../../../base/collections/maps.ts';
+import { keepNewest } from '../../../base/collections/maps.ts';
 import type { Finding } from '../../../base/reporting/finding.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { AgreedValue } from '../decision.ts';
@@ -99,7 +99,7 @@ export class Learner<T> {
     this.#definition = definition;
     this.#tools = tools;
     this.log = tools.logs.of(definition.name);
-    const { studies, suggestions, visitors } = getOrInsert(kept, this.log, () => ({
+    const { studies, suggestions, visitors } = kept.getOrInsertComputed(this.log, () => ({
       studies: new Map(),
       suggestions: new Suggestions(),
       visitors: new Visitors(),

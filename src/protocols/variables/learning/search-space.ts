@@ -1,7 +1,6 @@
 /** Translates between the values of a variable, the points of its model, and the points that its sums store. */
 
 import { invalid } from '../../../base/checks/arguments.ts';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { isPlainObject } from '../../../crdt/registry/record.ts';
 import { JointKind } from '../kinds/joint.ts';
 import type { Kind } from '../kinds/kind.ts';
@@ -94,7 +93,10 @@ const spaces = new WeakMap<object, unknown>();
 
 /** Returns the same space for the same definition. */
 export function spaceOf<T>(definition: { readonly name: string; readonly kind: Kind<T> }): SearchSpace<T> {
-  return getOrInsert(spaces, definition, () => new SearchSpace(definition.name, definition.kind)) as SearchSpace<T>;
+  return spaces.getOrInsertComputed(
+    definition,
+    () => new SearchSpace(definition.name, definition.kind),
+  ) as SearchSpace<T>;
 }
 
 function dimensionOf(name: string, kind: Kind<unknown>): Dimension {

@@ -3,7 +3,6 @@
  * variable's handles, because a node that only observes a variable opens a handle for each call.
  */
 
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { sum } from '../../../base/collections/weighted.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import type { HybridClock } from '../../../base/runtime/hlc.ts';
@@ -182,7 +181,7 @@ export class Study<T> {
 
   #marginal(setting: string): Fits {
     const { dimensions, incumbent, ...aim } = this.fits.problem;
-    return getOrInsert(this.#marginals, setting, () => {
+    return this.#marginals.getOrInsertComputed(setting, () => {
       const project = (point: Point): Point => ({ [setting]: point[setting] }) as Point;
       const own = dimensions.filter(({ name }) => name === setting);
       return this.#open({ ...aim, dimensions: own, incumbent: project(incumbent) }, project);

@@ -44,7 +44,7 @@ const fields = v.strictTuple([
 
 export function writeTicket({ variable, isBounded, point, context, at, by, nonce }: Ticket): string {
   const bytes = encodeValue([format, variable, isBounded, Object.entries(point), context, at, by, nonce]);
-  return Buffer.from(bytes).toString('base64url');
+  return bytes.toBase64({ alphabet: 'base64url', omitPadding: true });
 }
 
 /** Parses untrusted input, and returns undefined if it is malformed. A seal may follow a dot, and is not checked. */

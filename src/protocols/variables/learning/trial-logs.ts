@@ -4,7 +4,6 @@
  */
 
 import * as v from 'valibot';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import type { FormerFeed } from '../../../crdt/feeds/feed-file.ts';
 import { keyPart } from '../../sharing/entry-keys.ts';
 import { keepWatching } from '../agreed/lasting-watch.ts';
@@ -61,7 +60,7 @@ export class TrialLogs {
 
   #formerOf(name: string | undefined): FormerEntries | undefined {
     if (name === undefined || !v.is(variableName, variableOfLog(name))) return undefined;
-    return getOrInsert(this.#former, name, () => ({ segments: [], bases: [] }));
+    return this.#former.getOrInsertComputed(name, () => ({ segments: [], bases: [] }));
   }
 
   #watch(): void {

@@ -26,7 +26,7 @@ export function selectRule<T>(
   const chosen = choice ?? defaultRule(kind.name);
   if (typeof chosen === 'object') {
     if ('fields' in chosen) {
-      const keyOf = (value: Value): string => Buffer.from(encodeValue(value)).toString('base64');
+      const keyOf = (value: Value): string => encodeValue(value).toBase64();
       return byFields({ fields: chosen.fields, check: (value) => kind.check(value), keyOf });
     }
     return guarded(kind, chosen, onFault);

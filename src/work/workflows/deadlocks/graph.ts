@@ -7,7 +7,6 @@
 
 import { agentOfRun, runIdOf } from '../../../base/access/owned-ids.ts';
 import { ignoring } from '../../../base/catching.ts';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import { withReadableIds } from '../../../base/reporting/run-names.ts';
 import type { ReadOptions } from '../../../protocols/store/options.ts';
@@ -185,7 +184,7 @@ export class WaitGraph {
   }
 
   #shared({ waiter, pass }: Read<Vertex>): Promise<Waiting<Vertex> | undefined> {
-    return getOrInsert(this.#reads[pass], waiter.key, async () => {
+    return this.#reads[pass].getOrInsertComputed(waiter.key, async () => {
       const waiting = await this.#read(waiter, pass);
       // A second pass proves something only with reads that began after all those of the first.
       if (pass === 'first') this.#reads.second.clear();
@@ -250,7 +249,7 @@ export class WaitGraph {
 
   #rowsOf(waiter: Stored, pass: Pass): Promise<Rows | undefined> {
     const ask = () => this.#inHomeOf(waiter, pass, (store, options) => this.#pagesIn(store, waiter, options));
-    return pass === 'second' ? ask() : getOrInsert(this.#rows, waiter.key, ask);
+    return pass === 'second' ? ask() : this.#rows.getOrInsertComputed(waiter.key, ask);
   }
 
   /** Resolves with undefined if the waiter's home does not answer. That home is not asked again. */

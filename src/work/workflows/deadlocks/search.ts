@@ -10,8 +10,6 @@
  * - A waiter that cannot be read, or lies beyond the limit, counts as free.
  */
 
-import { getOrInsert } from '../../../base/collections/maps.ts';
-
 export interface Waiter {
   /** Identifies the waiter in the graph. */
   readonly key: string;
@@ -95,7 +93,7 @@ class Reduction<W extends Waiter> {
       return;
     }
     this.blocked.set(waiter.key, { ...waiting, waiter, lacks });
-    for (const { key } of open) getOrInsert(this.#awaitedBy, key, () => []).push(waiter.key);
+    for (const { key } of open) this.#awaitedBy.getOrInsertComputed(key, () => []).push(waiter.key);
   }
 
   #release(first: string): void {
@@ -125,7 +123,7 @@ function reachable<W extends Waiter>(all: Deadlocked<W>, start: string): Deadloc
  */
 export function knotIn<W extends Waiter>(all: Deadlocked<W>): Deadlocked<W> {
   const awaitedBy = new Map<string, string[]>();
-  for (const [key, { on }] of all) for (const next of on) getOrInsert(awaitedBy, next.key, () => []).push(key);
+  for (const [key, { on }] of all) for (const next of on) awaitedBy.getOrInsertComputed(next.key, () => []).push(key);
   // Each round takes away a waiter with all that wait for it. So the last one waits only for those that wait for it.
   const left = new Set(all.keys());
   let last = '';

@@ -1,7 +1,6 @@
 /** Makes the `flow` that the code of a run gets: each declared verb, bound to one execution through `FlowRun`. */
 
 import { ignorePromise } from '../../../base/catching.ts';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
 import { forwarded } from '../../../base/forwarding.ts';
 import { sharedGetter } from '../../../base/runtime/shared-getter.ts';
@@ -60,7 +59,7 @@ export function flowOver(
   { version, subject, agent }: Pick<Flow, 'version' | 'subject'> & { readonly agent?: string | undefined },
   replay: () => void,
 ): MeshFlow {
-  const blank = getOrInsert(blanks, verbs, () => blankFor(verbs));
+  const blank = blanks.getOrInsertComputed(verbs, () => blankFor(verbs));
   const members: Record<PropertyKey, unknown> = { ...blank, id: execution.id, version, subject };
   const run = new ExecutedRun(execution, members as unknown as MeshFlow, agent, replay);
   members[ownRun] = run;
@@ -183,7 +182,7 @@ class ExecutedRun implements CoreRun, Caller {
 
   part<T>(Part: new (run: FlowRun) => T): T {
     this.#parts ??= new Map();
-    return getOrInsert(this.#parts, Part, () => new Part(this)) as T;
+    return this.#parts.getOrInsertComputed(Part, () => new Part(this)) as T;
   }
 
   /** Stops a tentative run, which has no keys yet, and throws. */

@@ -1,6 +1,5 @@
 /** Decides from which step a run is repeated. */
 import { didYouMean } from '../../../base/checks/known-names.ts';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { awardTag, tagIn } from '../../../base/forwarding.ts';
 import { thrownIn } from '../../../base/thrown.ts';
@@ -95,7 +94,7 @@ export class RerunPlan {
         const outage = await this.#outageAt(call, effects, read);
         if (outage === undefined || (outage === 'partial' && least === 'total')) break;
         unanswered.unshift(call);
-      } else if (stands(call)) getOrInsert(effects, label, () => []).push(call);
+      } else if (stands(call)) effects.getOrInsertComputed(label, () => []).push(call);
       if (effects.size === 0) earliest = call;
     }
     this.#outage =

@@ -1,6 +1,5 @@
 /** Counts open runs by workflow. It pages through indexes that exist anyway, so no command pays for the counts. */
 import * as v from 'valibot';
-import { getOrInsert } from '../../../base/collections/maps.ts';
 import type { RowReader } from '../../../protocols/store/declare.ts';
 import { kindAbove } from '../../host-lists.ts';
 import { maxPageRows } from './open-runs.ts';
@@ -25,7 +24,7 @@ export function pageOfCounts(rows: RowReader, query: CountsQuery): Counts {
   let seen = 0;
   for (const position of positionsOf(rows, query)) {
     const [workflow, , , number] = position;
-    const count = getOrInsert(counts, workflow, () => {
+    const count = counts.getOrInsertComputed(workflow, () => {
       const agent = readRun(rows, number)?.agent;
       return { workflow, kind: agent && kindAbove(agent), runs: 0 };
     });

@@ -40,7 +40,7 @@ type Start = JournalCommand & { kind: 'journal.start' };
 /** An undo is reported to this many originals: that of the rerun, that of the original, and so on. */
 const maxSources = 4;
 
-const digestOf = (input: Uint8Array): string => Buffer.from(digestOfStored(input)).toString('base64');
+const digestOf = (input: Uint8Array): string => digestOfStored(input).toBase64();
 
 export function create(
   { runs, rows, context, date }: Change,

@@ -23,7 +23,7 @@ interface Tenure {
 /** For each host, a function with which the operator has it hold a lock: `long-` in its process, and others in a run. */
 export type Takers = Map<string, (name: Name, forMs: number) => void>;
 
-function defineKind(name: string, home: 'zone' | undefined, use: (run: string, lock: Name) => void) {
+function defineKind(name: string, home: 'byKey' | undefined, use: (run: string, lock: Name) => void) {
   return quorate.defineAgent({
     name,
     ...(home && { home }),
@@ -97,7 +97,7 @@ export function holdings(record: Record, takers: Takers): Workload {
       const home = { host1: 'eu', host2: 'shop' }[client.name];
       // Each group has one node, which gets a new id in a restore.
       const onUse = (run: string, lock: Name): void => use(`${run} on ${mesh.id.slice(-6)}`, lock);
-      const agents = mesh.agents.host(home ? defineKind('job', 'zone', onUse) : defineKind('chore', undefined, onUse));
+      const agents = mesh.agents.host(home ? defineKind('job', 'byKey', onUse) : defineKind('chore', undefined, onUse));
       for (const key of [1, 2]) {
         client.repeat(50, async () => {
           const names = plans[rng.below(plans.length)]!;

@@ -7,7 +7,7 @@ import type { Record } from '../record.ts';
 import { bookKeeper, type Ledgers, ledgersOn } from './durable.ts';
 import { type Client, patience, type Workload } from './workload.ts';
 
-const rules = { chat: 'spread', till: 'zone' } as const;
+const rules = { chat: 'spread', till: 'byKey' } as const;
 type Kind = keyof typeof rules;
 
 /** What the operator has set up. */

@@ -9,7 +9,7 @@ import { pick, shuffled } from '../draws.ts';
 import { type Client, patience, type Workload } from '../workloads/workload.ts';
 import { ask, askOnce, during } from './callers.ts';
 
-const placements = { rooted: {}, zoned: { home: 'zone' }, spread: { home: 'spread', eager: true } } satisfies Record<
+const placements = { rooted: {}, zoned: { home: 'byKey' }, spread: { home: 'spread', eager: true } } satisfies Record<
   string,
   KindOptions
 >;

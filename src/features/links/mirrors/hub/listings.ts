@@ -1,5 +1,4 @@
 /** Tells each site the heads of what it mirrors. Sites with the same pattern share its listing, and a change wakes only those. */
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { type Clock, pause } from '../../../../base/runtime/clock.ts';
 import type { Pattern, Sort } from '../patterns.ts';
 import { byId, checkCount, digestOfListing, type Head, type Listing } from '../protocol.ts';
@@ -42,7 +41,7 @@ export class Listings {
     checkCount(patterns.length);
     const wakeup = new Wakeup();
     const all = patterns.map((pattern) =>
-      getOrInsert(this.#byPattern, keyOf(pattern), () => ({ rule: pattern, sites: new Set<Wakeup>() })),
+      this.#byPattern.getOrInsertComputed(keyOf(pattern), () => ({ rule: pattern, sites: new Set<Wakeup>() })),
     );
     for (const { sites } of all) sites.add(wakeup);
     try {

@@ -1,6 +1,6 @@
 /** Reads mirrored maps for sites. Many sites ask the same at about the same time, and then share one read. */
 import type * as v from 'valibot';
-import { getOrInsert, keepNewest } from '../../../../base/collections/maps.ts';
+import { keepNewest } from '../../../../base/collections/maps.ts';
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { storedSchema } from '../../../../protocols/coordination/primitives/atoms/map-reducer.ts';
 import { type CommandClient, parseReply, unwrap } from '../../../../protocols/store/store.ts';
@@ -72,7 +72,7 @@ export class MapSource {
     const [stored] = parseReply(storedSchema, found);
     const id = referenceIn(stored)?.hash ?? stored;
     const load = async (): Promise<{ value: Uint8Array }> => sharedReply({ value: await this.#client.load(stored) });
-    const shared = getOrInsert(this.#values, id, () => ({ reply: load(), readers: 0 }));
+    const shared = this.#values.getOrInsertComputed(id, () => ({ reply: load(), readers: 0 }));
     shared.readers++;
     try {
       yield await shared.reply;

@@ -3,7 +3,7 @@
 import type { AccessGrant } from '../../../../base/access/access.ts';
 import { ignoring, reportUnless } from '../../../../base/catching.ts';
 import { invalid } from '../../../../base/checks/arguments.ts';
-import { getOrInsert, SetMap } from '../../../../base/collections/maps.ts';
+import { SetMap } from '../../../../base/collections/maps.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import type { SharedEntries } from '../../../../protocols/sharing/shared-entries.ts';
 import { maxNameLength } from '../../../../protocols/store/declare.ts';
@@ -143,7 +143,7 @@ function serveParcels({ links, root, variables }: HubParts): ReadonlyMap<string,
     if (!peer.principal.may({ verb: 'report', resource: 'variables', name })) throw notGranted('report', name);
     await definitionOf(log);
     if (parcelCodec.decode(sums) === undefined) throw invalid('The trials cannot be added', { sums: 'are malformed' });
-    const intake = getOrInsert(intakes, log, () => new Intake(root, log, () => definitionOf(log)));
+    const intake = intakes.getOrInsertComputed(log, () => new Intake(root, log, () => definitionOf(log)));
     return { version: await intake.add({ peer, id, sums, signal }) };
   });
   return intakes;

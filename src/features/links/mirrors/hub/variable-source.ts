@@ -1,6 +1,5 @@
 /** Makes the editions of variables. All sites get the same one, and a busy variable gets new ones at a bounded rate. */
 
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { encodeValue } from '../../../../base/encoding/codec.ts';
 import { Alarm } from '../../../../base/runtime/alarm.ts';
 import type { Clock } from '../../../../base/runtime/clock.ts';
@@ -96,7 +95,7 @@ export class VariableSource {
 
   /** Resolves with undefined if the variable has no agreed value, no brakes and no definition. */
   async read(name: string): Promise<Edited | undefined> {
-    const published = getOrInsert(this.#published, keyPart(name), () => this.#open(name));
+    const published = this.#published.getOrInsertComputed(keyPart(name), () => this.#open(name));
     published.edition ??= this.#edit(name, published);
     let edited: Edited | undefined;
     try {

@@ -2,7 +2,6 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { whenSettled } from '../../../../base/catching.ts';
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { isQuorateError, messageOf } from '../../../../base/errors.ts';
 import { hubName } from '../../../../base/links/links.ts';
 import type { Fill } from '../../../../base/reporting/caps.ts';
@@ -100,7 +99,9 @@ export class Copier {
           target = latest;
           await this.#updateCatalog(target, parts.hub, signal);
           for (const [id, [sort, name, head]] of target.heads) {
-            getOrInsert(this.#items, id, () => new ItemCopier(parts, sort, name)).aimAt({ head, date: target.date });
+            this.#items
+              .getOrInsertComputed(id, () => new ItemCopier(parts, sort, name))
+              .aimAt({ head, date: target.date });
           }
         }
         signal.throwIfAborted();

@@ -4,7 +4,6 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { reportUnless } from '../../../../base/catching.ts';
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { Alarm } from '../../../../base/runtime/alarm.ts';
 import { TokenBucket } from '../../../../base/runtime/token-bucket.ts';
 import { isExpected, type Store, unwrap } from '../../../../protocols/store/store.ts';
@@ -78,7 +77,7 @@ export class SiteReports {
     const fresh = (): TokenBucket =>
       new TokenBucket({ rate: reportsPerSecond, capacity: maxReportBurst, tokens: maxReportBurst, now });
     const due = [...this.#unstored.values()].filter(({ name }) =>
-      getOrInsert(this.#allowances, name, fresh).take(1, now),
+      this.#allowances.getOrInsertComputed(name, fresh).take(1, now),
     );
     while (due.length > 0) {
       const reports = due.splice(0, maxReports);

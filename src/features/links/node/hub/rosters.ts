@@ -1,7 +1,7 @@
 /** Signs the rosters of a hub's crews, and keeps those of the sites that are connected to this node up to date. */
 import * as v from 'valibot';
 import { codeOf } from '../../../../base/catching.ts';
-import { getOrInsert, SetMap } from '../../../../base/collections/maps.ts';
+import { SetMap } from '../../../../base/collections/maps.ts';
 import { parseReply, unwrap } from '../../../../protocols/store/store.ts';
 import { ended, type LinkSession } from '../../session/session.ts';
 import { digestOfRoster, rosterContent, signRoster } from '../../wire/roster.ts';
@@ -86,7 +86,7 @@ export class Rosters {
   }
 
   async #rosterOf(crew: string): Promise<RosterOrNone> {
-    const signing = getOrInsert(this.#signed, crew, () => this.#sign(crew));
+    const signing = this.#signed.getOrInsertComputed(crew, () => this.#sign(crew));
     try {
       return await signing;
     } catch (error) {

@@ -15,7 +15,8 @@ const schema = v.object({
 export type Cursor = v.InferOutput<typeof schema>;
 export type Place = Cursor['open'][number];
 
-export const writeCursor = (cursor: Cursor): string => Buffer.from(encodeValue(cursor)).toString('base64url');
+export const writeCursor = (cursor: Cursor): string =>
+  encodeValue(cursor).toBase64({ alphabet: 'base64url', omitPadding: true });
 
 export function readCursor(written: string): Cursor {
   const decoded = decodeValue(Buffer.from(written, 'base64url'));

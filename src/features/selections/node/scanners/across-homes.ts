@@ -14,7 +14,7 @@ export const groupsOf = (homes: Homes): readonly Home[] =>
   homes.isAlone ? [homes.root] : distinct([...homes.all(), ...servedBy(homes)]);
 
 export const writeCursor = (places: ReadonlyMap<string, unknown>): string =>
-  Buffer.from(encodeValue([...places])).toString('base64url');
+  encodeValue([...places]).toBase64({ alphabet: 'base64url', omitPadding: true });
 
 export function readCursor<Place>(cursor: string, place: v.GenericSchema<unknown, Place>): Map<string, Place> {
   const decoded = decodeValue(Buffer.from(cursor, 'base64url'));

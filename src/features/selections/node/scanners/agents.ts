@@ -11,7 +11,6 @@ import type { HostedKind } from '../../../../agents/shared/kinds/kind-options.ts
 import { type DescribedShape, shapeIn } from '../../../../agents/shared/kinds/metadata.ts';
 import { kindsSchema } from '../../../../agents/shared/states/commands.ts';
 import { homesAbsent } from '../../../../base/absent-homes.ts';
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import { pause } from '../../../../base/runtime/clock.ts';
 import { agentFilter, prefixOf } from '../../../../base/selection/agent-filter.ts';
@@ -106,7 +105,9 @@ class AgentScanner implements Scanner<SelectedAgent, AgentPageOptions> {
     const inState = [...paths, ...this.conditions.map(([path]) => path)].filter(([field]) => field === 'state');
     const readers = new Map<Home, Promise<StateReader>>();
     const readerIn = (home: Home): Promise<StateReader> | undefined =>
-      inState.length === 0 ? undefined : getOrInsert(readers, home, () => this.#stateReader(home, inState, options));
+      inState.length === 0
+        ? undefined
+        : readers.getOrInsertComputed(home, () => this.#stateReader(home, inState, options));
     const { store } = widestOf(this.#parts.homes);
     const { scope } = this.#parts;
     for (let { after } = options; ;) {

@@ -14,7 +14,6 @@
  */
 
 import * as v from 'valibot';
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { sameBytes } from '../../../../base/encoding/byte-fields.ts';
 import { encodeValue } from '../../../../base/encoding/codec.ts';
 import { type NodeId, noNode } from '../../../../base/identity/node-id.ts';
@@ -69,7 +68,7 @@ const maxLatest = 10;
 const partBytes = 256;
 const termBytes = new WeakMap<object, number>();
 const bytesOf = ({ terms, entries }: AuctionRecord): number =>
-  getOrInsert(termBytes, terms, () => encodeValue(terms).length) + partBytes * (1 + entries.size);
+  termBytes.getOrInsertComputed(terms, () => encodeValue(terms).length) + partBytes * (1 + entries.size);
 
 export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
   readonly name = 'auction';

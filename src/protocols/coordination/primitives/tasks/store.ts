@@ -1,6 +1,5 @@
 /** Reads and writes tasks during one call of the reducer, and keeps their indexes in step. It decides nothing. */
 
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
@@ -75,7 +74,7 @@ export class TaskStore {
 
   /** `node` pays for the queue's row if it is new. Leave it out for a queue that exists. */
   queue(name: string, node = '' as NodeId): Queue {
-    return getOrInsert(this.#queues, name, () => new Queue(this.context, name, node));
+    return this.#queues.getOrInsertComputed(name, () => new Queue(this.context, name, node));
   }
 
   get queues(): Iterable<Queue> {

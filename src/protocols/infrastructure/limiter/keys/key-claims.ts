@@ -1,6 +1,5 @@
 /** Reads and writes the shared entries in which nodes claim their shares of the keys of one limit. */
 
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { isInScope } from '../../../sharing/shared-fold.ts';
@@ -148,7 +147,7 @@ export class KeyClaims {
   }
 
   #replaceBatch(node: NodeId, number: number, value: Value): void {
-    const log = getOrInsert(this.#logs, node, () => new ClaimLog());
+    const log = this.#logs.getOrInsertComputed(node, () => new ClaimLog());
     const dropped = log.latestIn(number);
     log.delete(number);
     const batch = parseBatch(value);

@@ -11,7 +11,6 @@
  * - Where validators may lie, f + 1 must object, and none is believed about a third. One bad disk is among the f there.
  */
 
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { sameBytes } from '../../../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { Alarm } from '../../../../base/runtime/alarm.ts';
@@ -351,7 +350,7 @@ export class RollCall {
   }
 
   #peer(id: NodeId): Peer {
-    return getOrInsert(this.#peers, id, () => {
+    return this.#peers.getOrInsertComputed(id, () => {
       for (const known of this.#peers.keys()) if (!this.#isPeer(known)) this.#peers.delete(known);
       const unheard = { heardAt: never, calledAt: never, answer: undefined, knowsStart: false };
       return { ...unheard, isVouchedFor: false, objection: undefined, accusation: undefined, withheld: new Map() };

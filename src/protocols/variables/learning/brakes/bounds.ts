@@ -8,7 +8,6 @@
  * cannot take all trials within their caps. Only a variable with a single setting has measures.
  */
 
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { sum } from '../../../../base/collections/weighted.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import { brakeInWords } from '../../../../base/reporting/brakes.ts';
@@ -124,7 +123,7 @@ export class Bounds {
   /** Returns the best point that may be the variable's value. */
   bestOf(model: Model): Point {
     if (this.nearest(model.best) === model.best) return model.best;
-    return getOrInsert(this.#best, model, () => model.bestAmong(Object.fromEntries(this.#shown)));
+    return this.#best.getOrInsertComputed(model, () => model.bestAmong(Object.fromEntries(this.#shown)));
   }
 
   /** Replaces each setting that may not be the variable's value. Returns the same point if all may. */

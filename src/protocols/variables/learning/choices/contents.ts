@@ -5,7 +5,6 @@
 
 import { hash } from 'node:crypto';
 import { ignoring, reportUnless } from '../../../../base/catching.ts';
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { StrongMap } from '../../../coordination/primitives/atoms/atoms.ts';
 import { keyPart } from '../../../sharing/entry-keys.ts';
@@ -48,10 +47,10 @@ export class Contents {
 
   /** Keeps these contents of a variable in memory, in place of any others. Resolves when each was asked for once. */
   async hold(variable: string, digests: readonly string[]): Promise<void> {
-    const held = getOrInsert(this.#held, variable, () => new Map<string, Held>());
+    const held = this.#held.getOrInsertComputed(variable, () => new Map<string, Held>());
     for (const digest of held.keys()) if (!digests.includes(digest)) held.delete(digest);
     const missing = digests.filter((digest) => held.get(digest)?.content === undefined);
-    await Promise.all(missing.map((digest) => this.#fetch(variable, digest, getOrInsert(held, digest, Object))));
+    await Promise.all(missing.map((digest) => this.#fetch(variable, digest, held.getOrInsert(digest, {}))));
   }
 
   /** Resolves with undefined if the validators lack the content. Any member can write their map. */

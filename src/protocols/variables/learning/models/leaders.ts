@@ -1,6 +1,5 @@
 /** Ranks the points that were tried on a surface, and decides whether one of them replaces the incumbent. */
 
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { seededRng } from '../../../../base/runtime/clock.ts';
 import type { Model, Point, Problem, Standing } from '../evidence.ts';
 import { margin } from './chances.ts';
@@ -88,7 +87,8 @@ export function* rank(
       const hasChoices = Object.entries(tried).every(
         ([name, value]) => typeof value === 'number' || point[name] === value,
       );
-      if (hasChoices) getOrInsert(allowed, keyOf(point), () => ({ point, observation, prediction: predict(point) }));
+      if (hasChoices)
+        allowed.getOrInsertComputed(keyOf(point), () => ({ point, observation, prediction: predict(point) }));
     }
     const home = subset.confine(incumbent);
     return bestOf(regression, [...allowed.values()].sort(byMerit), allowed.get(keyOf(home)) ?? entryAt(home), goal)

@@ -6,7 +6,6 @@
  * The level is a sum of independent normal shocks, and is 0 in the newest period for the usual mix of `among`.
  */
 
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { sum } from '../../../../base/collections/weighted.ts';
 import type { Entry, Series, Stratum } from './series.ts';
 import { addSquare, addTo, between, dot, ridgeFactorOf, solve, type Vector, zeros } from './vectors.ts';
@@ -126,7 +125,7 @@ export class Levels {
 
   /** Returns a sample for each entry. */
   samplesOf(segment: Segment): readonly Sample[] {
-    return getOrInsert(this.#samples, segment, () => this.#adjust(segment));
+    return this.#samples.getOrInsertComputed(segment, () => this.#adjust(segment));
   }
 
   #adjust({ series, entries }: Segment): Sample[] {

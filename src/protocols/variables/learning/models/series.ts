@@ -1,6 +1,5 @@
 /** Sorts cells into series: the rewards or the failures of one point in one context, by period and `among`. */
 
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { medianOf, sum } from '../../../../base/collections/weighted.ts';
 import type { Cell, Sums } from '../evidence.ts';
 import { leastVariance, type Moments, moderated } from './moments.ts';
@@ -66,12 +65,7 @@ export function* blocksOf(points: readonly (readonly Cell[])[]): Generator<void,
       const period = periods.get(timeOf(cell)) as number;
       const id =
         period +
-        times.length *
-          getOrInsert(
-            getOrInsert(groups, context, () => new Map()),
-            among,
-            () => count++,
-          );
+        times.length * groups.getOrInsertComputed(context, () => new Map()).getOrInsertComputed(among, () => count++);
       const known = blocks.get(id);
       const own = votesOf(cell);
       const sums = known === undefined ? cell : totalOf([known.sums, cell]);
@@ -97,7 +91,9 @@ export function* tabulate(points: readonly (readonly Block[])[], measure: Measur
       const { weight, mean, variance, designEffect } = measure(block, point);
       if (weight <= 0) continue;
       (sizes[period] as number) += weight;
-      getOrInsert(byContext, context, () => []).push({ id, period, among, weight, mean, variance, designEffect });
+      byContext
+        .getOrInsertComputed(context, () => [])
+        .push({ id, period, among, weight, mean, variance, designEffect });
     }
     for (const [context, entries] of byContext) found.push({ point, context, entries, scatter: scatterOf(entries) });
   });

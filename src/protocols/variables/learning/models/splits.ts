@@ -1,6 +1,5 @@
 /** Tests whether the effect of a point took a step, given the levels (de Jong and Penzer, 1998). */
 
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { type Levels, merge, type Sample, type Segment } from './levels.ts';
 import type { Entry } from './series.ts';
 import { dot, minus, type Vector } from './vectors.ts';
@@ -29,7 +28,7 @@ const known = new WeakMap<readonly Sample[], readonly (Split | undefined)[]>();
 /** Returns the splits of a segment by the last period before the step. Periods with no entry between them share one. */
 export function splitsOf(levels: Levels, segment: Segment): readonly (Split | undefined)[] {
   const samples = levels.samplesOf(segment);
-  return getOrInsert(known, samples, () => scan(segment, samples));
+  return known.getOrInsertComputed(samples, () => scan(segment, samples));
 }
 
 function scan({ entries, series }: Segment, samples: readonly Sample[]): (Split | undefined)[] {

@@ -3,7 +3,6 @@
  * period before the change, the change would vanish, and the choice would look like the best again.
  */
 
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { contrast, join, type Moments, none } from '../models/moments.ts';
 import { addRows, outcomesOf, type Row } from './tally.ts';
 
@@ -21,7 +20,7 @@ interface Break {
 export function breaksOf(rows: readonly Row[], series: readonly number[]): ReadonlySet<number> {
   const bySeries = new Map<number | undefined, Row[]>();
   rows.forEach((row, index) => {
-    const own = getOrInsert(bySeries, series[index], () => []);
+    const own = bySeries.getOrInsertComputed(series[index], () => []);
     own.push(own.at(-1)?.until === row.until ? addRows(own.pop() as Row, row) : row);
   });
   // Only the latest change matters, but the latest break may be false.

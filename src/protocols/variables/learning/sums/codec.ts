@@ -2,7 +2,6 @@
 
 import { isUtf8 } from 'node:buffer';
 import { attempt } from '../../../../base/catching.ts';
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { type Field, list, Reader, record, uint, Writer } from '../../../../base/encoding/byte-fields.ts';
 import { laneCount } from '../evidence.ts';
 import { compact, maxReporters, maxRows } from './compact.ts';
@@ -103,7 +102,7 @@ function interned<T>(field: Field<T>): Field<T> {
   return {
     write(writer, value) {
       const isNew = !indexes.has(value);
-      writer.uint(getOrInsert(indexes, value, () => indexes.size));
+      writer.uint(indexes.getOrInsertComputed(value, () => indexes.size));
       if (isNew) field.write(writer, value);
     },
     read(reader) {

@@ -4,7 +4,6 @@
  * of scores stays equally visible at any rate of trials.
  */
 
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { breaksOf } from './breaks.ts';
 import { numberCells } from './loud-lanes.ts';
 import { addRows, type Row, weightOf } from './tally.ts';
@@ -51,8 +50,8 @@ export function intoPeriods(rows: readonly Row[], spare: number): Row[] {
 export function numberSeries(rows: readonly Row[]): number[] {
   const byContext = new Map<string, Map<string, number>>();
   return rows.map(({ point, context }, index) => {
-    const byPoint = getOrInsert(byContext, context, () => new Map());
-    return getOrInsert(byPoint, point, () => index);
+    const byPoint = byContext.getOrInsertComputed(context, () => new Map());
+    return byPoint.getOrInsertComputed(point, () => index);
   });
 }
 

@@ -3,7 +3,7 @@
  * be retracted. Receipts are stored in a ring of pages, of which only the newest is ever rewritten.
  */
 
-import { getOrInsert, keepNewest } from '../../../../base/collections/maps.ts';
+import { keepNewest } from '../../../../base/collections/maps.ts';
 import { Capacity, type Page } from './codec.ts';
 import { compareRatings, type Rated, type TrialEvent } from './events.ts';
 
@@ -53,7 +53,7 @@ export class Receipts {
 
   addPending(rating: Rated): void {
     const { id } = rating;
-    const all = getOrInsert(this.#pending, id, () => []);
+    const all = this.#pending.getOrInsertComputed(id, () => []);
     all.splice(all.findLastIndex((other) => !isLater(other, rating)) + 1, 0, rating);
     if (all.length > 1 || this.#receipt(id) !== undefined) this.#contested.add(id);
   }

@@ -2,7 +2,6 @@
 
 import * as v from 'valibot';
 import { checkCall, invalid } from '../../../../base/checks/arguments.ts';
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import type { Definition } from '../../definition.ts';
 import type { VariableVerdict, VerdictRequest } from '../../verdict-types.ts';
 import type { Bounds } from '../brakes/bounds.ts';
@@ -82,6 +81,6 @@ export class Judge<T> {
     const known = this.#usual.get(fitted);
     if (known?.bounds !== bounds || known.context !== context) this.#usual.delete(fitted);
     const make = () => ({ bounds, context, verdict: this.verdict(fitted, bounds, { context }) });
-    return structuredClone(getOrInsert(this.#usual, fitted, make).verdict);
+    return structuredClone(this.#usual.getOrInsertComputed(fitted, make).verdict);
   }
 }

@@ -1,6 +1,5 @@
 /** Reads from the cells by how much one choice leads another, with its failures as bad scores. Pure. */
 
-import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { sum } from '../../../../base/collections/weighted.ts';
 import type { Cell, Problem, Sums } from '../evidence.ts';
 import { totalOf, votesOf } from '../models/rewards.ts';
@@ -46,7 +45,7 @@ export function resultsIn(all: readonly Cell[]): (cells: readonly Cell[]) => Res
     for (const cell of cells.toSorted((a, b) => timeOf(b) - timeOf(a))) {
       const period = periods.get(timeOf(cell)) as number;
       const group = `${cell.among ?? ''} ${cell.context}`;
-      getOrInsert(places, `${period} ${group}`, () => ({ period, group, cells: [] })).cells.push(cell);
+      places.getOrInsertComputed(`${period} ${group}`, () => ({ period, group, cells: [] })).cells.push(cell);
     }
     const votes = cells.map(votesOf);
     const total = totalOf(votes);

@@ -5,7 +5,6 @@
  * Invariant: a connection is served only as the member whose key it has proved, and only while the roster has that key.
  */
 import { isOneOf, reportUnless } from '../../../../../base/catching.ts';
-import { getOrInsert } from '../../../../../base/collections/maps.ts';
 import { QuorateError } from '../../../../../base/errors.ts';
 import { type Finding, warn } from '../../../../../base/reporting/finding.ts';
 import type { LinkConnection, LinkTransport } from '../../../../../p2p/link/transport.ts';
@@ -202,7 +201,7 @@ export class Neighbours {
     if (peer === undefined || this.#hasStopped || !session.isOpen) return undefined;
     const connection = { ...greeted, peer };
     const earlier = [...(this.#connections.get(name) ?? [])];
-    getOrInsert(this.#connections, name, () => []).push(connection);
+    this.#connections.getOrInsertComputed(name, () => []).push(connection);
     this.#admit(connection, peer);
     session.stretchPings(stretchOf(this.#parts.crew));
     void session.closed.then(() => this.#remove(connection));

@@ -5,7 +5,6 @@
  * Invariant: a tunnel lasts only while its two devices are connected as neighbours, so the roster governs it too.
  */
 import { reportUnless } from '../../../../../base/catching.ts';
-import { getOrInsert } from '../../../../../base/collections/maps.ts';
 import { QuorateError } from '../../../../../base/errors.ts';
 import { Condition } from '../../../../../base/runtime/condition.ts';
 import { raceStaggered } from '../../../../../base/runtime/staggered.ts';
@@ -82,7 +81,7 @@ export class Uplinks implements Detours {
   /** Call it when a connection with a neighbour has begun or ended. */
   review(name: string): void {
     const connected = new Set(this.#parts.connectionsWith(name).map(({ device }) => device));
-    const devices = getOrInsert(this.#devices, name, () => new Map<string, Device>());
+    const devices = this.#devices.getOrInsertComputed(name, () => new Map<string, Device>());
     for (const [id, { tunnel, leaving }] of devices) {
       if (connected.delete(id)) continue;
       devices.delete(id);

@@ -1,6 +1,5 @@
 /** Finds the cells that hold the latest ratings. Sums do not say who gave them, but receipts do. */
 
-import { getOrInsert } from '../../../../../base/collections/maps.ts';
 import type { Sliced } from '../../../../../base/runtime/slices.ts';
 import type { Cell } from '../../evidence.ts';
 import { keyOfPoint, laneBitOf, type Rated } from '../events.ts';
@@ -72,8 +71,12 @@ export function* pollOf(cells: readonly Cell[], ratings: readonly Rated[]): Slic
     const tried = points.get(rating.point);
     const place = tried && placeOf(rating, tried);
     if (tried === undefined || place === undefined) continue;
-    const voter = getOrInsert(numbers, rating.by, () => voters.push([]) - 1);
-    const cluster = getOrInsert(tried.clusters, voter, () => ({ index: clusters.length, voter, point: tried.point }));
+    const voter = numbers.getOrInsertComputed(rating.by, () => voters.push([]) - 1);
+    const cluster = tried.clusters.getOrInsertComputed(voter, () => ({
+      index: clusters.length,
+      voter,
+      point: tried.point,
+    }));
     clusters[cluster.index] = cluster;
     const ballot = { score: rating.score, at: rating.at, cluster, cell: place.cell, block: place.block };
     voters[voter]?.push(ballot);
@@ -89,16 +92,22 @@ function arrange(cells: readonly Cell[]): { blocks: Block[]; points: Map<string,
   for (const alike of Map.groupBy(ordered, ({ from, until, context }) => `${from} ${until} ${context}`).values()) {
     const rivals: Block[] = [];
     for (const [key, own] of Map.groupBy(alike, ({ point }) => keyOfPoint(point))) {
-      const tried = getOrInsert(points, key, () => ({ point: points.size, vacancies: new Map(), clusters: new Map() }));
+      const tried = points.getOrInsertComputed(key, () => ({
+        point: points.size,
+        vacancies: new Map(),
+        clusters: new Map(),
+      }));
       const block = { point: tried.point, cells: own, ballots: [], rivals };
       rivals.push(block);
       for (const cell of own) {
-        getOrInsert(tried.vacancies, cell.context, () => []).push({
-          cell,
-          block,
-          rated: cell.rated,
-          failed: cell.failed,
-        });
+        tried.vacancies
+          .getOrInsertComputed(cell.context, () => [])
+          .push({
+            cell,
+            block,
+            rated: cell.rated,
+            failed: cell.failed,
+          });
       }
     }
     blocks.push(...rivals);

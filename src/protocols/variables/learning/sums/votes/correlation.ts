@@ -3,7 +3,6 @@
  * A rating is compared only with its block, so reporters before and after a change of scores do not seem to differ.
  */
 
-import { getOrInsert } from '../../../../../base/collections/maps.ts';
 import { sum } from '../../../../../base/collections/weighted.ts';
 import type { Sliced } from '../../../../../base/runtime/slices.ts';
 import type { Ballot, Poll } from './ballots.ts';
@@ -67,7 +66,7 @@ function* offsetsOf({ blocks, clusters, voters }: Poll, measure: Measure): Slice
     const size = ballots.length;
     if (size < 2) continue;
     const mean = ballots.reduce((total, ballot) => total + (measure(ballot) as number), 0) / size;
-    const noise = getOrInsert(noises, block.point, () => ({ squares: 0, freedom: 0 }));
+    const noise = noises.getOrInsertComputed(block.point, () => ({ squares: 0, freedom: 0 }));
     noise.freedom += size - 1;
     for (const ballot of ballots) residualsOf(ballot).present++;
     const pairs = ballots.reduce((total, ballot) => total + residualsOf(ballot).present - 1, 0);

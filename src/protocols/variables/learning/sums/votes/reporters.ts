@@ -4,7 +4,6 @@
  * return. Where reporters agree, or there is only one, ρ is 0 and every rating counts fully.
  */
 
-import { getOrInsert } from '../../../../../base/collections/maps.ts';
 import { sum } from '../../../../../base/collections/weighted.ts';
 import type { Sliced } from '../../../../../base/runtime/slices.ts';
 import type { Cell, Votes } from '../../evidence.ts';
@@ -108,7 +107,7 @@ function solitaryBlocks(blocks: readonly Block[]): Set<Block> {
 function sharesOf(blocks: readonly Block[]): Map<Block, number> {
   const totals = new Map<Block['rivals'], number>();
   const totalOf = ({ rivals }: Block): number =>
-    getOrInsert(totals, rivals, () => sum(rivals.map(({ ballots }) => ballots.length)));
+    totals.getOrInsertComputed(rivals, () => sum(rivals.map(({ ballots }) => ballots.length)));
   return new Map(blocks.map((block) => [block, block.ballots.length / totalOf(block)]));
 }
 
