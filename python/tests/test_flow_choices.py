@@ -1,4 +1,4 @@
-"""The ways to the results of 0.2.0 that docs/contributing/compatibility.md gives."""
+"""A flow can tell the failure of a step from its own, and can let a question change."""
 
 import asyncio
 
