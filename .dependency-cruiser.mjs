@@ -236,7 +236,10 @@ export default {
       { path: layers('cli', 'integrations') },
       {
         path: internals,
-        pathNot: '^src/node/(options|resolve-options|check-(addresses|project)|default-logger)\\.ts$',
+        pathNot: [
+          '^src/node/(options|resolve-options|check-(addresses|project)|default-logger)\\.ts$',
+          '^src/migrate/repo-settings\\.ts$',
+        ],
       },
     ),
     rule(

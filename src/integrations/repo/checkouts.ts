@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '../../base/errors.ts';
-import { type EarlierEdit, isOfSettings, originFrom } from '../../deprecated/repo-settings.ts';
+import { type EarlierEdit, isOfSettings, originFrom } from '../../migrate/repo-settings.ts';
 import { mainCheckout } from '../sessions/git.ts';
 import type { Endpoint } from './background.ts';
 import { type Entry, readOwn, replace } from './files.ts';

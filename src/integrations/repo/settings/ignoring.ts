@@ -5,7 +5,7 @@
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join, posix, relative, sep } from 'node:path';
-import { endlessBlock } from '../../../deprecated/repo-settings.ts';
+import { endlessBlock } from '../../../migrate/repo-settings.ts';
 import { Checkout, realPath } from '../../sessions/checkout.ts';
 import { excludeFile, ignorePattern, isTracked, stagedAddresses, worktrees } from '../../sessions/git.ts';
 import { replace } from '../files.ts';

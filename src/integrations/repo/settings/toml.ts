@@ -1,7 +1,7 @@
 /** TOML. The parser gives the positions for each edit. */
 
 import { type AST, ParseError, parseTOML } from 'toml-eslint-parser';
-import { withoutDoubledTables } from '../../../deprecated/repo-settings.ts';
+import { withoutDoubledTables } from '../../../migrate/repo-settings.ts';
 import {
   type Fields,
   isObject,
