@@ -26,7 +26,7 @@ const stack = [
   ['cli', 'react'],
   ['integrations'],
   ['testing'],
-  ['control', 'conformance', 'deprecated', 'page', 'client'],
+  ['control', 'conformance', 'page', 'client'],
   ['node'],
   ['migrate'],
   ['agents'],

@@ -114,7 +114,6 @@ export type {
   StrongClaim,
 } from './crdt/registry/record.ts';
 export type { FindOptions, FoundAgent, FoundAgents } from './crdt/registry/search.ts';
-export * from './deprecated/exports.ts';
 export type {
   AcceptedAward,
   AllocateOptions,
@@ -212,7 +211,6 @@ export type { Coordination } from './protocols/coordination/coordination.ts';
 export type {
   Counter,
   MapChange,
-  MapEntries,
   MapEntry,
   Sequence,
   StrongMap,

@@ -57,18 +57,7 @@ export const parts = {
     ],
   },
   interfaces: {
-    folders: [
-      'control',
-      'integrations',
-      'client',
-      'react',
-      'cli',
-      'page',
-      'testing',
-      'conformance',
-      'browser',
-      'deprecated',
-    ],
+    folders: ['control', 'integrations', 'client', 'react', 'cli', 'page', 'testing', 'conformance', 'browser'],
     otherTests: ['access', 'docs', 'recipes', 'tooling'],
   },
 } satisfies Record<string, Part>;

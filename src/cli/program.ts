@@ -8,7 +8,6 @@ import type { Operation } from '../control/operation.ts';
 import { groups, operationsByHeading } from '../control/operations.ts';
 import { networkKeyVariable } from '../control/shell/network-key.ts';
 import type { Shell, Terminal } from '../control/shell/terminal.ts';
-import { currentLine } from '../deprecated/command-line.ts';
 import { addCommand, type CliCommand } from './command.ts';
 import { addTasks } from './commands/add-tasks.ts';
 import { backup, recover } from './commands/backup.ts';
@@ -103,7 +102,6 @@ const otherWords = new Map<string, string>([
   ['zones', 'homes'],
   ['sites', 'links'],
   ['fleet', 'links'],
-  ['query', 'agents'],
   ['start', 'up'],
   ['ps', 'status'],
   ['health', 'doctor'],
@@ -186,13 +184,11 @@ export function createProgram({ terminal, interrupted }: Shell, exit: (code: num
 }
 
 /** Runs one command line (without program and script name) and resolves with its exit code. */
-export async function runCli(line: readonly string[], terminal: Terminal, interrupted: AbortSignal): Promise<number> {
-  const { args, problem } = currentLine(line);
-  if (problem !== undefined) return reportError(terminal, line.includes('--json'), problem);
+export async function runCli(args: readonly string[], terminal: Terminal, interrupted: AbortSignal): Promise<number> {
   try {
-    checkArguments(line);
+    checkArguments(args);
   } catch (error) {
-    return reportError(terminal, line.includes('--json'), error);
+    return reportError(terminal, args.includes('--json'), error);
   }
   let code: number = exitCodes.ok;
   const exit = (value: number): void => {

@@ -12,7 +12,6 @@ import {
   wholeFrom,
   wrongOptions,
 } from '../base/checks/arguments.ts';
-import { current } from '../base/deprecated.ts';
 import { isNodeId, type NodeId } from '../base/identity/node-id.ts';
 import { hostName } from '../base/identity/node-name.ts';
 import { paceEntries } from '../base/links/pace-schema.ts';
@@ -143,7 +142,6 @@ const coordination = v.object({
     v.pipe(wholeFrom(1, 64), v.notValue(2, 'must be 1, or 3 or more: two validators would both have to run')),
   ),
   quotaBytes: v.optional(wholeFrom(leastQuotaBytes, mostQuotaBytes)),
-  largeChunks: v.optional(v.boolean('must be true or false')),
   machines: v.optional(
     v.array(
       hasMethods('start', 'checkCommand', 'checkQuery') as v.GenericSchema<unknown, DefinedStateMachine>,
@@ -280,9 +278,8 @@ export function resolveOptions<Custom>(
   env: NodeJS.ProcessEnv = {},
   readers: typeof optionReaders = optionReaders,
 ): ResolvedOptions<Custom> {
-  const renamed = written?.calls ? { ...written, calls: current('calls', written.calls, 'INVALID_OPTIONS') } : written;
-  const { link, implied, problems: ofLink } = readers.link(renamed ?? {}, env);
-  const options = implied ? { ...renamed, ...implied } : renamed;
+  const { link, implied, problems: ofLink } = readers.link(written ?? {}, env);
+  const options = implied ? { ...written, ...implied } : written;
   const parsed = v.safeParse(schema, options, { message: problemOf });
   const fields = {
     ...problemsIn(parsed.issues),
@@ -353,8 +350,6 @@ export function resolveOptions<Custom>(
     ...rest
   } = parsed.output as v.InferOutput<typeof schema>;
   const log = unfailing(logger ?? (logLevel === undefined ? defaultLogger : fullLogger));
-  if (agreement.largeChunks)
-    log.warn('coordination.largeChunks has no effect, because it made no save faster. Remove the option.');
   const isHybrid = rest.mode === 'hybrid';
   return {
     ...rest,

@@ -2,7 +2,6 @@
 
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { AccessGrant } from '../base/access/access.ts';
-import type { Current } from '../base/deprecated.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import type { Pace } from '../base/links/pace.ts';
 import type { Logger, LogLevels } from '../base/reporting/log.ts';
@@ -67,7 +66,7 @@ export interface ResolvedOptions<Custom = Record<string, Value>> {
   readonly allow: readonly NodeId[] | undefined;
   readonly libp2p: Required<Libp2pOptions>;
   readonly metadata: StandardSchemaV1<unknown, Custom> | undefined;
-  readonly calls: Required<Omit<Current<NonNullable<MeshOptions['calls']>, 'calls'>, 'maxMessageBytes'>> & {
+  readonly calls: Required<Omit<NonNullable<MeshOptions['calls']>, 'maxMessageBytes'>> & {
     /** Undefined unless it was given, because its default depends on the peer. */
     readonly maxMessageBytes?: number | undefined;
   };

@@ -203,7 +203,6 @@ const coordinationNames: OptionNames<NonNullable<SimulatedNodeOptions['coordinat
   promoteUpTo: true,
   keepAtLeast: true,
   quotaBytes: true,
-  largeChunks: true,
   machines: true,
 };
 

@@ -5,20 +5,14 @@ import { GroupValues } from '../../src/protocols/store/values/group-values.ts';
 import { cuttingWithin, largeDataBytes, noise, same } from '../protocols/store/values/samples.ts';
 import { directory, node } from './mesh-nodes.ts';
 
-it('largeChunks is accepted with a warning, and what it has stored is read and restored', async () => {
+it('a value that is stored in large chunks is read and restored', async () => {
   using upload = vi.spyOn(GroupValues.prototype, 'upload');
   const largestChunk = () => Math.max(...upload.mock.lastCall![0].data.values().map(({ length }) => length));
   const root = await directory();
   const [archive, timeoutMs, value] = [join(root, 'archive'), 120_000, noise(3_000_000)];
   const plain = await node({ archive, dataDir: join(root, 'a'), coordination: { validators: ['self'], timeoutMs } });
-  const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
-  const writer = await node({
-    logger,
-    bootstrap: plain.status().addresses,
-    coordination: { largeChunks: true, timeoutMs },
-  });
+  const writer = await node({ bootstrap: plain.status().addresses, coordination: { timeoutMs } });
 
-  expect(logger.warn.mock.calls.join()).toContain('largeChunks has no effect');
   await writer.coordination.map('files').set('small', value);
   expect(largestChunk()).toBe(12 * 1024);
   {

@@ -90,14 +90,13 @@ export interface Access extends Subjects {
   /**
    * Votes to exclude a member for good, by its id, and to remove it from the validators. Call it on a quorum of the
    * validators, or with `changes: 'trust'` on one. Its holder can make a new id, so rotate the network key next.
-   * `force` is deprecated, and has no effect.
    *
    * @remarks
    * Nodes that were away learn of it from the validators. The excluded node stops with `NOT_ALLOWED`, and the tokens
    * that it signed end. Removing a validator can lower `f`; in a hybrid zone it counts as down. A validator that
    * restarts before the decision must vote again.
    */
-  exclude(node: string, options?: { readonly force?: boolean }): Promise<{ readonly state: 'voted' | 'decided' }>;
+  exclude(node: string): Promise<{ readonly state: 'voted' | 'decided' }>;
   /**
    * Votes, like `exclude`, for a new network key of 64 hex digits. The deciding call gives it to all running members
    * (`nodes`), and resolves when the former key admits nobody. Those that have `missed` it must be started with it.

@@ -2,7 +2,7 @@
 import type { Permissions } from '../../base/access/access.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { isNodeId } from '../../base/identity/node-id.ts';
-import { argument, flag, json, oneOf, option, text, wholeFrom } from '../field.ts';
+import { argument, json, oneOf, option, text, wholeFrom } from '../field.ts';
 import { findNode } from '../find-node.ts';
 import { isFields } from '../json-form.ts';
 import { type Operation, operation } from '../operation.ts';
@@ -71,12 +71,10 @@ export const access: readonly Operation[] = [
     summary: 'vote to exclude a member from the mesh permanently',
     input: {
       member: argument('<node>', 'the name or id of the member', text),
-      force: option('--force', 'deprecated; it has no effect', flag),
     },
-    run: async (mesh, { member, ...options }) =>
+    run: async (mesh, { member }) =>
       mesh.access.exclude(
         isNodeId(member) ? member : findNode(mesh, member, mesh.coordination.validators.list().validators),
-        options,
       ),
     text: ({ state }) => (state === 'voted' ? voted : excluded),
   }),

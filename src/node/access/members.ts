@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import type { Access } from '../../base/access/access-control.ts';
 import { ignoring, reportUnless } from '../../base/catching.ts';
-import { checkCall, invalid } from '../../base/checks/arguments.ts';
+import { invalid } from '../../base/checks/arguments.ts';
 import { decodeAnyForm, encodeValue } from '../../base/encoding/codec.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
@@ -34,7 +34,6 @@ interface Parts extends MemberParts {
 }
 
 const stepMs = 15_000;
-const excludeArguments = v.object({ force: v.optional(v.boolean(), false) });
 
 export class Members {
   readonly #parts: Parts;
@@ -57,10 +56,9 @@ export class Members {
     if ([network.self, node].every((id) => gatekeeper.motions.isValidator(id))) await validators.remove(node);
   }
 
-  readonly exclude: Access['exclude'] = async (node, options) => {
+  readonly exclude: Access['exclude'] = async (node) => {
     const { gatekeeper, network, validators, stopping, endTokens } = this.#parts;
     const { motions, excluded } = gatekeeper;
-    checkCall('exclude', excludeArguments, options);
     if (!isNodeId(node) || node === network.self)
       throw invalid('Nobody was excluded', { node: 'must be the whole id of a node other than the one that votes' });
     this.#requireValidator();

@@ -1,6 +1,5 @@
 /** Combines a node's breakers, limits and monitors into the public interface and the policy applied to every call. */
 
-import { current } from '../../base/deprecated.ts';
 import type { Fill } from '../../base/reporting/caps.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { callListener } from '../../base/runtime/emitter.ts';
@@ -46,8 +45,7 @@ export class MeshInfrastructure implements Infrastructure, CallPolicy {
     return this.#parts.breakers.get(id);
   }
 
-  rateLimiter(given: RateLimiterOptions): RateLimiter {
-    const options = current('rateLimiter', given);
+  rateLimiter(options: RateLimiterOptions): RateLimiter {
     const limiter = this.#parts.limiters.rateLimiter(options);
     if (options.agent !== undefined) this.#protect();
     return limiter;

@@ -36,10 +36,6 @@ export class LocalMembership implements Membership {
     return [];
   }
 
-  heardFrom(): void {
-    // There are no peers.
-  }
-
   /** No state ever changes, so no listener is ever called. */
   on(): () => void {
     return () => undefined;

@@ -1,7 +1,6 @@
 /** The mailbox and the running invocations of each local agent, with its limits, and whether its handlers hang. */
 import { type OptionNames, refuseUnknown } from '../../base/checks/arguments.ts';
 import { copies } from '../../base/copies.ts';
-import { type Current, current } from '../../base/deprecated.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
@@ -36,7 +35,7 @@ const hangingAfterMs = 1_000;
  * estimate, in milliseconds.
  */
 const retryAfterMs = 30_000;
-const limitNames: OptionNames<Current<AgentLimits, 'setAgentLimits'>> = { concurrency: true, mailboxSize: true };
+const limitNames: OptionNames<AgentLimits> = { concurrency: true, mailboxSize: true };
 
 type OwnLimits = AgentLimits & { readonly [copies]?: number };
 
@@ -113,8 +112,7 @@ export class AgentQueues {
    * Sets the limits of an agent until it is unregistered, and returns the queued messages that may run now. The size of
    * the mailbox changes as soon as the agent is idle.
    */
-  setLimits(agent: AgentId, given: OwnLimits): Invocation[] {
-    const limits = current('setAgentLimits', given);
+  setLimits(agent: AgentId, limits: OwnLimits): Invocation[] {
     refuseUnknown('setAgentLimits', limits, limitNames);
     for (const [name, value] of Object.entries(limits)) {
       if (value !== undefined && (!Number.isInteger(value) || value < 1)) {

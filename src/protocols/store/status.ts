@@ -79,8 +79,6 @@ export interface OrderingStatus {
   readonly storage?: StorageUsage | undefined;
   /** The validators whose upgrade the group waits for, before it moves to the newest format. */
   readonly notUpgraded?: readonly NodeId[] | undefined;
-  /** @deprecated Never set, because every member can follow any number of changes of validators. */
-  readonly cappedMembers?: readonly NodeId[] | undefined;
   /** Set while the validator here copies the state from the others. `bytes` is how much it has copied. */
   readonly copying?: { readonly bytes: number } | undefined;
   /** The size of the large values that the validator here has left to the archive. */

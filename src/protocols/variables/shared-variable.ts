@@ -1,6 +1,5 @@
 import * as v from 'valibot';
 import { checkCall, invalid, type OptionNames, refuseUnknown } from '../../base/checks/arguments.ts';
-import { type Current, current } from '../../base/deprecated.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
 import { stampToMs } from '../../base/runtime/hlc.ts';
@@ -47,7 +46,7 @@ import type { VariableVerdict, VerdictRequest } from './verdict-types.ts';
 /** The default timeout for the agreement and the agents' acknowledgements together. The same as in coordination. */
 const defaultTimeoutMs = 10_000;
 const setNames: OptionNames<SetOptions> = { signal: true, timeoutMs: true, weight: true, ifVersion: true };
-const coordinateNames: OptionNames<Current<CoordinateOptions<unknown>, 'coordinate'>> = {
+const coordinateNames: OptionNames<CoordinateOptions<unknown>> = {
   signal: true,
   timeoutMs: true,
   value: true,
@@ -251,7 +250,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
   async coordinate(options: CoordinateOptions<T> = {}): Promise<VariableWrite<T>> {
     this.#refuseUnusable();
     this.#refuseMirrored();
-    refuseUnknown('coordinate', current('coordinate', options), coordinateNames);
+    refuseUnknown('coordinate', options, coordinateNames);
     if (this.definition.scope !== 'cluster') throw this.#wrong('scope', "of the variable must be 'cluster'");
     await this.#choices?.refresh({ signal: options.signal, timeoutMs: options.timeoutMs });
     if (this.#learner !== undefined && options.value === undefined) await this.#learner.best('');

@@ -67,10 +67,6 @@ export class ScriptedMembership implements Membership {
     this.become(self, 'alive', 0);
   }
 
-  heardFrom(): void {
-    // Only `become` changes a state.
-  }
-
   become(id: NodeId, state: MemberState, rttMs?: number): void {
     const previous = this.#members.get(id);
     const info = {

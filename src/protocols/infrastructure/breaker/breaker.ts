@@ -1,6 +1,5 @@
 /** Circuit breakers: all nodes stop calling a failing agent, and a single probe tests whether it has recovered. */
 
-import type { Earlier } from '../../../base/deprecated.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { Criteria } from '../../../crdt/registry/criteria.ts';
@@ -68,7 +67,7 @@ export interface BreakerOptions {
   readonly classify?:
     | ((
         error: unknown,
-        call: { readonly agent: AgentId; readonly method: string; readonly durationMs: number } & Earlier['classify'],
+        call: { readonly agent: AgentId; readonly method: string; readonly durationMs: number },
       ) => CallVerdict)
     | undefined;
 }
@@ -161,9 +160,7 @@ export interface CircuitBreaker extends Disposable {
    * runs on this node, or once more than `membership.liars` nodes have tripped it.
    * Pass `agent` if the breaker uses criteria.
    */
-  trip(
-    options?: { readonly agent?: AgentId | undefined; readonly durationMs?: number | undefined } & Earlier['trip'],
-  ): void;
+  trip(options?: { readonly agent?: AgentId | undefined; readonly durationMs?: number | undefined }): void;
   onChange(listener: (change: BreakerChange) => void): () => void;
   /** Stops protecting calls and withdraws this node's reports. */
   [Symbol.dispose](): void;

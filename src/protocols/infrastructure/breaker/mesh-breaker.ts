@@ -3,7 +3,6 @@
 import { calledMethod, isRunOf } from '../../../base/access/owned-ids.ts';
 import { ignorePromise } from '../../../base/catching.ts';
 import { invalid, refuseUnknown } from '../../../base/checks/arguments.ts';
-import { current } from '../../../base/deprecated.ts';
 import { isDeclined, isQuorateError, isRateLimited, QuorateError } from '../../../base/errors.ts';
 import { Emitter } from '../../../base/runtime/emitter.ts';
 import type { AgentId } from '../../../base/value.ts';
@@ -138,8 +137,7 @@ export class MeshBreaker implements CircuitBreaker {
     this.#named(agent).reset();
   }
 
-  trip(given: { readonly agent?: AgentId | undefined; readonly durationMs?: number | undefined } = {}): void {
-    const options = current('trip', given);
+  trip(options: { readonly agent?: AgentId | undefined; readonly durationMs?: number | undefined } = {}): void {
     refuseUnknown('trip', options, { agent: true, durationMs: true });
     const { agent, durationMs } = options;
     if (durationMs !== undefined && !(Number.isFinite(durationMs) && durationMs > 0)) {
@@ -223,7 +221,7 @@ export class MeshBreaker implements CircuitBreaker {
     const durationMs = this.#host.tools.clock.now() - startedAt;
     if (classify !== undefined) {
       try {
-        const own = classify(error, { agent, method, durationMs, ms: durationMs });
+        const own = classify(error, { agent, method, durationMs });
         ignorePromise(own);
         if (isVerdict(own)) verdict = own;
         else throw wrongVerdict(own, 'classify', 'return');

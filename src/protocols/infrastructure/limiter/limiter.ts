@@ -1,6 +1,5 @@
 /** Rate limits that apply across a mesh, with each request decided locally. */
 
-import type { Earlier } from '../../../base/deprecated.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { Criteria } from '../../../crdt/registry/criteria.ts';
@@ -212,19 +211,17 @@ export interface RateLimiter extends Disposable {
    * With `strict`, it throws `NO_VALIDATORS` or `NO_QUORUM` after about 2 s.
    * If `timeoutMs` is shorter, it throws `RATE_LIMITED` and names that cause.
    */
-  acquire(
-    options?: {
-      readonly tokens?: number | undefined;
-      readonly key?: string | undefined;
-      readonly timeoutMs?: number | undefined;
-      /**
-       * If false, throws `RATE_LIMITED` unless tokens are available now. With a `total`, it still waits for the
-       * validators to respond. Default true.
-       */
-      readonly wait?: boolean | undefined;
-      readonly signal?: AbortSignal | undefined;
-    } & Earlier['acquire'],
-  ): Promise<void>;
+  acquire(options?: {
+    readonly tokens?: number | undefined;
+    readonly key?: string | undefined;
+    readonly timeoutMs?: number | undefined;
+    /**
+     * If false, throws `RATE_LIMITED` unless tokens are available now. With a `total`, it still waits for the
+     * validators to respond. Default true.
+     */
+    readonly wait?: boolean | undefined;
+    readonly signal?: AbortSignal | undefined;
+  }): Promise<void>;
   /**
    * Reserves an estimated number of tokens. Waits and throws like `acquire`.
    *

@@ -16,7 +16,7 @@ import { type Hash, hashOf } from '../../../storage/chunk-store.ts';
 
 /** The bytes of data in a chunk; the last may have fewer. */
 export const dataBytes = { least: 3 * 1024, most: 12 * 1024 };
-/** Values that were stored with `coordination.largeChunks` have chunks of up to this size. */
+/** Stored values may have chunks of up to this size, although no node cuts them so large. */
 const maxDataBytes = 31 * 1024;
 /** A cut follows where the hash has 12 leading zeros. */
 const cutShift = 32 - 12;

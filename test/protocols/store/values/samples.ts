@@ -16,7 +16,7 @@ export const same = (a: unknown, b: Uint8Array): boolean => a instanceof Uint8Ar
 
 export const cutNow = (...given: Parameters<typeof cut>): CutValue => atOnce(cut(...given));
 
-/** The sizes in which 0.3.0 cut values with `coordination.largeChunks`. */
+/** The sizes of the large chunks that 0.3.0 could store. */
 export const largeDataBytes = { least: 20 * 1024, most: 31 * 1024 };
 
 /** Makes this process cut values in other sizes, until the result is disposed. */

@@ -1,6 +1,5 @@
 /** One of the hub's maps, as a site sees it: reads go to this device's replica of its copy, and writes are refused. */
 import { checkCall } from '../../../../base/checks/arguments.ts';
-import { entriesOrPage, watchOptions } from '../../../../base/deprecated.ts';
 import { closable, endsNormally } from '../../../../base/runtime/closable.ts';
 import { firstOf } from '../../../../base/runtime/waiting.ts';
 import type { MapChange, StrongMap, WatchOptions } from '../../../../protocols/coordination/primitives/atoms/atoms.ts';
@@ -17,13 +16,6 @@ export function mirroredMap<V>(parts: SiteParts, name: string): StrongMap<V> {
   const refuse = (): Promise<never> => Promise.reject(reading.readOnly());
 
   // The grant is checked again after a read. Revoking it deletes the copy, which must not look like an empty map.
-  async function read<T>(options: ReadOptions | undefined, from: () => PromiseLike<T>): Promise<T> {
-    await reading.ready(options);
-    const found = await from();
-    reading.check();
-    return found;
-  }
-
   async function* iterate<T>(options: ReadOptions | undefined, items: AsyncIterable<T>): AsyncGenerator<T> {
     await reading.ready(options);
     yield* items;
@@ -53,17 +45,14 @@ export function mirroredMap<V>(parts: SiteParts, name: string): StrongMap<V> {
     get mirror() {
       return reading.age;
     },
-    get: async (key, options) => read(checkCall('map.get', readArguments, options), () => copy.get(key, options)),
-    entries(options) {
-      const entries = copy.entries(options);
-      return entriesOrPage(
-        options,
-        () => iterate(options, entries),
-        () => read(options, () => entries),
-      );
+    async get(key, options) {
+      await reading.ready(checkCall('map.get', readArguments, options));
+      const found = await copy.get(key, options);
+      reading.check(); // As in `iterate`.
+      return found;
     },
-    watch(what?: WatchOptions | string, more?: object) {
-      const options = (watchOptions(what, more) ?? {}) as WatchOptions;
+    entries: (options) => iterate(options, copy.entries(options)),
+    watch(options = {}) {
       // This checks the options, and reads nothing.
       copy.watch(options);
       return closable(options.signal, (signal) => changes(options, signal));

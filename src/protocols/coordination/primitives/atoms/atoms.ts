@@ -59,9 +59,6 @@ export interface MapEntry<V> extends Versioned<V> {
   readonly omittedBytes?: number;
 }
 
-/** The entries of a map, which are read while you iterate. */
-export interface MapEntries<V> extends AsyncIterable<MapEntry<V>> {}
-
 export type Swap<V> =
   | { readonly ok: true; readonly version: number }
   /** Another writer came first. This is the current entry, or version 0 and no value if there is none. */
@@ -140,14 +137,7 @@ export interface StrongMap<V = Value> {
       /** With `false`, a value above 32 KiB is not fetched, and is undefined. Default true. */
       readonly largeValues?: boolean | undefined;
     },
-  ): MapEntries<V>;
-  /** @deprecated Use `watch({ key })`. */
-  watch(key: string): AsyncIterable<MapChange<V>>;
-  /** @deprecated Use `watch({ key, signal })` or `watch({ prefix, signal })`. */
-  watch(
-    what: string | { readonly prefix: string },
-    options: Pick<WatchOptions, 'signal'> | undefined,
-  ): AsyncIterable<MapChange<V>>;
+  ): AsyncIterable<MapEntry<V>>;
   /**
    * Watches all entries, those whose key starts with `prefix`, or the entry `key`. Yields the existing entries first,
    * then every change in order. After missing changes, it yields the latest state of each changed entry, marked

@@ -27,9 +27,9 @@ export class MapReader<V> {
   }
 
   async *entriesOf(
-    pages: AsyncIterable<MapPage> | Iterable<MapPage>,
+    pages: AsyncIterable<MapPage>,
     { largeValues = true, ...options }: ReadOptions & { readonly largeValues?: boolean | undefined },
-    limit = Number.POSITIVE_INFINITY,
+    limit: number,
   ): AsyncGenerator<MapEntry<V>, void> {
     let left = limit;
     for await (const { entries } of pages) {

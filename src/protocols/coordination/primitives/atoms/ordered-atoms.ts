@@ -2,13 +2,12 @@
 
 import * as v from 'valibot';
 import { checkCall, wholeFrom } from '../../../../base/checks/arguments.ts';
-import { entriesOrPage, watchOptions } from '../../../../base/deprecated.ts';
 import { encodeLarge } from '../../../../base/encoding/codec.ts';
 import type { ErrorData } from '../../../../base/errors.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { Answer } from '../../../store/declare.ts';
 import { integer, maxNameLength } from '../../../store/declare.ts';
-import type { ForSubject, OrderingOptions, ReadOptions } from '../../../store/options.ts';
+import type { ForSubject, OrderingOptions } from '../../../store/options.ts';
 import {
   type CommandClient,
   checkNames,
@@ -22,7 +21,7 @@ import {
   subjectOption,
   workFields,
 } from '../../../store/store.ts';
-import type { Atoms, Counter, StrongMap, WatchOptions } from './atoms.ts';
+import type { Atoms, StrongMap } from './atoms.ts';
 import { MapReader } from './map-reader.ts';
 import { conflictSchema, maxPageEntries, pageSchema } from './map-reducer.ts';
 import { watchMap } from './map-watch.ts';
@@ -77,7 +76,7 @@ export function atomsOver({ client }: Store): Atoms {
     },
     counter(name) {
       checkNames({ name });
-      const counter: Counter = {
+      return {
         name,
         async add(amount, options) {
           checkCall('counter.add', addArguments, options, { amount });
@@ -92,9 +91,7 @@ export function atomsOver({ client }: Store): Atoms {
           checkCall('counter.delete', v.object(orderingOptions), options);
           return parseReply(v.boolean(), accepted(await client.submit({ kind: 'counter.delete', name }, options)));
         },
-        value: (options) => counter.get(options),
       };
-      return counter;
     },
     map(name) {
       checkNames({ name });
@@ -121,31 +118,6 @@ export function mapOver<V>(client: CommandClient, name: string): StrongMap<V> {
     const more = { ...conditionOf(ifVersion), ...workFields(options?.subject) };
     return submit({ kind: 'map.set', name, key: of, value: bytes, ...more }, options);
   };
-  const pageQuery = (given: ReadOptions | undefined) => {
-    const {
-      prefix,
-      after,
-      limit = Number.POSITIVE_INFINITY,
-      ...options
-    } = checkCall('map.entries', entriesArguments, given);
-    const range = { prefix, ...(after !== undefined && { after }), limit: Math.min(limit, maxPageEntries) };
-    return { query: { kind: 'map.page', name, ...range }, limit, options };
-  };
-  const readAll = (given: ReadOptions | undefined) => {
-    const { query, limit, options } = pageQuery(given);
-    return reader.entriesOf(
-      client.pages(query, pageSchema, ({ next }) => next, options),
-      options,
-      limit,
-    );
-  };
-  /** Reads one page, for deprecated calls of `entries`. */
-  const readPage = async (given: ReadOptions | undefined) => {
-    const { query, options } = pageQuery(given);
-    const answer = await client.query(query, options);
-    const page = parseReply(pageSchema, accepted(answer));
-    return { entries: await Array.fromAsync(reader.entriesOf([page], options)), next: page.next };
-  };
   return {
     name,
     async get(of, options) {
@@ -171,14 +143,18 @@ export function mapOver<V>(client: CommandClient, name: string): StrongMap<V> {
       const command = { kind: 'map.delete', name, ...conditionOf(ifVersion), key: of };
       return written(await submit(command, options)) === true;
     },
-    entries: (options) =>
-      entriesOrPage(
-        options,
-        () => readAll(options),
-        () => readPage(options),
-      ),
-    watch(what?: WatchOptions | string, more?: object) {
-      const options = watchOptions(what, more);
+    entries(given) {
+      const {
+        prefix,
+        after,
+        limit = Number.POSITIVE_INFINITY,
+        ...options
+      } = checkCall('map.entries', entriesArguments, given);
+      const range = { prefix, ...(after !== undefined && { after }), limit: Math.min(limit, maxPageEntries) };
+      const pages = client.pages({ kind: 'map.page', name, ...range }, pageSchema, ({ next }) => next, options);
+      return reader.entriesOf(pages, options, limit);
+    },
+    watch(options) {
       const { key: of, prefix: from, seen, signal } = checkCall('map.watch', watchArguments, options);
       return watchMap<V>({ client, map: name, prefix: of ?? from, exact: of !== undefined, seen, signal });
     },

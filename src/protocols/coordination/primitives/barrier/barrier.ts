@@ -159,8 +159,6 @@ export interface BarrierCounters {
 export type MutableCounters = { -readonly [Name in keyof BarrierCounters]: BarrierCounters[Name] };
 
 export interface Barriers {
-  /** @deprecated Use `barrier({ ...terms, timeoutMs, signal })`. */
-  barrier(terms: BarrierOptions, how: OrderingOptions | undefined): Promise<Barrier>;
   /**
    * Returns the barrier with this id, and creates it if necessary. A barrier without arrivals for an hour is removed,
    * and restarts at generation 1; its tokens keep increasing.

@@ -17,7 +17,7 @@ export function orderedElection({ client, nameOf }: Store, name: string, campaig
     if (!answer.ok) throw lockError(name, answer, nameOf);
     return parseReply(leaderState, answer.value);
   };
-  const election: Election = {
+  return {
     name,
     campaign,
     async leader(options = {}) {
@@ -38,9 +38,7 @@ export function orderedElection({ client, nameOf }: Store, name: string, campaig
         for await (const state of states) yield leaderOf(state);
       });
     },
-    observe: (options) => election.watch(options),
   };
-  return election;
 }
 
 function stateIn(payload: unknown): LeaderState | undefined {

@@ -3,7 +3,6 @@
 import * as v from 'valibot';
 import { ignoring } from '../../../../base/catching.ts';
 import { checkCall, checked, refuseUnknown, wholeFrom } from '../../../../base/checks/arguments.ts';
-import { type Current, current } from '../../../../base/deprecated.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { during, type Work } from '../../../../base/reporting/telemetry.ts';
 import { untilAborted, within } from '../../../../base/runtime/waiting.ts';
@@ -107,9 +106,8 @@ export class OrderedProposals implements Proposals {
 
   async decision<Chosen = Value>(
     id: string,
-    given: Omit<NonNullable<Parameters<Proposals['decision']>[1]>, 'scope'> = {},
+    options: Omit<NonNullable<Parameters<Proposals['decision']>[1]>, 'scope'> = {},
   ): Promise<Decision<Chosen>> {
-    const options: Current<typeof given, 'decision'> = current('decision', given);
     const { wait = true, signal } = options;
     checkCall('decision', decisionArguments, options, { id });
     const timeoutMs = this.#store.client.timeoutOf(options.timeoutMs);

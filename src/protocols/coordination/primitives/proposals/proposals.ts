@@ -1,5 +1,4 @@
 /** The public interface of decisions by vote. */
-import type { Earlier } from '../../../../base/deprecated.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
 import type { Certificate } from '../../../store/certificates/certificate.ts';
@@ -213,6 +212,6 @@ export interface Proposals {
    */
   decision<Chosen = Value>(
     id: string,
-    options?: OrderingOptions & InScope & { readonly wait?: boolean | undefined } & Earlier['decision'],
+    options?: OrderingOptions & InScope & { readonly wait?: boolean | undefined },
   ): Promise<Decision<Chosen>>;
 }

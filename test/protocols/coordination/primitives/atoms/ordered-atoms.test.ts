@@ -99,6 +99,24 @@ describe('maps', () => {
     expect(read.at(-1)).toEqual({ key: keys.at(-1), value: 1, version: 2 });
   });
 
+  test('entries keep to their range, also as the reply of a promise', async () => {
+    const map = alone().map<number>('m');
+    for (const key of ['a', 'ab', 'b']) await map.set(key, 1);
+    const keysIn = async (range: Parameters<typeof map.entries>[0]) =>
+      Array.fromAsync(await Promise.resolve(map.entries(range)), ({ key }) => key);
+    expect(await keysIn({ limit: 2 })).toEqual(['a', 'ab']);
+    expect(await keysIn({ after: 'a' })).toEqual(['ab', 'b']);
+    expect(await keysIn({ after: 'aa', limit: 1 })).toEqual(['ab']);
+    expect(await keysIn({ prefix: 'b', after: 'a' })).toEqual(['b']);
+    expect(await keysIn({ prefix: 'a', after: 'b' })).toEqual([]);
+    expect(() => map.entries({ limit: 0 })).toThrow('limit must be');
+  });
+
+  test('a watch refuses a key in place of its options, which would watch all entries', () => {
+    const map = alone().map('m');
+    expect(() => map.watch('a' as never)).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));
+  });
+
   test('of many that swap at once, each version is won by one', async () => {
     const shared = new SharedOrder(reducers());
     const nodes = [shared.node(), shared.node(), shared.node()].map((store) => atomsOver(store));

@@ -1,2 +1,0 @@
-/** No release that had the deprecated exports ran in a browser. */
-export {};
