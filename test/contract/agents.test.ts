@@ -1,4 +1,4 @@
-import { agentsConformance } from '../../src/conformance/agents.ts';
 import { forMeshes } from './meshes.ts';
+import { agentsConformance } from './suites/agents.ts';
 
 forMeshes(agentsConformance);

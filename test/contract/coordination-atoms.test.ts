@@ -1,12 +1,12 @@
 import { describe, test } from 'vitest';
-import { atomsConformance } from '../../src/conformance/coordination-atoms.ts';
-import { namesConformance } from '../../src/conformance/coordination-names.ts';
 import { MapReducer } from '../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import { CounterReducer, SequenceReducer } from '../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
 import { atomsOver } from '../../src/protocols/coordination/primitives/atoms/ordered-atoms.ts';
 import { NameClaims } from '../../src/protocols/coordination/primitives/names/name-claims.ts';
 import { NamesReducer } from '../../src/protocols/coordination/primitives/names/reducer.ts';
 import { localNode, SharedOrder, withRows } from '../protocols/store/local-store.ts';
+import { atomsConformance } from './suites/coordination-atoms.ts';
+import { namesConformance } from './suites/coordination-names.ts';
 
 const atomReducers = () => [new SequenceReducer(), new CounterReducer(), new MapReducer()];
 const nothing = async (): Promise<void> => undefined;

@@ -1,4 +1,4 @@
-import { claimsConformance } from '../../src/conformance/coordination-claims.ts';
 import { forMeshes } from './meshes.ts';
+import { claimsConformance } from './suites/coordination-claims.ts';
 
 forMeshes(claimsConformance);

@@ -1,10 +1,10 @@
 /** The conformance suites of coordination for a validator and a client on another node, over real connections. */
 import { describe } from 'vitest';
-import { atomsConformance } from '../../src/conformance/coordination-atoms.ts';
 import { barrierConformance } from '../../src/conformance/coordination-barrier.ts';
-import { conformanceMachines, stateMachinesConformance } from '../../src/conformance/coordination-machines.ts';
 import { proposalConformance } from '../../src/conformance/coordination-proposals.ts';
 import { declare, validatorWithClients } from './meshes.ts';
+import { atomsConformance } from './suites/coordination-atoms.ts';
+import { conformanceMachines, stateMachinesConformance } from './suites/coordination-machines.ts';
 
 const pair = () => validatorWithClients(1, { machines: conformanceMachines });
 

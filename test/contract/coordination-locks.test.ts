@@ -1,4 +1,4 @@
-import { grantConformance } from '../../src/conformance/coordination-locks.ts';
 import { forMeshes } from './meshes.ts';
+import { grantConformance } from './suites/coordination-locks.ts';
 
 forMeshes(grantConformance);

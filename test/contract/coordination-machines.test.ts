@@ -1,7 +1,6 @@
 import { describe, test } from 'vitest';
 import { createIdentity } from '../../src/base/identity/identity.ts';
 import { realClock } from '../../src/base/runtime/clock.ts';
-import { conformanceMachines, stateMachinesConformance } from '../../src/conformance/coordination-machines.ts';
 import {
   declareMachines,
   stateMachinesOver,
@@ -10,6 +9,7 @@ import { StateMachinesReducer } from '../../src/protocols/coordination/primitive
 import { LocalOrdering } from '../../src/protocols/store/client/local-ordering.ts';
 import { CoordinationMachine } from '../../src/protocols/store/machine/machine.ts';
 import { rethrow, toolsOver } from '../protocols/store/local-store.ts';
+import { conformanceMachines, stateMachinesConformance } from './suites/coordination-machines.ts';
 
 describe('state machines in one process', () => {
   stateMachinesConformance({

@@ -1,4 +1,4 @@
-import { tasksConformance } from '../../src/conformance/coordination-tasks.ts';
 import { forMeshes } from './meshes.ts';
+import { tasksConformance } from './suites/coordination-tasks.ts';
 
 forMeshes(tasksConformance);

@@ -1,9 +1,9 @@
 /** The conformance suite of messaging, on one process and between two nodes. */
 import { describe, test } from 'vitest';
-import { messagingConformance } from '../../src/conformance/messaging.ts';
-import type { MessagingSubject } from '../../src/conformance/messaging-subject.ts';
 import { splitMetadata } from '../../src/protocols/registry/method-metadata.ts';
 import { MemoryCluster } from '../protocols/messaging/harness.ts';
+import { messagingConformance } from './suites/messaging.ts';
+import type { MessagingSubject } from './suites/messaging-subject.ts';
 
 async function subject(local: boolean): Promise<MessagingSubject> {
   const cluster = new MemoryCluster();

@@ -1,4 +1,4 @@
-import { schedulesConformance } from '../../src/conformance/schedules.ts';
 import { forMeshes } from './meshes.ts';
+import { schedulesConformance } from './suites/schedules.ts';
 
 forMeshes(schedulesConformance);

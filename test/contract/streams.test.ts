@@ -1,4 +1,4 @@
-import { streamsConformance } from '../../src/conformance/streams.ts';
 import { forMeshes } from './meshes.ts';
+import { streamsConformance } from './suites/streams.ts';
 
 forMeshes(streamsConformance);

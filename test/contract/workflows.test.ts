@@ -1,4 +1,4 @@
-import { workflowsConformance } from '../../src/conformance/workflows.ts';
 import { forMeshes } from './meshes.ts';
+import { workflowsConformance } from './suites/workflows.ts';
 
 forMeshes(workflowsConformance);

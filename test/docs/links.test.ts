@@ -75,10 +75,9 @@ test('the index of docs/contributing/internals.md names files that exist', () =>
 
 test('comments and messages name pages that exist', () => {
   const sources = find('src/**/*.{ts,tsx}', 'python/src/**/*.py', 'deploy/*.*', 'templates/*/*.*');
-  // The conformance suites claim paths of an imagined repository.
-  const named = sources
-    .filter((file) => !file.startsWith('src/conformance/'))
-    .flatMap((file) => [...read(file).matchAll(/\bdocs\/[\w/-]+\.md/g)].map(([page]) => ({ file, page })));
+  const named = sources.flatMap((file) =>
+    [...read(file).matchAll(/\bdocs\/[\w/-]+\.md/g)].map(([page]) => ({ file, page })),
+  );
   expect(named.length).toBeGreaterThan(10);
   expect(named.filter(({ page }) => !existsSync(join(root, page)))).toEqual([]);
 });

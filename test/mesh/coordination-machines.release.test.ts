@@ -1,10 +1,10 @@
 /** Atoms and state machines as an application has them: four validators on real nodes, and a member that is none. */
 import { describe, test } from 'vitest';
-import { atomsConformance } from '../../src/conformance/coordination-atoms.ts';
-import { conformanceMachines, stateMachinesConformance } from '../../src/conformance/coordination-machines.ts';
 import { ensureNodeKey } from '../../src/node/files/node-key.ts';
 import type { Mesh } from '../../src/node/mesh.ts';
 import type { Coordination } from '../../src/protocols/coordination/coordination.ts';
+import { atomsConformance } from '../contract/suites/coordination-atoms.ts';
+import { conformanceMachines, stateMachinesConformance } from '../contract/suites/coordination-machines.ts';
 import { beside, directory } from './mesh-nodes.ts';
 
 async function subject(): Promise<{ nodes: readonly [Coordination, Coordination]; stop(): Promise<void> }> {

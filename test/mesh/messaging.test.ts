@@ -3,13 +3,13 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createIdentity } from '../../src/base/identity/identity.ts';
 import type { NodeId } from '../../src/base/identity/node-id.ts';
 import { realClock, realRng } from '../../src/base/runtime/clock.ts';
-import { messagingConformance } from '../../src/conformance/messaging.ts';
-import type { MessagingSubject } from '../../src/conformance/messaging-subject.ts';
 import type { AgentRecord } from '../../src/crdt/registry/record.ts';
 import { Libp2pNetwork } from '../../src/p2p/libp2p/network.ts';
 import { ClusterMessaging } from '../../src/protocols/messaging/cluster.ts';
 import type { AgentHandler, InputSchemas } from '../../src/protocols/messaging/messaging.ts';
 import { splitMetadata } from '../../src/protocols/registry/method-metadata.ts';
+import { messagingConformance } from '../contract/suites/messaging.ts';
+import type { MessagingSubject } from '../contract/suites/messaging-subject.ts';
 import { makeRecord, matching } from '../protocols/messaging/harness.ts';
 
 const records = new Map<string, AgentRecord>();

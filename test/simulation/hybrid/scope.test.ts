@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { scopeConformance } from '../../../src/conformance.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
 import { type SimulationOptions, simulateMesh } from '../../../src/testing.ts';
+import { scopeConformance } from '../../contract/suites/coordination-scope.ts';
 
 const robot = { mode: 'hybrid', zone: 'robot-7' } as const;
 

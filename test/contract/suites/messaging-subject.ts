@@ -1,10 +1,10 @@
 /** The subject of the messaging suite. */
 import { once } from 'node:events';
-import type { NodeId } from '../base/identity/node-id.ts';
-import type { AgentMetadata } from '../crdt/registry/record.ts';
-import type { AgentLimits } from '../protocols/messaging/limits.ts';
-import type { AgentHandler, Messaging } from '../protocols/messaging/messaging.ts';
-import type { Cases, ConformanceSubject } from './suite.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import type { Cases, ConformanceSubject } from '../../../src/conformance/suite.ts';
+import type { AgentMetadata } from '../../../src/crdt/registry/record.ts';
+import type { AgentLimits } from '../../../src/protocols/messaging/limits.ts';
+import type { AgentHandler, Messaging } from '../../../src/protocols/messaging/messaging.ts';
 
 /** A calling node and a node that hosts agents. They may be the same node, or two nodes of one mesh. */
 export interface MessagingSubject extends ConformanceSubject {

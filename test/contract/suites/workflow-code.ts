@@ -1,11 +1,11 @@
 /** Conformance cases for races, errors, children and new beginnings in the code of a workflow. */
 
 import assert from 'node:assert/strict';
-import { ignoring } from '../base/catching.ts';
-import { NonRetryableError } from '../base/thrown.ts';
-import type { Flow } from '../work/workflows/calls.ts';
-import type { WorkflowRun, Workflows } from '../work/workflows/workflows.ts';
-import { type Cases, failure, longTimeout, type MeshSubject, nodeAt } from './suite.ts';
+import { ignoring } from '../../../src/base/catching.ts';
+import { NonRetryableError } from '../../../src/base/thrown.ts';
+import { type Cases, failure, longTimeout, type MeshSubject, nodeAt } from '../../../src/conformance/suite.ts';
+import type { Flow } from '../../../src/work/workflows/calls.ts';
+import type { WorkflowRun, Workflows } from '../../../src/work/workflows/workflows.ts';
 
 type Subject = MeshSubject<{ readonly workflows: Workflows }>;
 

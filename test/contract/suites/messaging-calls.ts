@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict';
 import { EventEmitter } from 'node:events';
-import type { CallContext } from '../protocols/messaging/messaging.ts';
+import { failure, numbers } from '../../../src/conformance/suite.ts';
+import type { CallContext } from '../../../src/protocols/messaging/messaging.ts';
 import { aborted, type MessagingCases } from './messaging-subject.ts';
-import { failure, numbers } from './suite.ts';
 
 const hour = 3_600_000;
 const anHour = { timeoutMs: hour };

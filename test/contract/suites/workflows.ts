@@ -1,8 +1,6 @@
 /** Conformance suite for `Workflows`. */
 import assert from 'node:assert/strict';
-import { QuorateError } from '../base/errors.ts';
-import type { Flow, StepContext } from '../work/workflows/calls.ts';
-import type { WorkflowRun, Workflows } from '../work/workflows/workflows.ts';
+import { QuorateError } from '../../../src/base/errors.ts';
 import {
   type Cases,
   eventually,
@@ -13,7 +11,9 @@ import {
   numbers,
   suite,
   wrongFields,
-} from './suite.ts';
+} from '../../../src/conformance/suite.ts';
+import type { Flow, StepContext } from '../../../src/work/workflows/calls.ts';
+import type { WorkflowRun, Workflows } from '../../../src/work/workflows/workflows.ts';
 import { begin, codeCases } from './workflow-code.ts';
 import { runCases } from './workflow-runs.ts';
 

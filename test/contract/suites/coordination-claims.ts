@@ -1,10 +1,10 @@
 /** Conformance suite for claims. */
 
 import assert from 'node:assert/strict';
-import { ignorePromise } from '../base/catching.ts';
-import type { NodeId } from '../base/identity/node-id.ts';
-import type { ClaimStatus, Claims } from '../protocols/coordination/primitives/claims/claims.ts';
-import { eventually, failure, longTimeout, suiteWith, three, wrongFields } from './suite.ts';
+import { ignorePromise } from '../../../src/base/catching.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { eventually, failure, longTimeout, suiteWith, three, wrongFields } from '../../../src/conformance/suite.ts';
+import type { ClaimStatus, Claims } from '../../../src/protocols/coordination/primitives/claims/claims.ts';
 
 export interface ClaimsNode {
   readonly id: NodeId;

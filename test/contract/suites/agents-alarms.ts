@@ -1,10 +1,10 @@
 /** The cases of the conformance suite for `Agents` that are about alarms. */
 import assert from 'node:assert/strict';
-import type { Agents } from '../agents/api/agents.ts';
-import type { AgentAlarms, AlarmOptions } from '../agents/api/alarms.ts';
-import type { AgentContext } from '../agents/api/factory.ts';
-import type { AgentKindOptions } from '../agents/api/options.ts';
-import { type AgentNode, eventually, failure, type MeshSubject, three } from './suite.ts';
+import type { Agents } from '../../../src/agents/api/agents.ts';
+import type { AgentAlarms, AlarmOptions } from '../../../src/agents/api/alarms.ts';
+import type { AgentContext } from '../../../src/agents/api/factory.ts';
+import type { AgentKindOptions } from '../../../src/agents/api/options.ts';
+import { type AgentNode, eventually, failure, type MeshSubject, three } from '../../../src/conformance/suite.ts';
 
 type Subject = MeshSubject<AgentNode & { readonly agents: Agents }>;
 

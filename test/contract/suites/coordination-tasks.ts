@@ -1,10 +1,8 @@
 /** Conformance suite for task queues. */
 
 import assert from 'node:assert/strict';
-import { ignorePromise } from '../base/catching.ts';
-import { QuorateError } from '../base/errors.ts';
-import type { Task, TaskInfo, TaskQueues, Tasks } from '../protocols/coordination/primitives/tasks/tasks.ts';
-import { casesOfGroups, taken } from './coordination-tasks-groups.ts';
+import { ignorePromise } from '../../../src/base/catching.ts';
+import { QuorateError } from '../../../src/base/errors.ts';
 import {
   type AgentNode,
   type Cases,
@@ -16,7 +14,9 @@ import {
   suite,
   three,
   wrongFields,
-} from './suite.ts';
+} from '../../../src/conformance/suite.ts';
+import type { Task, TaskInfo, TaskQueues, Tasks } from '../../../src/protocols/coordination/primitives/tasks/tasks.ts';
+import { casesOfGroups, taken } from './coordination-tasks-groups.ts';
 
 export interface TasksNode extends AgentNode {
   readonly coordination: TaskQueues;

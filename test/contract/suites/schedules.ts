@@ -1,10 +1,5 @@
 /** Conformance suite for `Schedules`. It runs in real time, so most cases use `at` and `trigger`. */
 import assert from 'node:assert/strict';
-import type { Coordination } from '../protocols/coordination/coordination.ts';
-import type { CallContext } from '../protocols/messaging/messaging.ts';
-import type { ScheduleDefinition, ScheduleDetails, Schedules } from '../work/schedules/schedules.ts';
-import { tickOf } from '../work/schedules/tick-id.ts';
-import type { Workflows } from '../work/workflows/workflows.ts';
 import {
   type AgentNode,
   type Cases,
@@ -17,7 +12,12 @@ import {
   type Three,
   three,
   wrongFields,
-} from './suite.ts';
+} from '../../../src/conformance/suite.ts';
+import type { Coordination } from '../../../src/protocols/coordination/coordination.ts';
+import type { CallContext } from '../../../src/protocols/messaging/messaging.ts';
+import type { ScheduleDefinition, ScheduleDetails, Schedules } from '../../../src/work/schedules/schedules.ts';
+import { tickOf } from '../../../src/work/schedules/tick-id.ts';
+import type { Workflows } from '../../../src/work/workflows/workflows.ts';
 
 export interface SchedulesNode extends AgentNode {
   readonly schedules: Schedules;

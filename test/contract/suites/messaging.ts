@@ -1,11 +1,12 @@
 /** Conformance suite for `Messaging`. */
+
+import { suite } from '../../../src/conformance/suite.ts';
 import { callCases } from './messaging-calls.ts';
 import { errorCases } from './messaging-errors.ts';
 import { manyCases } from './messaging-many.ts';
 import { schemaCases } from './messaging-schemas.ts';
 import { streamCases } from './messaging-streams.ts';
 import type { MessagingSubject } from './messaging-subject.ts';
-import { suite } from './suite.ts';
 
 export const messagingConformance = suite<MessagingSubject>({
   ...callCases,

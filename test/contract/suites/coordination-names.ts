@@ -1,7 +1,7 @@
 /** Conformance suite for names with one owner. */
 import assert from 'node:assert/strict';
-import type { NodeId } from '../base/identity/node-id.ts';
-import { failure, nodeAt, numbers, suiteWith, three } from './suite.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { failure, nodeAt, numbers, suiteWith, three } from '../../../src/conformance/suite.ts';
 
 /** Names that have one owner in the mesh. */
 export interface OwnedNames {

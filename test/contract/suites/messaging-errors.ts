@@ -1,10 +1,10 @@
 /** Cases for what a caller learns of the error that a handler threw. */
 import assert from 'node:assert/strict';
-import { limitedForMs, QuorateError } from '../base/errors.ts';
-import { describeThrown, isNonRetryable, NonRetryableError } from '../base/thrown.ts';
-import { majority } from '../protocols/messaging/answers.ts';
+import { limitedForMs, QuorateError } from '../../../src/base/errors.ts';
+import { describeThrown, isNonRetryable, NonRetryableError } from '../../../src/base/thrown.ts';
+import { failure } from '../../../src/conformance/suite.ts';
+import { majority } from '../../../src/protocols/messaging/answers.ts';
 import type { MessagingCases } from './messaging-subject.ts';
-import { failure } from './suite.ts';
 
 function fetchFailed(): Error {
   const refused = Object.assign(new Error('connect ECONNREFUSED'), { code: 'ECONNREFUSED', port: 443 });

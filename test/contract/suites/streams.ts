@@ -1,7 +1,6 @@
 /** Conformance suite for `Streams`. */
 import assert from 'node:assert/strict';
-import { NonRetryableError } from '../base/thrown.ts';
-import type { Stream, StreamEntry, Streams } from '../work/streams/streams.ts';
+import { NonRetryableError } from '../../../src/base/thrown.ts';
 import {
   type Cases,
   eventually,
@@ -12,7 +11,8 @@ import {
   suite,
   three,
   wrongFields,
-} from './suite.ts';
+} from '../../../src/conformance/suite.ts';
+import type { Stream, StreamEntry, Streams } from '../../../src/work/streams/streams.ts';
 
 export interface StreamsNode {
   readonly streams: Streams;

@@ -1,7 +1,7 @@
 /** Conformance suite for `Atoms`. */
 import assert from 'node:assert/strict';
-import type { Atoms, MapChange } from '../protocols/coordination/primitives/atoms/atoms.ts';
-import { failure, nodeAt, numbers, suiteWith, three } from './suite.ts';
+import { failure, nodeAt, numbers, suiteWith, three } from '../../../src/conformance/suite.ts';
+import type { Atoms, MapChange } from '../../../src/protocols/coordination/primitives/atoms/atoms.ts';
 
 async function take(changes: AsyncIterator<MapChange<number>>): Promise<string> {
   const { done, value } = await changes.next();

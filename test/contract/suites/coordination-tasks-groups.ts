@@ -1,8 +1,21 @@
 /** The cases of the suite for task queues that are about groups, keys, pausing, questions and errors. */
 import assert from 'node:assert/strict';
-import { NonRetryableError } from '../base/thrown.ts';
-import type { QueueOptions, Task, TaskQueues, Tasks } from '../protocols/coordination/primitives/tasks/tasks.ts';
-import { type Cases, eventually, failure, generousMs, type MeshSubject, three, wrongFields } from './suite.ts';
+import { NonRetryableError } from '../../../src/base/thrown.ts';
+import {
+  type Cases,
+  eventually,
+  failure,
+  generousMs,
+  type MeshSubject,
+  three,
+  wrongFields,
+} from '../../../src/conformance/suite.ts';
+import type {
+  QueueOptions,
+  Task,
+  TaskQueues,
+  Tasks,
+} from '../../../src/protocols/coordination/primitives/tasks/tasks.ts';
 
 type Subject = MeshSubject<{ readonly coordination: TaskQueues }>;
 type Queue = Tasks<unknown>;

@@ -1,8 +1,16 @@
 /** The cases of the conformance suite for `Workflows` that manage runs from outside. */
 import assert from 'node:assert/strict';
-import type { Flow } from '../work/workflows/calls.ts';
-import type { WorkflowRun, WorkflowStatus, Workflows, WorkflowWait } from '../work/workflows/workflows.ts';
-import { type Cases, eventually, failure, longTimeout, type MeshSubject, nodeAt, numbers } from './suite.ts';
+import {
+  type Cases,
+  eventually,
+  failure,
+  longTimeout,
+  type MeshSubject,
+  nodeAt,
+  numbers,
+} from '../../../src/conformance/suite.ts';
+import type { Flow } from '../../../src/work/workflows/calls.ts';
+import type { WorkflowRun, WorkflowStatus, Workflows, WorkflowWait } from '../../../src/work/workflows/workflows.ts';
 
 type Subject = MeshSubject<{ readonly workflows: Workflows }>;
 

@@ -1,9 +1,9 @@
 /** Cases for validating messages against an agent's schemas. */
 import assert from 'node:assert/strict';
 import * as v from 'valibot';
-import type { CallContext } from '../protocols/messaging/messaging.ts';
+import { failure } from '../../../src/conformance/suite.ts';
+import type { CallContext } from '../../../src/protocols/messaging/messaging.ts';
 import type { MessagingCases } from './messaging-subject.ts';
-import { failure } from './suite.ts';
 
 const input = v.object({ question: v.string('must be text'), limit: v.optional(v.number(), 3) });
 const issues = [{ path: 'question', message: 'must be text' }];

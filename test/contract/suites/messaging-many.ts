@@ -1,8 +1,8 @@
 /** Cases for sending one message to many agents: answers, their order, and concurrency limits. */
 import assert from 'node:assert/strict';
-import type { Answer, CallContext } from '../protocols/messaging/messaging.ts';
+import { failure, numbers } from '../../../src/conformance/suite.ts';
+import type { Answer, CallContext } from '../../../src/protocols/messaging/messaging.ts';
 import { aborted, type MessagingCases, type MessagingSubject } from './messaging-subject.ts';
-import { failure, numbers } from './suite.ts';
 
 const matching = { capabilities: 'many' };
 const anHour = { timeoutMs: 3_600_000 };

@@ -1,11 +1,8 @@
 /** Conformance suite for `Agents`. */
 import assert from 'node:assert/strict';
-import type { AgentStatus, Agents } from '../agents/api/agents.ts';
-import type { AgentContext, AgentFactory } from '../agents/api/factory.ts';
-import type { AgentKindOptions } from '../agents/api/options.ts';
-import type { AgentHandler } from '../protocols/messaging/messaging.ts';
-import { alarmCases } from './agents-alarms.ts';
-import { sleepCases } from './agents-sleep.ts';
+import type { AgentStatus, Agents } from '../../../src/agents/api/agents.ts';
+import type { AgentContext, AgentFactory } from '../../../src/agents/api/factory.ts';
+import type { AgentKindOptions } from '../../../src/agents/api/options.ts';
 import {
   type AgentNode,
   eventually,
@@ -16,7 +13,10 @@ import {
   suite,
   three,
   wrongFields,
-} from './suite.ts';
+} from '../../../src/conformance/suite.ts';
+import type { AgentHandler } from '../../../src/protocols/messaging/messaging.ts';
+import { alarmCases } from './agents-alarms.ts';
+import { sleepCases } from './agents-sleep.ts';
 
 export interface AgentsNode extends AgentNode {
   readonly agents: Agents;

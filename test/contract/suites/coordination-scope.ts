@@ -1,7 +1,7 @@
 /** Conformance suite for zone-scoped coordination. All nodes of the subject must be in one zone. */
 import assert from 'node:assert/strict';
-import type { Coordination } from '../protocols/coordination/coordination.ts';
-import { type AgentNode, failure, suiteWith, three } from './suite.ts';
+import { type AgentNode, failure, suiteWith, three } from '../../../src/conformance/suite.ts';
+import type { Coordination } from '../../../src/protocols/coordination/coordination.ts';
 
 export interface ScopeNode extends AgentNode {
   readonly coordination: Coordination;

@@ -1,10 +1,18 @@
 /** The cases of the conformance suite for `Agents` that are about agents with `idleMs`. */
 import assert from 'node:assert/strict';
-import type { Agents } from '../agents/api/agents.ts';
-import type { AgentContext } from '../agents/api/factory.ts';
-import type { AgentKindOptions } from '../agents/api/options.ts';
-import { isQuorateError } from '../base/errors.ts';
-import { type AgentNode, eventually, failure, generousMs, type MeshSubject, three, wrongFields } from './suite.ts';
+import type { Agents } from '../../../src/agents/api/agents.ts';
+import type { AgentContext } from '../../../src/agents/api/factory.ts';
+import type { AgentKindOptions } from '../../../src/agents/api/options.ts';
+import { isQuorateError } from '../../../src/base/errors.ts';
+import {
+  type AgentNode,
+  eventually,
+  failure,
+  generousMs,
+  type MeshSubject,
+  three,
+  wrongFields,
+} from '../../../src/conformance/suite.ts';
 
 type Subject = MeshSubject<AgentNode & { readonly agents: Agents }>;
 type Lines = readonly string[];

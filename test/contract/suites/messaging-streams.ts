@@ -1,10 +1,10 @@
 /** Streams: items in order, both ways, backpressure, leaving early, failures. */
 import assert from 'node:assert/strict';
-import type { ErrorCode, QuorateError } from '../base/errors.ts';
-import type { Value } from '../base/value.ts';
-import type { CallContext } from '../protocols/messaging/messaging.ts';
+import type { ErrorCode, QuorateError } from '../../../src/base/errors.ts';
+import type { Value } from '../../../src/base/value.ts';
+import { failure, numbers } from '../../../src/conformance/suite.ts';
+import type { CallContext } from '../../../src/protocols/messaging/messaging.ts';
 import { aborted, type MessagingCases } from './messaging-subject.ts';
-import { failure, numbers } from './suite.ts';
 
 async function* streamOf(items: Iterable<Value>): AsyncGenerator<Value> {
   yield* items;

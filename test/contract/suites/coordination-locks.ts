@@ -2,10 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ignoring } from '../base/catching.ts';
-import { QuorateError } from '../base/errors.ts';
-import type { NodeId } from '../base/identity/node-id.ts';
-import type { Grants, Leader } from '../protocols/coordination/primitives/locks/locks.ts';
+import { ignoring } from '../../../src/base/catching.ts';
+import { QuorateError } from '../../../src/base/errors.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import {
   type Cases,
   eventually,
@@ -18,7 +17,8 @@ import {
   type Three,
   three,
   wrongFields,
-} from './suite.ts';
+} from '../../../src/conformance/suite.ts';
+import type { Grants, Leader } from '../../../src/protocols/coordination/primitives/locks/locks.ts';
 
 export interface GrantNode {
   readonly id: NodeId;

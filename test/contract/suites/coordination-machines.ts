@@ -1,11 +1,11 @@
 /** Conformance suite for `StateMachines`. */
 import assert from 'node:assert/strict';
-import { defineStateMachine } from '../protocols/coordination/primitives/state-machines/define.ts';
+import { failure, generousMs, type MeshSubject, nodeAt, numbers, suite } from '../../../src/conformance/suite.ts';
+import { defineStateMachine } from '../../../src/protocols/coordination/primitives/state-machines/define.ts';
 import type {
   AnyStateMachine,
   StateMachines,
-} from '../protocols/coordination/primitives/state-machines/state-machines.ts';
-import { failure, generousMs, type MeshSubject, nodeAt, numbers, suite } from './suite.ts';
+} from '../../../src/protocols/coordination/primitives/state-machines/state-machines.ts';
 
 /** Keeps a sum that must not fall below zero. Replies with the sum and the command's context. */
 const purse = defineStateMachine({
