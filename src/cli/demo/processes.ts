@@ -1,4 +1,4 @@
-/** Starts, kills and cleans up the processes of a demo. */
+/** Starts, kills and cleans up the processes of the demo. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { untilAborted } from '../../base/runtime/waiting.ts';
@@ -18,8 +18,6 @@ export interface DemoProcess extends Started {
   /** Sends SIGKILL, so the process can neither leave the mesh nor close its sockets. */
   kill(): void;
 }
-
-const stopTimeoutMs = 5_000;
 
 export class DemoProcesses {
   readonly #children = new Set<ChildProcess>();
@@ -70,19 +68,5 @@ export class DemoProcesses {
   async kill(): Promise<void> {
     for (const child of this.#children) child.kill('SIGKILL');
     await Promise.all([...this.#children].map((child) => once(child, 'exit')));
-  }
-
-  /** Asks the processes to leave the mesh, and kills those that do not exit in time. Idempotent. */
-  async stop(): Promise<void> {
-    await Promise.all(
-      [...this.#children].map(async (child) => {
-        const gone = once(child, 'exit');
-        const limit = setTimeout(() => child.kill('SIGKILL'), stopTimeoutMs);
-        if (child.connected) child.disconnect();
-        else child.kill('SIGKILL');
-        await gone;
-        clearTimeout(limit);
-      }),
-    );
   }
 }

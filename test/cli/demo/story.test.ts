@@ -102,6 +102,16 @@ describe("the demo's story", () => {
     expect(checks.filter((line) => !faults.some(([claim]) => line.includes(claim)))).toEqual([]);
   });
 
+  it('is told as its checks alone with --json', () => {
+    const printed: string[] = [];
+    const narrator = new Narrator((text) => printed.push(text), true);
+    narrator.chapter('Sums');
+    narrator.say('Adding.');
+    narrator.check('It is 2.', 2, 2);
+    expect(() => narrator.check('It is 3.', 2, 3)).toThrow('expected 3, but saw 2');
+    expect(printed).toEqual(['{"claim":"It is 2.","holds":true}\n', '{"claim":"It is 3.","holds":false}\n']);
+  });
+
   it.each(faults)('fails at "%s" when that is false', async (claim, fault) => {
     const printed: string[] = [];
     await expect(play(fault, printed)).rejects.toThrow(/The demo expected .*, but saw /);
