@@ -3,35 +3,30 @@ import assert from 'node:assert/strict';
 import type { Agents } from '../../../src/agents/api/agents.ts';
 import type { AgentAlarms, AlarmOptions } from '../../../src/agents/api/alarms.ts';
 import type { AgentContext } from '../../../src/agents/api/factory.ts';
-import type { AgentKindOptions } from '../../../src/agents/api/options.ts';
+import { defineAgent } from '../../../src/agents/durable/definition/define-agent.ts';
 import { type AgentNode, eventually, failure, type MeshSubject, three } from '../../../src/conformance/suite.ts';
 
 type Subject = MeshSubject<AgentNode & { readonly agents: Agents }>;
 
 const hourMs = 3_600_000;
 
-async function defineClock({ nodes }: Subject, options: AgentKindOptions = { idleMs: hourMs }) {
+/** Hosts a kind on all nodes. `alarmsOf` wakes an agent, and resolves with the alarms of that instance. */
+async function hostClock({ nodes }: Subject) {
   const rung: string[] = [];
   const instances = new Map<string, AgentAlarms>();
-  const clock = ({ id, alarms }: AgentContext) => {
-    instances.set(id, alarms);
-    return {
-      hello: () => id,
-      ring: (note: string) => void rung.push(`${id} ${note}`),
-      async count(left: number) {
-        rung.push(`${left}`);
-        if (left > 0) await alarms.set('count', { delayMs: 0, input: left - 1 });
-      },
-    };
-  };
-  for (const { agents } of nodes) agents.define('clock', clock, options);
+  const clock = defineAgent({
+    name: 'clock',
+    idleMs: hourMs,
+    local: ({ id, alarms }) => void instances.set(id, alarms),
+    actions: { ring: ({ id }, note: string) => void rung.push(`${id} ${note}`) },
+    queries: { hello: ({ id }) => id },
+  });
+  for (const { agents } of nodes) agents.host(clock);
   await eventually('all know who hosts clocks', () =>
     nodes.every(({ agents }) => agents.plan('clock')[0]?.fitting === nodes.length),
   );
   const alarmsOf = async (key: string): Promise<AgentAlarms> =>
-    instances.get(
-      await (nodes[0] as Subject['nodes'][number]).agents.get<ReturnType<typeof clock>>('clock', key).hello(),
-    ) as AgentAlarms;
+    instances.get(await nodes[0].agents.get(clock, key).hello()) as AgentAlarms;
   return { rung, alarmsOf };
 }
 
@@ -39,7 +34,7 @@ const namesIn = async (alarms: AgentAlarms): Promise<string[]> => (await alarms.
 
 export const alarmCases: Record<string, (subject: Subject) => Promise<void>> = {
   'an alarm wakes its agent, calls its method once, and is then gone': async (subject) => {
-    const { rung, alarmsOf } = await defineClock(subject);
+    const { rung, alarmsOf } = await hostClock(subject);
     await (await alarmsOf('ada')).set('ring', { delayMs: 200, input: 'tea' });
     await three(subject)[1].agents.stop('clock/ada');
     await eventually('it has rung', () => rung.length > 0);
@@ -48,14 +43,21 @@ export const alarmCases: Record<string, (subject: Subject) => Promise<void>> = {
   },
 
   'the handler of an alarm can set it again, also in an agent that never sleeps': async (subject) => {
-    const { rung, alarmsOf } = await defineClock(subject, {});
-    await (await alarmsOf('ada')).set('count', { delayMs: 0, input: 2 });
-    await eventually('it has counted down', () => rung.length === 3);
-    assert.deepEqual(rung, ['2', '1', '0']);
+    const rung: string[] = [];
+    const timer = ({ alarms }: AgentContext) => ({
+      async count(left: number) {
+        rung.push(`${left}`);
+        if (left > 0) await alarms.set('count', { delayMs: 0, input: left - 1 });
+      },
+    });
+    for (const { agents } of subject.nodes) agents.define('timer', timer);
+    await subject.nodes[0].agents.get<ReturnType<typeof timer>>('timer', 'ada').count(3);
+    await eventually('it has counted down', () => rung.length === 4);
+    assert.deepEqual(rung, ['3', '2', '1', '0']);
   },
 
   'alarms are listed, replaced and deleted by name': async (subject) => {
-    const { rung, alarmsOf } = await defineClock(subject);
+    const { rung, alarmsOf } = await hostClock(subject);
     const alarms = await alarmsOf('ada');
     const at = Date.UTC(2200, 0);
     await alarms.set('a', { at, method: 'ring', input: 'old' });
@@ -72,7 +74,7 @@ export const alarmCases: Record<string, (subject: Subject) => Promise<void>> = {
 
   'deleting agents deletes their alarms and no others, however their ids look': async (subject) => {
     const { agents } = three(subject)[1];
-    const { rung, alarmsOf } = await defineClock(subject);
+    const { rung, alarmsOf } = await hostClock(subject);
     const long = '#'.repeat(250);
     const keys = ['a', 'a#b', 'a/b', long];
     for (const key of keys) await (await alarmsOf(key)).set('n'.repeat(100), { delayMs: hourMs });
@@ -86,7 +88,7 @@ export const alarmCases: Record<string, (subject: Subject) => Promise<void>> = {
   },
 
   'a wrong alarm is refused, and so is one of an instance that has ended': async (subject) => {
-    const { alarmsOf } = await defineClock(subject);
+    const { alarmsOf } = await hostClock(subject);
     const alarms = await alarmsOf('ada');
     const wrong = [{}, { delayMs: -1 }, { delayMs: 1, everyMs: 1_000 }, { at: 60_000 }, { delayMs: 1, queue: 'q' }, 5];
     for (const alarm of wrong) await failure('INVALID_ARGUMENT', alarms.set('ring', alarm as AlarmOptions));
