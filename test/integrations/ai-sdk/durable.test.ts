@@ -1,20 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { LanguageModelV4StreamPart } from '@ai-sdk/provider';
-import {
-  APICallError,
-  generateText,
-  isStepCount,
-  RetryError,
-  streamText,
-  ToolLoopAgent,
-  tool,
-  wrapLanguageModel,
-} from 'ai';
+import { APICallError, generateText, isStepCount, RetryError, streamText, ToolLoopAgent, tool } from 'ai';
 import { MockLanguageModelV4 } from 'ai/test';
 import * as fc from 'fast-check';
 import { describe, expect, expectTypeOf, it, vi } from 'vitest';
 import * as z from 'zod';
-import { durable, durableCalls, meshTools, stepOf } from '../../../src/ai-sdk.ts';
+import { durable, meshTools, stepOf } from '../../../src/ai-sdk.ts';
 import { decodeLarge, encodeLarge } from '../../../src/base/encoding/codec.ts';
 import { QuorateError, type WorkflowRun } from '../../../src/index.ts';
 import { pack, unpack } from '../../../src/integrations/ai-sdk/steps.ts';
@@ -352,12 +343,12 @@ it('retries and undoes a tool, and lets another use the flow', async () => {
   expect(undone).toEqual(['https://example.com/7']);
 });
 
-it('has middleware for the model alone, whose retries the SDK does not multiply, and which waits for a limit', async () => {
+it('wraps the model alone, whose retries the SDK does not multiply, and which waits for a limit', async () => {
   let made = 0;
   const limited = new QuorateError('RATE_LIMITED', 'Wait.', { retryAfterMs: 1 });
   const inner = scripted(() => Promise.reject(made++ === 0 ? limited : failure(503)));
   const { again } = await replayed((flow) =>
-    generateText({ prompt: 'Go.', model: wrapLanguageModel({ model: inner, middleware: durableCalls(flow) }) }),
+    generateText({ prompt: 'Go.', model: durable(flow, { model: inner }).model }),
   );
   expect(RetryError.isInstance(again)).toBe(true);
   expect(made).toBe(4);

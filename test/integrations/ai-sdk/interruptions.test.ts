@@ -1,20 +1,10 @@
 /** Streams that break off, and aborts. */
 import type { LanguageModelV4StreamPart as Part } from '@ai-sdk/provider';
-import {
-  APICallError,
-  generateText,
-  isStepCount,
-  Output,
-  RetryError,
-  StreamProviderError,
-  streamText,
-  tool,
-  wrapLanguageModel,
-} from 'ai';
+import { APICallError, generateText, isStepCount, Output, RetryError, StreamProviderError, streamText, tool } from 'ai';
 import { MockLanguageModelV4 } from 'ai/test';
 import { describe, expect, it, vi } from 'vitest';
 import * as z from 'zod';
-import { durable, durableCalls } from '../../../src/ai-sdk.ts';
+import { durable } from '../../../src/ai-sdk.ts';
 import { type Flow, QuorateError, type WorkflowRun } from '../../../src/index.ts';
 import { pack } from '../../../src/integrations/ai-sdk/steps.ts';
 import { simulateMesh } from '../../../src/testing.ts';
@@ -92,9 +82,9 @@ describe('a stream that breaks off', () => {
     expect([model.doStreamCalls.length, execute.mock.calls.length]).toEqual([2, 0]);
   });
 
-  it('leaves nothing behind with the middleware alone, when the step itself tries again', async () => {
+  it('leaves nothing behind with the model alone, when the step itself tries again', async () => {
     const inner = streaming([...half, new QuorateError('RATE_LIMITED', 'Wait.', { retryAfterMs: 1 })], whole);
-    const model = (flow: Flow) => wrapLanguageModel({ model: inner, middleware: durableCalls(flow) });
+    const model = (flow: Flow) => durable(flow, { model: inner }).model;
     expect(await simulated((flow) => read({ ...base, model: model(flow) }))).toEqual({
       result: ['the whole', 'the whole'],
       steps: ['model done'],
