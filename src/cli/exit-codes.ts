@@ -1,4 +1,4 @@
-/** The exit codes, as `quorate --help` lists them. Append only: scripts rely on the numbers. */
+/** The exit codes, as the help of each command lists them. Append only: scripts rely on the numbers. */
 import { type ErrorCode, isQuorateError } from '../base/errors.ts';
 
 export const exitCodes = {

@@ -1,6 +1,6 @@
 /** Assembles all commands into one program, and runs it. */
 
-import { Command, CommanderError, Help } from 'commander';
+import { Command, CommanderError } from 'commander';
 import { currentCommit } from '../base/commit.ts';
 import { readTerm } from '../base/terms.ts';
 import { describeVersion, formats, version } from '../base/version.ts';
@@ -9,6 +9,7 @@ import { groups, operationsByHeading } from '../control/operations.ts';
 import { networkKeyVariable } from '../control/shell/network-key.ts';
 import type { Shell, Terminal } from '../control/shell/terminal.ts';
 import { addCommand, type CliCommand } from './command.ts';
+import { commonCommands, commonHeading, fullList, shortList, wrapping } from './command-list.ts';
 import { addTasks } from './commands/add-tasks.ts';
 import { backup, recover } from './commands/backup.ts';
 import { callEach, pauseAgents, withWhere } from './commands/bulk.ts';
@@ -56,14 +57,28 @@ function commandsOf(operation: Operation): readonly CliCommand[] {
   return operation.text === undefined ? [] : [asking(operation)];
 }
 
-/** All commands, under the headings of the help. */
-const sections: readonly (readonly [heading: string, commands: readonly CliCommand[]])[] = [
-  ['Projects and nodes:', [init, up, check, keygen, backup, restore, recover, demo]],
-  ...Object.entries(operationsByHeading).map(
-    ([heading, all]) => [heading, all.flatMap(commandsOf).map(withWhere)] as const,
-  ),
-  ['Tasks, workflows and shared state:', [verify]],
-  ['The mesh and its agents:', [mcp, repo]],
+/** The commands that are no operations, by their heading. */
+const ownCommands: Readonly<Record<string, readonly CliCommand[]>> = {
+  'Nodes:': [demo, init, up, check, backup, restore, recover],
+  'Access:': [keygen],
+  'Agents:': [mcp, repo],
+  'Coordination:': [verify],
+};
+
+const listed = Object.entries(operationsByHeading).flatMap(([heading, operations]) =>
+  [...operations.flatMap(commandsOf).map(withWhere), ...(ownCommands[heading] ?? [])].map((command) => ({
+    heading,
+    command,
+    firstWord: command.name.replace(/ .*/, ''),
+  })),
+);
+
+/** All commands, in the order of the help. */
+const ordered: typeof listed = [
+  ...commonCommands
+    .flatMap((name) => listed.filter(({ firstWord }) => firstWord === name))
+    .map((one) => ({ ...one, heading: commonHeading })),
+  ...listed.filter(({ firstWord }) => !commonCommands.includes(firstWord)),
 ];
 
 /** Returns the parent command of `name`: the program itself, or the group named by the first of two words. */
@@ -146,41 +161,29 @@ function explainTerms(command: Command, args: readonly string[]): void {
     command.showHelpAfterError('(put --where before the terms)');
 }
 
-/** Wraps the help even in a narrow terminal. */
-const wrapping = { minWidthToWrap: 20 };
-
 /** Builds the program. It calls `exit` with the exit code of the command that it has run. */
 export function createProgram({ terminal, interrupted }: Shell, exit: (code: number) => void): Command {
   const program = new Command('quorate')
-    .addHelpText('before', 'Durable agents, with no server or database to run.')
+    .addHelpText('before', 'Durable agents, with no server or database to run.\n')
     .version(describeVersion({ version, commit: currentCommit(), formats }))
     .enablePositionalOptions() // Options after a subcommand belong to it, such as `--json` in `lock show`.
     .showHelpAfterError('(add --help for usage)')
     .configureHelp(wrapping)
-    .addHelpText('after', exitCodesHelp.trimStart())
     .exitOverride()
     .configureOutput({ writeOut: terminal.out, writeErr: terminal.err });
-  for (const [heading, commands] of sections) {
-    const before = program.commands.length;
-    for (const command of commands)
-      addCommand(groupOf(program, command.name), command, { terminal, interrupted }, exit);
-    for (const command of program.commands.slice(before)) command.helpGroup(heading);
+  for (const { heading, command } of ordered) {
+    program.commandsGroup(heading);
+    addCommand(groupOf(program, command.name), command, { terminal, interrupted }, exit);
   }
   program.addHelpCommand(
     new Command('help')
       .argument('[command]')
       .description(`explain a command or error; also ${Object.keys(topics).join(', ')}`)
-      .helpGroup('Projects and nodes:'),
+      .helpGroup(commonHeading),
   );
   finish(program.commands);
-  // Bare names leave room for a whole sentence. The groups have already inherited the other setting.
-  program.configureHelp({
-    ...wrapping,
-    subcommandTerm: (command) => command.name(),
-    // The list of commands fits a screen only without blank lines.
-    formatHelp: (command, help) => Help.prototype.formatHelp.call(help, command, help).replaceAll('\n\n', '\n'),
-  });
-  return program;
+  // The commands have already inherited the plain setting.
+  return program.configureHelp(shortList(program));
 }
 
 /** Runs one command line (without program and script name) and resolves with its exit code. */
@@ -205,6 +208,7 @@ export async function runCli(args: readonly string[], terminal: Terminal, interr
     // Commander suggests a similar command only if the unknown word comes first.
     const isUnknown = topic !== undefined && !program.commands.some((command) => command.name() === topic);
     if (told !== undefined) terminal.out(told);
+    else if (topic === 'commands') program.configureHelp(fullList).outputHelp();
     else if (args.length === 0) program.outputHelp();
     else await program.parseAsync(isUnknown ? [topic] : args, { from: 'user' });
   } catch (error) {

@@ -8,7 +8,7 @@ export interface CommandGroup {
   readonly name: string;
   /** Left out if it adds commands to a group of the core. */
   readonly summary?: string;
-  /** Where `quorate --help` lists it: in one of two parts, or after the core's commands for `agents` or `workflows`. */
+  /** Where `quorate --help` lists it: with the homes or with work, or after the core's commands for `agents` or `workflows`. */
   readonly section: 'mesh' | 'work' | 'agents' | 'workflows';
   readonly operations: readonly Operation[];
   /** Checks that cost too much for `mesh.health()`, so that only `quorate doctor` runs them. */

@@ -57,16 +57,10 @@ const ofFeatures = (section: CommandGroup['section']): Operation[] =>
   featureGroups.flatMap((group) => (group.section === section ? group.operations : []));
 
 const declared: Readonly<Record<string, readonly Operation[]>> = {
-  'Projects and nodes:': [status, doctor, log, drain, outbox],
-  'The mesh and its agents:': [
-    top,
-    dashboard,
-    members,
-    endMember,
-    ...homes,
-    ...ofFeatures('mesh'),
-    ...access,
-    ...forGranted(operationNamed),
+  'Nodes:': [status, doctor, top, dashboard, members, endMember, ...validators, drain, log, outbox],
+  'Homes and sites:': [...homes, ...ofFeatures('mesh')],
+  'Access:': [...access, ...forGranted(operationNamed)],
+  'Agents:': [
     agents,
     agentsList,
     search,
@@ -77,6 +71,8 @@ const declared: Readonly<Record<string, readonly Operation[]>> = {
     ...calls,
     ...serving,
     watch,
+  ],
+  'Settings and limits:': [
     ...variables,
     ...variableBrakes,
     ...variableChoices,
@@ -87,13 +83,14 @@ const declared: Readonly<Record<string, readonly Operation[]>> = {
     ...breakers,
     ...rateLimits,
   ],
-  'Tasks, workflows and shared state:': [
-    ...validators,
-    ...tasks.map(scoped),
+  'Coordination:': [
     ...locks,
     ...claims,
     ...leases,
     ...[...atoms, barrier, ...barriers, ...proposals, ...votes, ...auctions].map(scoped),
+  ],
+  'Work and data:': [
+    ...tasks.map(scoped),
     ...workflows,
     ...ofFeatures('workflows'),
     ...ofFeatures('work'),
@@ -105,7 +102,7 @@ const declared: Readonly<Record<string, readonly Operation[]>> = {
   ],
 };
 
-/** The operations, grouped and ordered as in `quorate --help`. */
+/** The operations, under the headings of `quorate --help`. That takes the common commands out of their groups. */
 export const operationsByHeading: typeof declared = Object.fromEntries(
   Object.entries(declared).map(([heading, all]) => [heading, all.map(atSites).map(withLog)]),
 );

@@ -2,7 +2,7 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { runUntil } from './ran.ts';
+import { run } from './ran.ts';
 
 const root = join(import.meta.dirname, '../..');
 const documents = [
@@ -21,13 +21,13 @@ function commandsOf(text: string): string[] {
 }
 
 const helpOf = async (...words: string[]): Promise<string> => {
-  const { out } = await runUntil(new AbortController().signal, () => undefined, ...words, '--help');
+  const { out } = await run(...words, '--help');
   return out;
 };
 
 test.each(documents)('%s', async (document) => {
   const commands = [...new Set(commandsOf(readFileSync(join(root, document), 'utf8')))];
-  const names = [...(await helpOf()).matchAll(/^ {2}([a-z]+) /gm)].map(([, name = '']) => name);
+  const names = [...(await run('help', 'commands')).out.matchAll(/^ {2}([a-z]+) /gm)].map(([, name = '']) => name);
   const wrong: string[] = [];
   for (const command of commands) {
     const words = command.split(/\s+/);

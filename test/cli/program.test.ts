@@ -364,7 +364,11 @@ describe('quorate up', () => {
 
 describe('quorate', () => {
   it('helps, with the exit codes', async () => {
-    for (const args of [[], ['--help'], ['call', '--help']]) {
+    for (const args of [
+      ['call', '--help'],
+      ['help', 'call'],
+      ['lock', 'show', '--help'],
+    ]) {
       const { code, out } = await run(...args);
       expect(code).toBe(exitCodes.ok);
       expect(out).toContain('Exit codes: 0 done');
@@ -373,8 +377,7 @@ describe('quorate', () => {
   });
 
   it('has help that fits a terminal of 80 columns', async () => {
-    const { out } = await run('help');
-    console.log(`The help has ${out.trimEnd().split('\n').length} lines.`);
+    const { out } = await run('help', 'commands');
     const commands = [...out.matchAll(/^ {2}([a-z]+)/gm)].map(([, name = '']) => name);
     expect(commands).toContain('tasks');
     for (const name of commands.filter((one) => one !== 'help')) {

@@ -32,7 +32,11 @@ async function commandsOf(root: string): Promise<string[]> {
     const print = (text: string): void => {
       help += text;
     };
-    await runCli([...words, '--help'], { out: print, err: print }, new AbortController().signal);
+    await runCli(
+      words.length === 0 ? ['help', 'commands'] : [...words, '--help'],
+      { out: print, err: print },
+      new AbortController().signal,
+    );
     const command = ['command', ...words].join(' ');
     found.push(command);
     for (const [, heading, entries = ''] of help.matchAll(/^(\S[^\n]*):\n((?: {2}.*\n)+)/gm)) {
