@@ -77,5 +77,4 @@ export type {
   VariableStatus,
 } from './protocols/variables/variables.ts';
 export type { OperationsLog } from './work/operations-log/operations-log.ts';
-export type { OutboxEntry } from './work/outbox/outbox.ts';
 export type { WorkflowEvent } from './work/workflows/workflows.ts';

@@ -425,7 +425,6 @@ export type {
 } from './protocols/variables/variables.ts';
 export type { VariableVerdict, VerdictRequest, VerdictRival } from './protocols/variables/verdict-types.ts';
 export type { AcrossHomes } from './work/homes/listing-options.ts';
-export type { Kept, Outbox, OutboxOptions, Undelivered } from './work/outbox/outbox.ts';
 export type {
   ListSchedulesOptions,
   ScheduleDefinition,

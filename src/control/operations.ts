@@ -30,7 +30,6 @@ import { leases } from './operations/leases.ts';
 import { locks } from './operations/locks.ts';
 import { log } from './operations/log.ts';
 import { endMember, members } from './operations/members.ts';
-import { outbox } from './operations/outbox.ts';
 import { proposals } from './operations/proposals.ts';
 import { rateLimits } from './operations/rate-limits.ts';
 import { schedules } from './operations/schedules.ts';
@@ -57,7 +56,7 @@ const ofFeatures = (section: CommandGroup['section']): Operation[] =>
   featureGroups.flatMap((group) => (group.section === section ? group.operations : []));
 
 const declared: Readonly<Record<string, readonly Operation[]>> = {
-  'Nodes:': [status, doctor, top, dashboard, members, endMember, ...validators, drain, log, outbox],
+  'Nodes:': [status, doctor, top, dashboard, members, endMember, ...validators, drain, log],
   'Homes and sites:': [...homes, ...ofFeatures('mesh')],
   'Access:': [...access, ...forGranted(operationNamed)],
   'Agents:': [

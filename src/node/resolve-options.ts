@@ -196,7 +196,6 @@ export const schema = v.object({
   home: v.optional(label),
   release: v.optional(releaseSchema),
   mirrorAccess: v.optional(v.boolean('must be true or false')),
-  replicate: v.optional(v.picklist(['all', 'zone'], "must be 'all' or 'zone'"), 'all'),
   roles: v.optional(v.pipe(v.array(label), v.maxLength(16, 'must have at most 16 entries')), []),
   capacity: v.optional(
     v.pipe(
@@ -314,10 +313,6 @@ export function resolveOptions<Custom>(
   }
   if (options?.mode === 'cluster' && options.mirrorAccess === true && options.home === undefined) {
     fields['mirrorAccess'] ??= 'needs a home, whose validators store the mirror';
-  }
-  if (options?.replicate === 'zone' && options.mode !== 'hybrid') {
-    fields['replicate'] ??=
-      "can be 'zone' only with mode: 'hybrid'; other nodes decide for the whole mesh, so they must replicate all of it";
   }
   if (options?.measureCapacity && Object.keys({ ...options.capacity, cpu: 0, memoryMB: 0 }).length > maxCapacities) {
     fields['capacity'] ??= `must have at most ${maxCapacities} entries, including the measured cpu and memoryMB`;

@@ -37,7 +37,6 @@ export interface ResolvedOptions<Custom = Record<string, Value>> {
   readonly zone: string;
   readonly home: string | undefined;
   readonly mirrorAccess?: boolean | undefined;
-  readonly replicate: 'all' | 'zone';
   readonly release?: string | undefined;
   readonly roles: readonly string[];
   readonly capacity: Readonly<Record<string, number>>;

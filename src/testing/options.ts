@@ -27,7 +27,6 @@ export type SimulatedNodeOptions = Pick<
   | 'zone'
   | 'home'
   | 'mirrorAccess'
-  | 'replicate'
   | 'release'
   | 'roles'
   | 'capacity'
@@ -183,7 +182,6 @@ const nodeNames: OptionNames<SimulatedNodeOptions> = {
   zone: true,
   home: true,
   mirrorAccess: true,
-  replicate: true,
   release: true,
   roles: true,
   capacity: true,
