@@ -238,10 +238,6 @@ export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action
   /**
    * The methods that a client may call if its grant covers the agent. A grant with `methods` allows exactly those
    * instead. Members of the mesh may call all. Default: none.
-   *
-   * @remarks
-   * A node with `replicate: 'zone'` does not know this list. Its calls with a `subject` reach only
-   * these methods, whatever the grant names.
    */
   readonly clients?: readonly NoInfer<Action | Query>[];
   /**

@@ -74,6 +74,7 @@ class RunProxy {
       token,
       patches,
       ahead,
+      // Python clients of 0.6.0 ask for these.
       inStep: true,
       takesAskedBy: true,
       takesMessages: true,

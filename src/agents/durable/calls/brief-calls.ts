@@ -15,7 +15,6 @@ import { parseReply, type Sent } from '../../../protocols/store/store.ts';
 import { notOwner } from '../../../work/workflows/failures.ts';
 import { type BriefEnd, type Entry, maxRecorded } from '../../../work/workflows/journal/commands.ts';
 import { callersSchema } from '../../../work/workflows/journal/replies.ts';
-import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import { needsCount } from '../../../work/workflows/run/chain-limits.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import { releaseField } from '../../../work/workflows/run/own-journal.ts';
@@ -158,10 +157,7 @@ export class BriefCalls {
    * burst would otherwise reach its limit of open work sooner.
    */
   #startingTogether(calls: readonly Arrival[]): readonly Arrival[] {
-    const { firstRun, store } = this.#parts.record;
-    const mayShare =
-      calls.length > 1 && firstRun === undefined && store.client.isKnownToSupport(journalRules.sharedCommits);
-    if (!mayShare) return calls.slice(0, 1);
+    if (calls.length <= 1 || this.#parts.record.firstRun !== undefined) return calls.slice(0, 1);
     const first = calls.slice(0, maxRecorded);
     let bytes = 0;
     const other = first.findIndex((arrival) => {

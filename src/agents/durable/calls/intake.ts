@@ -10,7 +10,6 @@ import type { RunEnd } from '../../../work/workflows/failures.ts';
 import { forEver } from '../../../work/workflows/journal/commands.ts';
 import { dependentField } from '../../../work/workflows/journal/retention.ts';
 import type { Terms } from '../../../work/workflows/journal/rows/message.ts';
-import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import type { FencedStore } from '../../shared/states/fenced-store.ts';
 
@@ -36,7 +35,7 @@ export function startOf(
   at?: number,
 ): Sent {
   const { trace, subject, hasBegun, isKeyless, cause, dependent, chain, beganAt } = call;
-  const hasChain = (chain ?? config.chain) !== undefined && store.client.isKnownToSupport(journalRules.chains);
+  const hasChain = (chain ?? config.chain) !== undefined;
   const command = {
     kind: 'journal.start',
     id,

@@ -11,7 +11,6 @@ import type { Sent } from '../../../protocols/store/store.ts';
 import { notOwner } from '../../../work/workflows/failures.ts';
 import { type Entry, maxFollowers } from '../../../work/workflows/journal/commands.ts';
 import type { WaitingCall } from '../../../work/workflows/journal/replies.ts';
-import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import type { Commit } from '../../shared/instance/memory.ts';
 import { Batch, type Begun, finish, hasEnded, mayGoOn, type Tentative } from './batch.ts';
@@ -54,9 +53,7 @@ export class StoredCalls {
   }
 
   /** The length of the preview that a call asks for if it ends alone. */
-  get previewLength(): number | undefined {
-    return this.#parts.record.store.client.isKnownToSupport(journalRules.sharedCommits) ? previewPerEnd : undefined;
-  }
+  readonly previewLength = previewPerEnd;
 
   onPreview(preview: Preview): void {
     this.#preview = preview;

@@ -6,7 +6,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Warn } from '../../../base/reporting/warn-once.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { kindOfId } from '../../../base/value.ts';
-import { holdsAll, type Membership } from '../../../protocols/membership/membership.ts';
+import type { Membership } from '../../../protocols/membership/membership.ts';
 import { senderOf } from '../../../protocols/messaging/invocation.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import type { Registry } from '../../../protocols/registry/registry.ts';
@@ -15,8 +15,7 @@ import type { Policies } from '../../shared/policy/policies.ts';
 import { sendCheck } from './send-check.ts';
 
 interface Parts {
-  /** Undefined on a node that holds only its zone. */
-  readonly hosts: KindHosts | undefined;
+  readonly hosts: KindHosts;
   readonly registry: Pick<Registry, 'lookup'>;
   readonly membership: Pick<Membership, 'get'>;
   readonly messaging: LocalMessaging;
@@ -40,12 +39,12 @@ const kindNamedIn = (id: AgentId): string => kindOfId(id) || (id.endsWith('@*') 
 
 /** Installs the checks of messages, and returns what the check of grants needs. */
 export function checkCallers({ hosts, registry, membership, messaging, warn, policies }: Parts): Definitions {
-  const definitionOf = (id: AgentId) => hosts?.definitionOf(registry.lookup(id)?.kind ?? kindNamedIn(id));
+  const definitionOf = (id: AgentId) => hosts.definitionOf(registry.lookup(id)?.kind ?? kindNamedIn(id));
   /** An agent that is down or asleep has no record, and a call waits for it. Its kind tells what it will describe. */
   const describedBy = (id: AgentId): readonly string[] | undefined => {
     const record = registry.lookup(id);
     if (record !== undefined) return Object.keys(record.methods);
-    return hosts?.describedBy(messaging.managed.manager?.kindOf(id) ?? kindNamedIn(id));
+    return hosts.describedBy(messaging.managed.manager?.kindOf(id) ?? kindNamedIn(id));
   };
   const methodsOf = (id: AgentId): KindMethods | undefined => {
     const defined = definitionOf(id);
@@ -64,17 +63,16 @@ export function checkCallers({ hosts, registry, membership, messaging, warn, pol
       return new QuorateError('NOT_PERMITTED', text, { reason: 'not-a-host', kind });
     }
     if (sender === messaging.self || isMethodOpen('call', method, methodsOf(agent))) return undefined;
-    const member = membership.get(sender);
-    if (member !== undefined && holdsAll(member)) return undefined;
-    const text = `'${method}' is not among the 'clients' or described 'methods' of its agent, and this call for a subject came through a node that cannot check that. Use a node with replicate: 'all'.`;
+    if (membership.get(sender) !== undefined) return undefined;
+    const text = `'${method}' is not among the 'clients' or described 'methods' of its agent, and this call for a subject came through a node that has not joined yet, and cannot check that. Try again when it has.`;
     return new QuorateError('NOT_PERMITTED', text, { reason: 'not-granted' });
   };
   return {
-    kinds: () => hosts?.definedKinds() ?? [],
+    kinds: () => hosts.definedKinds(),
     methodsOf,
     isStrict,
     actions(id) {
-      const lists = hosts?.of(registry.lookup(id)?.kind ?? kindNamedIn(id)).map(({ actions }) => actions) ?? [];
+      const lists = hosts.of(registry.lookup(id)?.kind ?? kindNamedIn(id)).map(({ actions }) => actions);
       return lists.length > 0 && lists.every((list) => list !== undefined) ? lists.flat() : undefined;
     },
   };

@@ -19,7 +19,6 @@ import {
   type Sent,
   unwrap,
 } from '../../../protocols/store/store.ts';
-import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import { kindKey } from '../../shared/hosts/entries.ts';
 import { indexerAmong, type KindHosts } from '../../shared/hosts/kind-hosts.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
@@ -94,7 +93,7 @@ export class Indexer {
       const backlog = unwrap(await client.query({ kind: 'states.backlog', of }, { signal }));
       const stored = parseReply(backlogSchema, backlog);
       const onDelete = hosts.serving(of, home).some((host) => host.onDelete);
-      const isNews = onDelete !== stored.onDelete && (await client.supports(journalRules.cleanups, { signal }));
+      const isNews = onDelete !== stored.onDelete;
       if (isNews || stored.edition !== edition || !isSameBytes(stored.description, description)) {
         // Two hosts that both take themselves for the last must not overwrite each other without a pause.
         if (hasDescribed) return this.#gather();

@@ -17,7 +17,6 @@ import { within } from '../../../base/runtime/waiting.ts';
 import type { Outgoing } from '../../../protocols/messaging/outgoing.ts';
 import { readTicket } from '../../../protocols/messaging/receipts.ts';
 import { parseReply } from '../../../protocols/store/store.ts';
-import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import { isUnsent, type SendTake } from '../../shared/states/agent-records.ts';
 import { takenSchema } from '../../shared/states/commands.ts';
@@ -35,7 +34,7 @@ const trustedMs = 1_000;
 export function copyOf(call: Outgoing, actions: readonly string[] | undefined, clock: Clock): CallCopy | undefined {
   const { idempotencyKey: key, message, subject, hasBegun, cause, dependent, chain, trace } = call;
   const method = calledMethod(call);
-  // The host asks an alarm whether its call is still wanted, and gives the message of an outbox another key.
+  // The host asks an alarm whether its call is still wanted, and gives a message with a ticket another key.
   const isDirect = call.callerAgent === undefined && !call.isForwarded && readTicket(key) === undefined;
   if (key === undefined || !isDirect || !actions?.includes(method) || inputOf(message) === undefined) return undefined;
   const sentAt = Math.floor(clock.wallNow());
@@ -107,7 +106,6 @@ export class FirstCall {
     return (
       this.#phase === 'kept' &&
       firstCalls.includes(this.#copy.method) &&
-      (this.#copy.chain === undefined || store.client.isKnownToSupport(journalRules.chains)) &&
       store.client.hasQuorum() &&
       // This admits the call too, which is not refused once its copy is stored.
       store.load?.retryAfterMs(0) === undefined &&

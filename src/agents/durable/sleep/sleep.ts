@@ -27,16 +27,7 @@ import { SleepingKinds, type SleepingKindsParts } from './kinds.ts';
 import { LastErrors } from './last-errors.ts';
 import { Orphans } from './orphans.ts';
 import { Reach, type ReachParts } from './reach.ts';
-import {
-  awakeRequest,
-  findRequest,
-  hostId,
-  kindRequest,
-  sleepRequest,
-  type WakeAnswer,
-  type WakeRequest,
-  wakeRequest,
-} from './requests.ts';
+import { awakeRequest, hostId, sleepRequest, type WakeAnswer, type WakeRequest, wakeRequest } from './requests.ts';
 import { Spreading } from './spreading.ts';
 import { StoredIds } from './stored-ids.ts';
 import { WakeFailures } from './wake-failures.ts';
@@ -170,20 +161,6 @@ export class Sleep {
         const ending = this.host.end(id, { why: next === undefined ? 'idle' : 'leaving', next });
         return (await Promise.all([ending, dropping]))[0];
       },
-      kind: (request: unknown) => {
-        const { kind } = v.parse(kindRequest, request);
-        const facts = this.kinds.factsOf(kind);
-        const retryQueries = this.kinds.hosts.definitionOf(kind)?.retryQueries;
-        return (
-          facts && {
-            timeoutMs: facts.timeoutMs,
-            mayBeDurable: facts.mayBeDurable,
-            actions: facts.actions,
-            retryQueries,
-          }
-        );
-      },
-      find: (request: unknown) => this.waker.findForOther(v.parse(findRequest, request)),
       awake: (request: unknown) => {
         const { kind, prefix, withIds } = v.parse(awakeRequest, request);
         const isMeant = ({ id }: { id: AgentId }): boolean =>

@@ -20,7 +20,6 @@ import type { Outgoing } from '../../../protocols/messaging/outgoing.ts';
 import type { AgentAddress, Obstacle, WakeAttempt, Waker } from '../../../protocols/messaging/send-queues.ts';
 import { notReady } from '../../../protocols/messaging/send-queues.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
-import { encodeEntry } from '../../../protocols/registry/unlisted.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { isRetryable } from '../../../protocols/store/store.ts';
@@ -30,15 +29,7 @@ import { rootName } from '../../../work/homes/names.ts';
 import { copyOf } from './first-call.ts';
 import type { SleepingKinds } from './kinds.ts';
 import { cutOff, homeInWords, type Reach } from './reach.ts';
-import {
-  type FindAnswer,
-  type FindRequest,
-  findMs,
-  hostId,
-  type WakeAnswer,
-  type WakeRequest,
-  wakeReply,
-} from './requests.ts';
+import { hostId, type WakeAnswer, type WakeRequest, wakeReply } from './requests.ts';
 import type { WakeFailures } from './wake-failures.ts';
 import type { WakePlacer } from './wake-placer.ts';
 
@@ -351,28 +342,6 @@ export class MeshWaker implements Waker {
       const isSilent = isQuorateError(error) && error.code !== 'HANDLER_FAILED';
       return { is: 'refused', why: isSilent ? 'it does not answer' : messageOf(error) };
     }
-  }
-
-  /** Looks for an agent on behalf of a node that does not know its hosts. */
-  async findForOther({ id, refused, keepsEntry }: FindRequest): Promise<FindAnswer> {
-    const { clock, registry } = this.#parts;
-    if (!this.known.mayWake(id)) return { spot: this.known.addressOf(id), why: 'its kind no longer has idleMs' };
-    const lastAt = clock.now() + findMs;
-    let home: string | undefined;
-    const search: WakeAttempt = {
-      refused: refused && { node: refused.node, claim: refused.claim },
-      why: undefined,
-      isWanted: () => clock.now() < lastAt && home === undefined,
-      onCutOff: ({ data }) => {
-        home = data['home'] as string;
-      },
-    };
-    if (refused !== undefined || !keepsEntry) this.known.forget(id);
-    const spot = await this.find(id, search, { keepsEntry: keepsEntry === true });
-    if (spot === undefined) return { why: this.obstacle(id, search).why, ...(home !== undefined && { cutOff: home }) };
-    const isUnlisted = registry.unlisted?.has(id) || registry.lookup(id) === undefined;
-    const unlisted = isUnlisted ? encodeEntry(registry.forSenders.lookup(id)) : undefined;
-    return { spot, ...(unlisted && { unlisted }) };
   }
 
   obstacle(id: AgentId, { why, home: found }: Pick<WakeAttempt, 'why' | 'home'>): Obstacle {

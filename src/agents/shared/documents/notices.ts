@@ -102,6 +102,6 @@ function follow({ store: { client, clock, onError } }: Home, watchers: ReadonlyS
       heard = number;
       for (const { names, listener } of watchers) if (covers(names, name)) listener.onChange(name, last);
     },
-    onError: reportUnless(onError, 'following documents', isExpected, 'WRONG_VERSION'),
+    onError: reportUnless(onError, 'following documents', isExpected),
   });
 }

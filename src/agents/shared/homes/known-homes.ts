@@ -155,8 +155,7 @@ export class KnownHomes implements Homes {
 
   #isOfThisMesh(kind: string): boolean {
     const { entries } = this.#parts;
-    // A node that replicates only its zone does not see the hosts in others.
-    if (this.isAlone || this.#schemes.has(kind) || !entries.knowsAll(entries.self)) return true;
+    if (this.isAlone || this.#schemes.has(kind)) return true;
     if (entries.of(kindKey(kind)).size > 0) this.#onceHosted.add(kind);
     return this.#onceHosted.has(kind);
   }

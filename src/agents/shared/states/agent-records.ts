@@ -14,7 +14,6 @@ import type { AgentId, Value } from '../../../base/value.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { decodeStored, isReleased, parseReply, type Sent, type Store, unwrap } from '../../../protocols/store/store.ts';
-import { journalRules } from '../../../work/workflows/journal/rules.ts';
 import type { AgentDetails, SavedAgent } from '../../api/agents.ts';
 import {
   type CommandOf,
@@ -123,7 +122,7 @@ export class AgentRecords {
     const { onlyIfExists, onlyIfOrphan, maxCrashes, metadata, signal, timeoutMs } = options;
     const wait = { signal, timeoutMs };
     const mode = onlyIfOrphan === true ? 'orphan' : onlyIfExists === true ? 'existing' : 'create';
-    const onDelete = options.hasOnDelete && (await this.#startsCleanups(kind, wait)) && ({ onDelete: true } as const);
+    const onDelete = options.hasOnDelete && ({ onDelete: true } as const);
     const wanted = { id, of: kind, mode, input: encodeInput(id, options.input), ...onDelete } as const;
     const listing = metadata && listingOf(this.#store, metadata);
     const extras = { ...(maxCrashes !== undefined && { maxLosses: maxCrashes }), ...(listing && { listing }) };
@@ -149,16 +148,6 @@ export class AgentRecords {
       throw error;
     }
     return { outcome: 'taken', record };
-  }
-
-  async #startsCleanups(kind: string, wait: OrderingOptions): Promise<boolean> {
-    const { client, warn } = this.#store;
-    if (client.isKnownToSupport(journalRules.cleanups) || (await client.supports(journalRules.cleanups, wait)))
-      return true;
-    warn?.(
-      `onDelete of the kind '${kind}' does not run yet, because it needs the newest format. Finish the upgrade: 'quorate doctor' says what is left.`,
-    );
-    return false;
   }
 
   /** Like `take`, but leaves the saves to the caller. */
@@ -320,7 +309,7 @@ export class AgentRecords {
   #open(): RecordHolder {
     if (this.#hasStopped) throw stopped();
     if (this.#holder?.isOver !== false)
-      this.#holder = new RecordHolder(this.#store, [this.#store.epoch, ++this.#turns], () => true);
+      this.#holder = new RecordHolder(this.#store, [this.#store.epoch, ++this.#turns]);
     return this.#holder;
   }
 

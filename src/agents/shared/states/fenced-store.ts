@@ -26,7 +26,6 @@ import { attendedSchema, type ListEdit, type Listing, withdrawnSchema } from './
 import { minPatchedBytes } from './patch-rows.ts';
 import { asPatch, type Encoded, type KnownSave, maxPatchedBytes } from './patching.ts';
 import { type Release, Releases } from './releases.ts';
-import { agentRules } from './rules.ts';
 import { encodeState, type ReleaseOptions, SaveQueue, type StateStore, snapshotToStore } from './state-store.ts';
 import { defaultZone } from './terms.ts';
 import { fencedAfter, includes, maxStateBytes, type SaveName } from './version-vector.ts';
@@ -216,7 +215,7 @@ export class FencedStore implements StateStore {
   #encode(snapshot: Value): Encoded {
     if (this.#encoded !== undefined && Object.is(this.#encoded.snapshot, snapshot)) return this.#encoded;
     const known = this.#known;
-    const patch = known && this.#holder.mayPatch() ? asPatch(known, snapshot, this.store.clock.wallNow()) : undefined;
+    const patch = known && asPatch(known, snapshot, this.store.clock.wallNow());
     this.#encoded = patch ?? this.#asWhole(snapshot);
     return this.#encoded;
   }
@@ -322,8 +321,6 @@ const closeMs = 1_000;
 /** One incarnation of this node as a holder of records. It begins with a take, and its lease keeps it alive. */
 export class RecordHolder {
   readonly turn: IncarnationId;
-  /** Returns whether the validators and all members know patched states. */
-  readonly mayPatch: () => boolean;
   /** The records that are held, or are being taken or released. */
   readonly members = new Map<AgentId, FencedStore>();
   readonly #store: Store;
@@ -335,8 +332,7 @@ export class RecordHolder {
   #isOver = false;
 
   /** The first command that names `turn` opens the incarnation at the validators. It must be sent after this call. */
-  constructor(store: Store, turn: IncarnationId, allReadPatches: () => boolean) {
-    this.mayPatch = () => allReadPatches() && store.client.isKnownToSupport(agentRules.statePatches);
+  constructor(store: Store, turn: IncarnationId) {
     this.#store = store;
     this.turn = turn;
     this.#releases = new Releases(store.client, turn, resentUntil(this.#over.signal));

@@ -6,9 +6,7 @@ import type { AgentId } from '../../../base/value.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import type { RetryOptions, Store } from '../../../protocols/store/store.ts';
 import type { IncarnationId } from '../../../work/holds.ts';
-import { workRules } from '../../../work/rules.ts';
 import { maxReleased } from './commands.ts';
-import { agentRules } from './rules.ts';
 
 export interface Release {
   readonly id: AgentId;
@@ -40,10 +38,8 @@ export class Releases {
 
   /** No timer delays a release: it waits only while a shared command is on its way. Other work waits for a hand-over. */
   send({ next, ...release }: Release): Promise<Answer> {
-    const client = this.#client;
-    if (next !== undefined && client.isKnownToSupport(workRules.nextHolders)) return this.#send({ ...release, next });
-    if (release.isUnfinished || release.isDoubtful || !client.isKnownToSupport(agentRules.sharedReleases))
-      return this.#send(release);
+    if (next !== undefined) return this.#send({ ...release, next });
+    if (release.isUnfinished || release.isDoubtful) return this.#send(release);
     const open = this.#open;
     if (open !== undefined && open.others.length + 1 < maxReleased) {
       open.others.push([release.id, release.attempt]);

@@ -332,7 +332,7 @@ export class MeshResumption implements Resumption {
   }
 
   #isSupervisor(member: Member | undefined): boolean {
-    return member !== undefined && isLive(member) && this.#parts.entries.knowsAll(member.id);
+    return member !== undefined && isLive(member);
   }
 
   #isInOwnZone({ id, zone }: Member): boolean {

@@ -58,7 +58,7 @@ export interface PageMethods {
    * to follow, so its reply is only a status: 204 if it counts.
    */
   submit(asked: { body: string; key: string }): Promise<OpenAnswer | Refusal>;
-  /** A page of 0.2.0 does not say that it `loadsFiles`, and gets them in the reply. With `subAgents`, it has only those. */
+  /** Without `loadsFiles`, a host of 0.6.0 puts the files into the reply. With `subAgents`, the reply has only those. */
   view(asked: { last?: number | undefined; loadsFiles?: boolean; subAgents?: boolean }): Promise<View>;
   /** Stops the turn of that run, those before it, and the sub-agents in the background. */
   halt(asked: { run: string }): Promise<void>;

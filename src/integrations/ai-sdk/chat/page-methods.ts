@@ -11,7 +11,6 @@ import { stopRelays } from './background.ts';
 import { chunksOf, jsonOf } from './chunks.ts';
 import { type Conversation, checkedKey } from './conversation.ts';
 import { decide } from './deciding.ts';
-import { asWanted } from './file-references.ts';
 import type { Ending, LatestAnswer, OpenAnswer, PageMethods, Refusal } from './following.ts';
 import { answerName } from './live.ts';
 import { questionOf, serverAction, type Turn } from './opening.ts';
@@ -90,14 +89,13 @@ export const pageMethods: PageQueries = {
     return (given ? files.store(given, subject, (question) => start({ question })) : start()).catch(refusalOfLimit);
   },
   async view(chat, asked) {
-    const { context, node, config } = chat;
+    const { context, config } = chat;
     const { last } = checked(messagesArguments, { last: asked?.last });
     if (asked?.subAgents === true) return { messages: [], answer: null, subAgents: await subAgentsOf(chat) };
     const { history, run } = await chat.shown();
     const messages = (await history.slice(Math.max(0, history.length - last))).map(withoutNote);
     const answer = run === undefined ? await lastAnswer(chat) : openAnswer(context.id, run);
     const more = chat.relays.length > 0 && { hasBackground: true };
-    if (asked?.loadsFiles !== true) return asWanted(node.streams, { messages, answer, wantsDataUrls: true });
     return { messages, answer, wantsDataUrls: config.files === 'data-urls', ...more };
   },
   async halt(chat, asked) {
