@@ -8,7 +8,7 @@ import type { Thrown } from '../base/thrown.ts';
 import { maxDepth } from '../base/value.ts';
 
 const readers: Readonly<Record<Tag, (json: never) => unknown>> = {
-  $bytes: bytesOf,
+  $bytes: (base64: string) => Uint8Array.fromBase64(base64),
   $date: (time: string | null) => new Date(time ?? Number.NaN),
   $bigint: BigInt,
   $number: Number,
@@ -56,7 +56,7 @@ function written(value: unknown, depth: number): string {
   if (type === 'bigint') return `{"$bigint":"${value}"}`;
   if (type === 'number' && !Number.isFinite(value)) return `{"$number":"${value}"}`;
   if (typeof value !== 'object' || value === null) return Object.is(value, -0) ? '-0' : JSON.stringify(value ?? null);
-  if (value instanceof Uint8Array) return `{"$bytes":"${base64Of(value)}"}`;
+  if (value instanceof Uint8Array) return `{"$bytes":"${value.toBase64()}"}`;
   if (value instanceof Date) return `{"$date":${JSON.stringify(value)}}`;
   if (depth > maxDepth) throw new Unsupported();
   const inner = (part: unknown, place: string | number): string => {
@@ -90,16 +90,4 @@ function described(error: Error & { readonly code?: unknown }, causes: number): 
     data: isQuorateError(error) ? error.data : undefined,
     cause: cause instanceof Error && causes > 0 ? described(cause, causes - 1) : undefined,
   };
-}
-
-function base64Of(bytes: Uint8Array): string {
-  let text = '';
-  for (let at = 0; at < bytes.length; at += 8_192)
-    text += Reflect.apply(String.fromCharCode, null, bytes.subarray(at, at + 8_192));
-  return btoa(text);
-}
-
-function bytesOf(base64: string): Uint8Array {
-  const text = atob(base64);
-  return new Uint8Array(text.length).map((_, at) => text.charCodeAt(at));
 }
