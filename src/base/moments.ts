@@ -1,6 +1,6 @@
-/** Points in time, as people type them. */
+/** Points in time, as people type them and servers send them. */
 
-import { parseIsoTime } from './encoding/canonical-forms.ts';
+import { attempt } from './catching.ts';
 
 const units: readonly (readonly [names: RegExp, ms: number])[] = [
   [/^ms$/, 1],
@@ -20,5 +20,17 @@ export function parseMoment(typed: string, now: number): number | undefined {
   const [, amount, unit = ''] = /^(\d{1,12}(?:\.\d+)?) ?([a-z]+)(?: ago)?$/.exec(typed) ?? [];
   const [, ms] = units.find(([names]) => names.test(unit)) ?? [];
   if (ms !== undefined) return now - Math.round(Number(amount) * ms);
-  return parseIsoTime(typed);
+  return parseInstant(typed);
+}
+
+/** Returns the milliseconds since 1970 of an ISO time, or undefined if it does not exist or has no offset. */
+export const parseInstant = (typed: string): number | undefined =>
+  attempt(() => Temporal.Instant.from(typed).epochMilliseconds, RangeError);
+
+/** Returns the wait that a `Retry-After` header asks for, in milliseconds, or undefined if it has no seconds or date. */
+export function parseRetryAfter(header: string, now: number): number | undefined {
+  if (/^\s*\d+(\.\d+)?\s*$/.test(header)) return Number(header) * 1_000;
+  // Date.parse takes even '-5' for a date.
+  const date = /\d:\d\d/.test(header) ? Date.parse(header) : Number.NaN;
+  return Number.isNaN(date) ? undefined : Math.max(0, date - now);
 }

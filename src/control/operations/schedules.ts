@@ -1,6 +1,7 @@
 /** Operations that show and control schedules. */
-import { parseIsoTime } from '../../base/encoding/canonical-forms.ts';
+
 import { QuorateError } from '../../base/errors.ts';
+import { parseInstant } from '../../base/moments.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, json, oneOf, option, text, timeout, wholeFrom } from '../field.ts';
 import { preview, toJson } from '../json.ts';
@@ -121,13 +122,13 @@ Times are printed in UTC. To start a workflow at 8:00 on weekdays:
       timeoutMs,
     },
     check({ at }) {
-      if (at === undefined || parseIsoTime(at) !== undefined) return;
+      if (at === undefined || parseInstant(at) !== undefined) return;
       const text = '--at needs a time with an offset, on a day that exists, such as 2031-05-04T08:00+02:00.';
       throw new QuorateError('INVALID_ARGUMENT', text);
     },
     async run(mesh, { name: wanted, at, timeoutMs: within, ...fields }, { signal }) {
       const waitOptions = { timeoutMs: within, signal };
-      const definition = { ...fields, ...(at !== undefined && { at: parseIsoTime(at) }) } as object as Definition;
+      const definition = { ...fields, ...(at !== undefined && { at: parseInstant(at) }) } as object as Definition;
       const change = await mesh.schedules.set(wanted, definition, waitOptions);
       return { change, ...withoutInput(await read(mesh, wanted, waitOptions)) };
     },

@@ -2,7 +2,7 @@
 import { type ListTasksRequest, type ListTasksResponse, Task, TaskState, taskStateToJSON } from '@a2a-js/sdk';
 import { RequestMalformedError } from '@a2a-js/sdk/errors';
 import { LRUCache } from 'lru-cache';
-import { parseIsoTime } from '../../base/encoding/canonical-forms.ts';
+import { parseInstant } from '../../base/moments.ts';
 import type { StreamStatus } from '../../index.ts';
 import { type HasStreams, logPrefix, TaskLog, type TaskOwner } from './task-log.ts';
 
@@ -46,7 +46,7 @@ export class Listing {
 
   async #matching(owner: TaskOwner, request: ListTasksRequest): Promise<StreamStatus[]> {
     const { contextId, status, statusTimestampAfter } = request;
-    const since = statusTimestampAfter ? parseIsoTime(statusTimestampAfter) : 0;
+    const since = statusTimestampAfter ? parseInstant(statusTimestampAfter) : 0;
     if (since === undefined) throw new RequestMalformedError('statusTimestampAfter must be a time in ISO 8601.');
     if (status === TaskState.UNRECOGNIZED)
       throw new RequestMalformedError('status must be a state, such as TASK_STATE_WORKING.');

@@ -5,6 +5,7 @@
 
 import { A2AError } from '@a2a-js/sdk/errors';
 import { isError, isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
+import { parseRetryAfter } from '../../base/moments.ts';
 import { cutText } from '../../base/thrown-fields.ts';
 
 type ValueOrGetter<T> = T | (() => T | Promise<T>);
@@ -161,9 +162,8 @@ export class Link {
     }
     if (status === 413) return this.error('REJECTED', 'refuses a message of this size', { reason: 'declined' });
     if (status !== 429) return undefined;
-    const after = headers.get('retry-after') ?? '';
-    const ms = /^\d+$/.test(after) ? Number(after) * 1_000 : Date.parse(after) - Date.now();
-    const retryAfterMs = Math.min(Math.max(ms || 0, 1_000), 3_600_000);
+    const ms = parseRetryAfter(headers.get('retry-after') ?? '', Date.now()) ?? 0;
+    const retryAfterMs = Math.min(Math.max(ms, 1_000), 3_600_000);
     return this.error('RATE_LIMITED', `is called too often. Try again in ${retryAfterMs} ms`, { retryAfterMs });
   }
 }

@@ -1,34 +1,36 @@
 /** The hours, days and months of a time zone. Nodes work them out, because validators may have other zone data. */
-import { type Calendar, longestMs, type Period, type Span } from '../../coordination/primitives/quotas/totals.ts';
+import { knownZone } from '../../../base/checks/time-zones.ts';
+import type { Calendar, Period, Span } from '../../coordination/primitives/quotas/totals.ts';
 
-/** Every period of every zone begins at a full minute. */
-const minuteMs = 60_000;
+const hourMs = 3_600_000;
 
-/** What all moments of one period have in common. The offset tells apart an hour that repeats. */
-const labels: Readonly<Record<Period, Intl.DateTimeFormatOptions>> = {
-  hour: { day: 'numeric', hour: 'numeric', timeZoneName: 'longOffset' },
-  day: { day: 'numeric' },
-  month: { month: 'numeric' },
-};
+/** `Temporal` has all the zones of `Intl`, except those of System V, which the tz database has dropped. */
+export const hasCalendar = (timeZone: string): boolean => knownZone(timeZone)?.startsWith('SystemV/') === false;
 
-/** The zone must be known. */
+/** The zone must pass `hasCalendar`. */
 export function calendarOf(per: Period, timeZone: string): Calendar {
-  const { format } = new Intl.DateTimeFormat('en-US', { ...labels[per], timeZone });
+  // `Intl` takes abbreviations that `Temporal` does not, such as PST.
+  const zone = knownZone(timeZone) ?? timeZone;
   let last: Span = [0, 0];
   return (time) => {
     if (last[0] <= time && time < last[1]) return last;
-    const now = Math.floor(time / minuteMs);
-    const label = format(now * minuteMs);
-    const isWithin = (minute: number): boolean => format(minute * minuteMs) === label;
-    const reach = longestMs[per] / minuteMs;
-    last = [farthest(now, now - reach, isWithin) * minuteMs, (farthest(now, now + reach, isWithin) + 1) * minuteMs];
+    const now = Temporal.Instant.fromEpochMilliseconds(Math.floor(time)).toZonedDateTimeISO(zone);
+    last = per === 'hour' ? hourOf(now) : daysOf(now, per);
     return last;
   };
 }
 
-/** Bisects for the minute within the period that is nearest to one outside of it. */
-function farthest(within: number, outside: number, isWithin: (minute: number) => boolean): number {
-  if (Math.abs(outside - within) <= 1) return within;
-  const middle = Math.floor((within + outside) / 2);
-  return isWithin(middle) ? farthest(middle, outside, isWithin) : farthest(within, middle, isWithin);
+function daysOf(now: Temporal.ZonedDateTime, per: 'day' | 'month'): Span {
+  const first = per === 'day' ? now.toPlainDate() : now.toPlainDate().with({ day: 1 });
+  const next = first.add(per === 'day' ? { days: 1 } : { months: 1 });
+  const startOf = (day: Temporal.PlainDate): number => day.toZonedDateTime(now.timeZoneId).epochMilliseconds;
+  return [startOf(first), startOf(next)];
+}
+
+/** A change of the offset ends an hour, and some come in the middle of one, as on the Chatham Islands. */
+function hourOf(now: Temporal.ZonedDateTime): Span {
+  const start = now.epochMilliseconds - (now.minute * 60_000 + now.second * 1_000 + now.millisecond);
+  const before = now.add({ milliseconds: 1 }).getTimeZoneTransition('previous')?.epochMilliseconds ?? -Infinity;
+  const after = now.getTimeZoneTransition('next')?.epochMilliseconds ?? Infinity;
+  return [Math.max(start, before), Math.min(start + hourMs, after)];
 }

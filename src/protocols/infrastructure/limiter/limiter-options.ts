@@ -13,6 +13,7 @@ import { maxFillMs } from '../../coordination/primitives/quotas/buckets.ts';
 import { maxTotal, periods } from '../../coordination/primitives/quotas/totals.ts';
 import { scope } from '../../sharing/scope.ts';
 import { agents } from '../protected-agents.ts';
+import { hasCalendar } from './calendar.ts';
 import { maxRate } from './limit-entries.ts';
 import type { RateLimiterOptions } from './limiter.ts';
 import { leastLifetimeMs, quotaSizing } from './quota-sizing.ts';
@@ -26,7 +27,7 @@ const schema = v.strictObject({
   burst: v.optional(numberFrom(1, maxRate)),
   total: v.optional(numberFrom(leastRate, maxTotal)),
   per: v.optional(oneOf(...periods), 'day'),
-  timeZone: v.optional(timeZoneName),
+  timeZone: v.optional(v.pipe(timeZoneName, v.check(hasCalendar, "must be a time zone such as 'Europe/Berlin'"))),
   scope,
   distribution: v.optional(oneOf('weightedByCapacity', 'equal', 'byDemand'), 'byDemand'),
   capacityName: v.optional(text(128), 'cpu'),

@@ -2,7 +2,7 @@
 
 import { calledMethod } from '../../../base/access/owned-ids.ts';
 import { reportUnless } from '../../../base/catching.ts';
-import { knownZone, warnOfZone } from '../../../base/checks/time-zones.ts';
+import { warnOfZone } from '../../../base/checks/time-zones.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import type { Fill } from '../../../base/reporting/caps.ts';
 import type { Warn } from '../../../base/reporting/warn-once.ts';
@@ -13,7 +13,7 @@ import { rejected } from '../../messaging/outcome.ts';
 import { Instances } from '../../sharing/instances.ts';
 import { coversMethod, knownOf } from '../protected-agents.ts';
 import type { LimitersTools } from '../tools.ts';
-import { calendarOf } from './calendar.ts';
+import { calendarOf, hasCalendar } from './calendar.ts';
 import { configKey, configPrefix, limitKey, parseConfig, type SharedConfig } from './limit-entries.ts';
 import type { RateLimiter, RateLimiterOptions, RateLimiterStatus, Reservation, SharedLimit } from './limiter.ts';
 import { limiterConfig } from './limiter-options.ts';
@@ -87,7 +87,7 @@ export class Limiters {
     await own?.refresh();
     if (own !== undefined || tokens === undefined) return own?.status().total;
     // Even an empty report may begin a period, so it must follow the zone.
-    if (timeZone !== undefined && knownZone(timeZone) === undefined) return undefined;
+    if (timeZone !== undefined && !hasCalendar(timeZone)) return undefined;
     const calendar = timeZone === undefined ? undefined : calendarOf(per, timeZone);
     const limit = limitKey(id, '');
     const nothing = { spent: 0, reserved: 0, wants: [] };

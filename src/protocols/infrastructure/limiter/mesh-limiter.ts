@@ -1,7 +1,7 @@
 import { refuseUnknown } from '../../../base/checks/arguments.ts';
-import { current } from '../../../base/deprecated.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
+import { parseRetryAfter } from '../../../base/moments.ts';
 import type { Fill } from '../../../base/reporting/caps.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { within } from '../../../base/runtime/waiting.ts';
@@ -178,9 +178,8 @@ export class MeshLimiter implements RateLimiter {
 
   async #wait(
     name: string,
-    given: Parameters<RateLimiter['acquire']>[0] = {},
+    options: Parameters<RateLimiter['acquire']>[0] = {},
   ): Promise<{ readonly tokens: number; readonly key: string }> {
-    const options = current('acquire', given);
     refuseUnknown(name, options, acquireNames);
     const { tokens = 1, key = '', timeoutMs = defaultTimeoutMs, wait = true, signal } = options;
     this.#check(tokens, key);
@@ -338,9 +337,7 @@ function conflictOf(
 
 /** Returns the delay given by a date or a `Retry-After` value. Invalid text yields 0, since it comes from a server. */
 function waitMsOf(time: Date | string, wallNow: number): number {
-  if (time instanceof Date) return Math.max(0, time.getTime() - wallNow);
-  const ms = /^\s*[\d.]+\s*$/.test(time) ? Number(time) * 1_000 : Date.parse(time) - wallNow;
-  return Math.max(0, ms || 0);
+  return time instanceof Date ? Math.max(0, time.getTime() - wallNow) : (parseRetryAfter(time, wallNow) ?? 0);
 }
 
 const invalid = (why: string, data: Readonly<Record<string, unknown>>): QuorateError =>

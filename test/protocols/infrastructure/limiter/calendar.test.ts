@@ -25,6 +25,12 @@ test.each([
   ['day', 'Australia/Lord_Howe', '2026-10-03T13:30Z', 23.5],
   ['hour', 'Asia/Kolkata', '2026-01-01T00:30Z', 1],
   ['hour', 'Europe/Berlin', '2026-10-25T00:00Z', 1],
+  // These clocks change at a quarter to three, and by half an hour.
+  ['hour', 'Pacific/Chatham', '2026-09-26T13:15Z', 0.75],
+  ['hour', 'Pacific/Chatham', '2026-09-26T14:00Z', 0.25],
+  ['hour', 'Australia/Lord_Howe', '2026-04-04T15:00Z', 0.5],
+  ['day', 'PST', '2026-01-01T08:00Z', 24],
+  ['day', '+05:30', '2026-01-01T18:30Z', 24],
   ['month', 'America/Los_Angeles', '2026-03-01T08:00Z', 31 * 24 - 1],
 ] as const)('the %s of %s from %s has %d hours', (per, zone, from, hours) => {
   const [start, end] = [Date.parse(from), Date.parse(from) + hours * hour];
@@ -100,4 +106,8 @@ test('zones are a conflict, unless they are names of one zone', () => {
   expect(differenceOf(config('Asia/Kolkata'), config('Asia/Calcutta'))).toBe('');
   expect(differenceOf(config('Asia/Tokyo'), config('Mars'))).toBe('timeZone is Asia/Tokyo here and Mars there');
   expect(limiterConfig({ id: 'l', total: 1, timeZone: 'Etc/UTC' })).toEqual(limiterConfig({ id: 'l', total: 1 }));
+});
+
+test('a zone without a calendar is refused', () => {
+  expect(() => limiterConfig({ id: 'l', total: 1, timeZone: 'SystemV/EST5EDT' })).toThrow('must be a time zone');
 });
