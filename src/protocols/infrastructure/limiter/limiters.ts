@@ -63,7 +63,6 @@ export class Limiters {
   /** Returns the limits that live nodes share, with the current usage of their totals. */
   async shared(): Promise<readonly SharedLimit[]> {
     const { entries } = this.#tools;
-    entries.holdAll();
     const keys = [...entries.keys()].filter((key) => key.startsWith(configPrefix)).sort();
     const found = keys.flatMap((key) => {
       const said = [...entries.of(key)].flatMap(([node, value]) => {
