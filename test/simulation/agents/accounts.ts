@@ -1,5 +1,5 @@
-/** A kind with durable methods on two hosts. Node 0 is the validator, and hosts nothing. */
-import { type AgentKindOptions, durable, type Mesh } from '../../../src/index.ts';
+/** A kind of durable agents on two hosts. Node 0 is the validator, and hosts nothing. */
+import { defineAgent, type HostOptions, type Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
 export interface Order {
@@ -11,7 +11,7 @@ export interface Order {
 }
 
 export async function accounts(
-  options: Omit<AgentKindOptions<{ paid: string[] }>, 'initialState'> = {},
+  { publish, ...options }: HostOptions & { publish?: (state: { paid: string[] }) => unknown } = {},
   ofNodes: object = {},
 ) {
   const logged: string[] = [];
@@ -26,56 +26,54 @@ export async function accounts(
     validators: 1,
   });
   const effects: string[] = [];
-  const define = (mesh: Mesh) =>
-    mesh.agents.define(
-      'account',
-      ({ state, lists, alarms, save }) => ({
-        paid: () => state.paid,
-        whole: () => state,
-        orders: () => lists.get<string>('orders').slice(),
-        pay: durable(async (flow, { name, ms = 0, waits, fails }: Order) => {
-          // Before the waits, so that each replay does it again.
-          state.paid.push(name);
-          lists.get('orders').push(name);
-          const charge = () => sim.advance(ms).then(() => effects.push(name));
-          await flow.step('charge', charge, { undo: () => effects.push(`undo ${state.paid}`) });
-          if (waits === 'approval') await flow.approve('pay');
-          if (waits === 'sleep') await flow.sleep(60_000);
-          if (waits === 'timeout') await flow.event('never', { timeoutMs: 60_000 }).catch(({ code }) => code);
-          if (waits === 'child') await flow.child('nap');
-          if (fails && !effects.includes('mended')) throw new Error(`${name} is declined`);
-          return state.paid.length;
-        }),
-        countDown: durable((flow, left: number) => {
-          state.paid.push(`${left}`);
-          return left > 0 ? flow.continueAsNew(left - 1) : 'zero';
-        }),
-        fill: durable((_, bytes: number) => {
-          state.paid = ['s'.repeat(bytes)];
-          for (const name of ['orders', 'a', 'b']) lists.get(name).push(name.padEnd(bytes, '.'));
-          return 'r'.repeat(bytes);
-        }),
-        later: (order: Order) => alarms.set('pay', { delayMs: 10_000, input: order }),
-        often: (order: Order) => alarms.set('pay', { everyMs: 5_000, input: order }),
-        grow: durable((_, bytes: number) => state.paid.push('s'.repeat(bytes))),
-        byReference: durable((flow) => {
-          const { paid } = state;
-          return flow.step('bad', () => paid.push('bad'));
-        }),
-        beside: durable((flow) => {
-          const { paid } = state;
-          return Promise.all(
-            [10, 20].map(async (ms) => paid.push(`${await flow.step('wait', () => sim.advance(ms))}`)),
-          );
-        }),
-        unsavable: durable(() => state.paid.push(quiet as never)),
-        changeInStep: durable((flow) => flow.step('bad', () => state.paid.push('bad'))),
-        pushInStep: durable((flow) => flow.step('bad', () => lists.get('orders').push('bad'))),
-        change: () => state.paid.push('bad'),
-        saveIt: () => save({ paid: ['bad'] }),
-      }),
-      { idleMs: 2_000, concurrency: 1, initialState: { paid: [] as string[] }, ...options },
-    );
+  const account = defineAgent({
+    name: 'account',
+    idleMs: 2_000,
+    concurrency: 1,
+    state: { paid: [] as string[] },
+    actions: {
+      async pay({ flow, state, lists }, { name, ms = 0, waits, fails }: Order) {
+        // Before the waits, so that each replay does it again.
+        state.paid.push(name);
+        lists.get('orders').push(name);
+        const charge = () => sim.advance(ms).then(() => effects.push(name));
+        await flow.step('charge', charge, { undo: () => effects.push(`undo ${state.paid}`) });
+        if (waits === 'approval') await flow.approve('pay');
+        if (waits === 'sleep') await flow.sleep(60_000);
+        if (waits === 'timeout') await flow.event('never', { timeoutMs: 60_000 }).catch(({ code }) => code);
+        if (waits === 'child') await flow.child('nap');
+        if (fails && !effects.includes('mended')) throw new Error(`${name} is declined`);
+        return state.paid.length;
+      },
+      countDown({ flow, state }, left: number) {
+        state.paid.push(`${left}`);
+        return left > 0 ? flow.continueAsNew(left - 1) : 'zero';
+      },
+      fill({ state, lists }, bytes: number) {
+        state.paid = ['s'.repeat(bytes)];
+        for (const name of ['orders', 'a', 'b']) lists.get(name).push(name.padEnd(bytes, '.'));
+        return 'r'.repeat(bytes);
+      },
+      later: ({ alarms }, order: Order) => alarms.set('pay', { delayMs: 10_000, input: order }),
+      often: ({ alarms }, order: Order) => alarms.set('pay', { everyMs: 5_000, input: order }),
+      grow: ({ state }, bytes: number) => state.paid.push('s'.repeat(bytes)),
+      byReference: ({ flow, state: { paid } }) => flow.step('bad', () => paid.push('bad')),
+      beside: ({ flow, state: { paid } }) =>
+        Promise.all([10, 20].map(async (ms) => paid.push(`${await flow.step('wait', () => sim.advance(ms))}`))),
+      unsavable: ({ state }) => state.paid.push(quiet as never),
+      changeInStep: ({ flow, state }) => flow.step('bad', () => state.paid.push('bad')),
+      pushInStep: ({ flow, lists }) => flow.step('bad', () => lists.get('orders').push('bad')),
+    },
+    queries: {
+      paid: ({ state }) => state.paid,
+      whole: ({ state }) => state,
+      orders: ({ lists }) => lists.get<string>('orders').slice(),
+      change: ({ state }) => (state.paid as string[]).push('bad'),
+    },
+    clients: ['pay'],
+    ...(publish && { publish }),
+  });
+  const define = (mesh: Mesh) => mesh.agents.host(account, options);
   const [caller, ...hosts] = sim.nodes;
   const kinds = hosts.map(define);
   caller.workflows.define('nap', (flow) => flow.sleep(60_000));

@@ -1,10 +1,10 @@
-/** Durable methods, as their callers see them. */
+/** Actions, as their callers see them. */
 import { describe, expect, it } from 'vitest';
-import { createMesh, durable } from '../../../src/index.ts';
+import { defineAgent } from '../../../src/index.ts';
 import { accounts } from './accounts.ts';
 
 describe('durable calls', () => {
-  it('run one at a time and in order, while plain methods answer with the committed state', async () => {
+  it('run one at a time and in order, while queries answer with the committed state', async () => {
     await using scene = await accounts();
     const { sim, ada, effects, logged } = scene;
     const calls = [ada.pay({ name: 'a', ms: 15_000 }), ada.pay({ name: 'b', ms: 100 }), ada.pay({ name: 'c' })];
@@ -41,17 +41,18 @@ describe('durable calls', () => {
         began.resolve(at);
         return sim.advance(3_000);
       };
-      mesh.agents.define(
-        'late',
-        ({ state }) => ({
-          add: durable(async (flow, amount: number) => {
+      const kind = defineAgent({
+        name: 'late',
+        state: { total: 0 },
+        actions: {
+          async add({ flow, state }, amount: number) {
             await flow.step('work', work);
             state.total += amount;
             return state.total;
-          }),
-        }),
-        { idleMs: 2_000, initialState: { total: 0 } },
-      );
+          },
+        },
+      });
+      mesh.agents.host(kind, { idleMs: 2_000 });
     }
     const host = hosts[await began.promise] as typeof caller;
     await sim.advance(1_000);
@@ -202,7 +203,8 @@ describe('durable calls', () => {
     await using scene = await accounts({ replace: true });
     const { ada, hosts, define } = scene;
     const run = await ada.pay.start({ name: 'a', waits: 'sleep' });
-    for (const host of hosts) host.agents.define('account', () => ({ other() {} }), { idleMs: 100, replace: true });
+    const without = defineAgent({ name: 'account', idleMs: 100, actions: { other() {} } });
+    for (const host of hosts) host.agents.host(without, { replace: true });
     await expect(run.result()).rejects.toThrow("no durable method 'pay'");
     hosts.map(define);
     await run.resume();
@@ -219,32 +221,18 @@ describe('a mistake', () => {
     await expect(ada.changeInStep()).rejects.toThrow(/not extensible/);
     await expect(ada.pushInStep()).rejects.toThrow(/after the step/);
     await expect(ada.change()).rejects.toThrow(/not extensible/);
-    await expect(ada.saveIt()).rejects.toThrow(/Wrap this method in durable/);
     expect([await ada.paid(), await ada.orders()]).toEqual([['a'], ['a']]);
     expect(await caller.agents.inspect(ada.id)).toMatchObject({
       state: { paid: ['a'] },
-      lastError: { where: 'saveIt' },
+      lastError: { where: 'change' },
     });
   });
 
-  it('that reaches the state from a step by an older reference is logged', async () => {
+  it('that reaches the state by an older reference fails in a step, and is none beside one', async () => {
     await using scene = await accounts();
     await scene.ada.beside();
     expect(scene.logged).toEqual([]);
-    await scene.ada.byReference();
-    expect(scene.logged).toEqual([expect.stringContaining("Step 'bad' seems to have changed the state")]);
-  });
-
-  it('in the definition says what is missing', async () => {
-    await using mesh = await createMesh();
-    class Counter {
-      by = 2;
-      add = durable((_, to: number) => to + this.by);
-    }
-    const define = (name: string, options: object) => mesh.agents.define(name, () => new Counter(), options).get('a');
-    expect(await define('whole', { idleMs: 1_000, initialState: {} }).add(1)).toBe(3);
-    await expect(define('bare', { idleMs: 1_000 }).add(1)).rejects.toThrow(/idleMs and initialState/);
-    await mesh.registry.register('plain', new Counter());
-    await expect(mesh.ref<Counter>('plain').add(1)).rejects.toThrow(/method of a kind/);
+    await expect(scene.ada.byReference()).rejects.toThrow("Step 'bad' seems to have changed the state");
+    expect(await scene.ada.paid()).toHaveLength(2);
   });
 });

@@ -1,6 +1,6 @@
 /** What a failed handler, a mere read and a deletion leave behind. */
 import { describe, expect, it } from 'vitest';
-import { chats, sorts } from './chats.ts';
+import { chats, sorts, supervisedSorts } from './chats.ts';
 
 describe.each(sorts)('%s agent', (_, options) => {
   it('is as before after a refused save, also for the message that already waits', async () => {
@@ -11,12 +11,6 @@ describe.each(sorts)('%s agent', (_, options) => {
       const answers = [ada.say('unsavable').catch(({ cause }) => cause.code), ada.say('b')];
       expect(await Promise.all(answers)).toEqual(['UNSUPPORTED_VALUE', `old: ${history}`]);
     }
-  });
-
-  it('keeps running if its handler deals with a refused save', async () => {
-    await using scene = await chats(options);
-    const { ada, starts } = scene;
-    expect([await ada.tryToSave(), await ada.say('a'), starts]).toEqual(['UNSUPPORTED_VALUE', 'old: a', ['old']]);
   });
 
   it.each([
@@ -45,6 +39,12 @@ describe.each(sorts)('%s agent', (_, options) => {
     await sim.advance(45_000);
     expect(await caller.streams.get('chat/ada/answer').info()).toMatchObject({ state });
   });
+});
+
+it.each(supervisedSorts)('%s agent keeps running if its handler deals with a refused save', async (_, options) => {
+  await using scene = await chats(options);
+  const { ada, starts } = scene;
+  expect([await ada.tryToSave(), await ada.say('a'), starts]).toEqual(['UNSUPPORTED_VALUE', 'old: a', ['old']]);
 });
 
 it('only an agent that has kept something is left when it falls asleep', async () => {

@@ -1,6 +1,6 @@
 /** Agents under a reload of their module, and under a deploy. */
 import { describe, expect, it } from 'vitest';
-import { createMesh } from '../../../src/index.ts';
+import { createMesh, defineAgent } from '../../../src/index.ts';
 import { chats, sorts } from './chats.ts';
 
 describe.each(sorts)('%s agent', (_, options) => {
@@ -12,6 +12,8 @@ describe.each(sorts)('%s agent', (_, options) => {
     await sim.advance(500);
     define('skipped', { ...next, replace: true });
     define('new', { ...next, replace: true });
+    // A durable agent stores the calls that come during its hand-over, and a supervised one cannot run those.
+    if (options.idleMs !== undefined && next.idleMs === undefined) await running;
     expect(await Promise.all([running, ada.say('b')])).toEqual(['old: a,thought', 'new: a,thought,b']);
     await Promise.all(kinds.map((kind) => kind[Symbol.asyncDispose]()));
     expect(await ada.say('c')).toBe('new: a,thought,b,c');
@@ -20,7 +22,10 @@ describe.each(sorts)('%s agent', (_, options) => {
   it('gets new code when its kind is disposed of beside another one, and defined again', async () => {
     await using mesh = await createMesh();
     mesh.agents.define('other', () => () => {});
-    const define = (version: string) => mesh.agents.define('chat', () => ({ version: () => version }), options);
+    const define = (version: string) =>
+      options.idleMs === undefined
+        ? mesh.agents.define('chat', () => ({ version: () => version }), options)
+        : mesh.agents.host(defineAgent({ name: 'chat', queries: { version: () => version } }), options);
     const old = define('old');
     expect(await old.get('ada').version()).toBe('old');
     const leaving = old[Symbol.asyncDispose]();
@@ -45,7 +50,7 @@ describe.each(sorts)('%s agent', (_, options) => {
   ])('leaves a call behind if %s', async (_, more, timeoutMs, withinMs) => {
     await using scene = await chats({ ...options, ...more });
     const { sim, ada, host } = scene;
-    const answer = ada.think(100_000, { timeoutMs }).catch(({ code }) => code);
+    const answer = ada.wait(100_000, { timeoutMs }).catch(({ code }) => code);
     await sim.advance(1_000);
     const [former, since] = [host(), sim.now];
     await former.drain();

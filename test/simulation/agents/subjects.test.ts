@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import type { AccessGrant } from '../../../src/base/access/access.ts';
 import { allows, defaultLimits } from '../../../src/base/access/grant.ts';
 import { checkInput } from '../../../src/control/operation.ts';
-import { type CallContext, durable, type Mesh } from '../../../src/index.ts';
+import { type CallContext, defineAgent, type Flow, type Mesh } from '../../../src/index.ts';
 import { operationAt } from '../../../src/integrations/http/routes.ts';
 import { accounts } from './accounts.ts';
 
@@ -22,7 +22,6 @@ function clientOf(mesh: Mesh, subject: string, agents: AccessGrant['agents'] = [
     return (await (answer instanceof Promise ? answer : Array.fromAsync(answer))) as { result: string; id: string };
   };
 }
-const sleeps = { idleMs: 2_000, initialState: {} };
 
 it('runs a durable call once for each subject and key, also through the loss of its host', async () => {
   await using scene = await accounts();
@@ -41,11 +40,13 @@ it('runs a durable call once for each subject and key, also through the loss of 
   await expect(ada('agents/call', { ...start, message: {} })).rejects.toMatchObject({ code: 'ALREADY_EXISTS' });
 });
 
-it.each([sleeps, {}])('repeats no plain call, and keeps a client to its methods: %o', async (options) => {
+it.each(['durable', 'supervised'])('repeats no plain call, and keeps a client to its methods: %s', async (sort) => {
   await using scene = await accounts();
   const { sim, caller, hosts } = scene;
   const got: unknown[] = [];
-  hosts[0].agents.define('any', () => (message: unknown) => got.push(message), options);
+  const ask = (_: object, message: unknown) => got.push(message);
+  if (sort === 'durable') hosts[0].agents.host(defineAgent({ name: 'any', queries: { ask }, retryQueries: false }));
+  else hosts[0].agents.define('any', () => (message: unknown) => got.push(message));
   await sim.advance(2_000);
   const ada = clientOf(caller, 'ada', [{ name: 'any/a', methods: ['ask'] }]);
   const call = (more: object) => ada('agents/call', { agent: 'any/a', method: 'ask', key: 'k', ...more });
@@ -98,8 +99,9 @@ it('keeps the subject with a run, its children, its continuation and its rerun',
   const { sim, caller, hosts } = scene;
   hosts[0].workflows.define('child', (flow, isNew) => (isNew ? flow.subject : flow.continueAsNew(true)));
   hosts[0].workflows.define('parent', async (flow) => [flow.subject, await flow.child('child')]);
-  const ask = durable(async (flow) => [await flow.child('child'), await flow.sleep(9_000).then(() => flow.subject)]);
-  hosts[1].agents.define('who', () => ({ ask }), sleeps);
+  const ask = async (flow: Flow) => [await flow.child('child'), await flow.sleep(9_000).then(() => flow.subject)];
+  const who = defineAgent({ name: 'who', actions: { ask: ({ flow }) => ask(flow) }, clients: ['ask'] });
+  hosts[1].agents.host(who, { idleMs: 2_000 });
   await sim.advance(2_000);
   const ada = clientOf(caller, 'ada');
   const run = caller.workflows.get((await ada('workflows/start', { workflow: 'parent' })).id);

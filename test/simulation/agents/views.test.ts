@@ -1,5 +1,6 @@
 /** What watchers see of agents. */
 import { expect, expectTypeOf, it } from 'vitest';
+import { defineAgent } from '../../../src/index.ts';
 import { accounts } from './accounts.ts';
 
 const publish = ({ paid }: { paid: string[] }) => paid.join();
@@ -25,12 +26,13 @@ it('shows committed views through a crash, sleep, new code and deletion', async 
   sim.crash(host());
   await paying;
   await sim.advance(10_000);
-  const kind = other.agents.define('account', () => ({}), {
-    idleMs: 2_000,
-    replace: true,
-    initialState: { paid: [] as string[] },
+  const counting = defineAgent({
+    name: 'account',
+    state: { paid: [] as string[] },
+    actions: { other() {} },
     publish: (state) => state.paid.length,
   });
+  const kind = other.agents.host(counting, { idleMs: 2_000, replace: true });
   expectTypeOf(kind.watch('ada')).toEqualTypeOf<AsyncIterable<number>>();
   await sim.advance(1_000);
   expect(host()).toBeUndefined();
@@ -70,12 +72,9 @@ it('says why an agent cannot be watched', async () => {
   const { agents } = scene.caller;
   await expect(first(agents.watch('account/ada'))).rejects.toThrow('option publish');
   await expect(first(agents.watch('acount/ada'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
-  expect(() => agents.define('awake', () => ({}), { publish: () => 1 })).toThrow('needs idleMs');
-  const broken = agents.define('broken', () => ({}), { idleMs: 1, initialState: {}, publish: () => JSON.parse('') });
+  const broken = agents.host(defineAgent({ name: 'broken', actions: { other() {} }, publish: () => JSON.parse('') }));
   await expect(first(broken.watch('a'))).rejects.toMatchObject({
     code: 'HANDLER_FAILED',
     cause: { name: 'SyntaxError' },
   });
-  const blank = agents.define('blank', () => ({}), { idleMs: 1, publish: () => 1 });
-  expect(await first(blank.watch('a'))).toEqual({ done: false, value: undefined });
 });
