@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { createMesh } from '../../src/index.ts';
+import { createMesh, defineAgent } from '../../src/index.ts';
 import { quiet } from '../mesh/mesh-nodes.ts';
 
 it('disposes of an agent whose call takes longer than stopTimeoutMs', async () => {
@@ -19,19 +19,19 @@ it('disposes of an agent whose call takes longer than stopTimeoutMs', async () =
   expect(dispose).toHaveBeenCalledOnce();
 });
 
-it.each([{}, { consistency: 'strong' }, { idleMs: 60_000 }] as const)(
+it.each([{}, { consistency: 'strong' }, 'local'] as const)(
   'with %j, a slow factory fails the start, and its late agent is disposed of',
   async (options) => {
     await using mesh = await createMesh({ logger: quiet });
     const [late, disposed] = [Promise.withResolvers<void>(), Promise.withResolvers<boolean>()];
-    mesh.agents.define(
-      'slow',
-      async ({ signal }) => {
-        await late.promise;
-        return { ask: () => 1, [Symbol.asyncDispose]: async () => disposed.resolve(signal.aborted) };
-      },
-      { ...options, startTimeoutMs: 1, maxFailures: 0 },
-    );
+    const slow = async ({ signal }: { signal: AbortSignal }) => {
+      await late.promise;
+      return { ask: () => 1, [Symbol.asyncDispose]: async () => disposed.resolve(signal.aborted) };
+    };
+    const limits = { startTimeoutMs: 1, maxFailures: 0 };
+    if (options === 'local')
+      mesh.agents.host(defineAgent({ name: 'slow', local: slow, queries: { ask: () => 1 } }), limits);
+    else mesh.agents.define('slow', slow, { ...options, ...limits });
     await expect(mesh.agents.start('slow', { id: 'slow/ada' })).rejects.toMatchObject({
       code: 'AGENT_FAILED',
       message: expect.stringContaining('took longer than startTimeoutMs'),
@@ -92,7 +92,7 @@ it('calls no factory with a signal that has aborted, whenever the agent is stopp
 
 it('lists an agent that was started, although it has stored nothing', async () => {
   await using mesh = await createMesh();
-  const users = mesh.agents.define('user', ({ input }) => ({ input: () => input }), { idleMs: 60_000 });
+  const users = mesh.agents.host(defineAgent({ name: 'user', queries: { input: ({ input }) => input } }));
   const keys = async () => {
     for (const key of ['awake', 'new', 'read']) await mesh.agents.stop(`user/${key}`);
     return Array.fromAsync(mesh.agents.all('user'), ({ key }) => key);

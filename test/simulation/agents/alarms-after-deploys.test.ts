@@ -1,6 +1,6 @@
 /** Calls that have failed for long go on soon after a deploy, whatever their pauses have grown to. */
 import { expect, it } from 'vitest';
-import type { AgentContext, AlarmOptions } from '../../../src/index.ts';
+import { type AgentContext, type AlarmOptions, defineAgent } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { quiet } from '../../mesh/mesh-nodes.ts';
 
@@ -12,36 +12,45 @@ async function inboxes() {
   const [node] = sim.nodes;
   const rings: number[] = [];
   let failures = 0;
-  const deploy = (fault?: 'factory' | 'handler', options: { idleMs?: number } = { idleMs: 1_000 }) =>
+  const ring = (): void => void rings.push(sim.now);
+  const deploy = (fault?: 'local') => {
+    const inbox = defineAgent({
+      name: 'inbox',
+      local() {
+        if (fault === 'local') throw new Error('MAIL_HOST is not set');
+      },
+      actions: { set: ({ alarms }, alarm: AlarmOptions) => alarms.set('poll', alarm), poll: ring },
+    });
+    return node.agents.host(inbox, { idleMs: 1_000, replace: true });
+  };
+  const deploySupervised = (fault?: 'handler') =>
     node.agents.define(
       'inbox',
-      ({ alarms }: AgentContext) => {
-        if (fault === 'factory') throw new Error('MAIL_HOST is not set');
-        return {
-          set: (alarm: AlarmOptions) => alarms.set('poll', alarm),
-          poll() {
-            if (fault !== 'handler') return void rings.push(sim.now);
-            throw new Error(`failure ${++failures}`);
-          },
-        };
-      },
-      { ...options, replace: true },
+      ({ alarms }: AgentContext) => ({
+        set: (alarm: AlarmOptions) => alarms.set('poll', alarm),
+        poll() {
+          if (fault !== 'handler') return ring();
+          throw new Error(`failure ${++failures}`);
+        },
+      }),
+      { replace: true },
     );
   return {
     sim,
     node,
     rings,
     deploy,
+    deploySupervised,
     failures: () => failures,
     [Symbol.asyncDispose]: () => sim[Symbol.asyncDispose](),
   };
 }
 
-it('a recurring alarm and a schedule go on when the factory is mended', async () => {
+it('a recurring alarm and a schedule go on when `local` is mended', async () => {
   await using scene = await inboxes();
   const { sim, node, rings, deploy } = scene;
   await deploy().get('ada').set({ everyMs: 10_000 });
-  deploy('factory');
+  deploy('local');
   await node.schedules.set('once', { at: new Date('2001-09-10'), agent: 'inbox/bob', method: 'poll' });
   await sim.advance(brokenMs);
   deploy();
@@ -53,14 +62,14 @@ it('a recurring alarm and a schedule go on when the factory is mended', async ()
 
 it('the alarm of a supervised agent goes on with new code, and not with that of another kind', async () => {
   await using scene = await inboxes();
-  const { sim, node, rings, deploy, failures } = scene;
-  await (await deploy('handler', {}).start({ id: 'inbox/ada' })).set({ delayMs: 0 });
+  const { sim, node, rings, deploySupervised, failures } = scene;
+  await (await deploySupervised('handler').start({ id: 'inbox/ada' })).set({ delayMs: 0 });
   await sim.advance(brokenMs);
   const before = failures();
   node.agents.define('other', () => ({}));
   await sim.advance(10_000);
   expect(failures()).toBe(before);
-  deploy(undefined, {});
+  deploySupervised();
   await sim.advance(10_000);
   expect(rings).toHaveLength(1);
 });

@@ -1,10 +1,10 @@
 /** Alarms, while their agents sleep, move, die and are deleted. */
 import { expect, it, vi } from 'vitest';
 import {
-  type AgentContext,
   type AlarmOptions,
   type CallContext,
-  durable,
+  defineAgent,
+  type LocalContext,
   type Mesh,
   NonRetryableError,
 } from '../../../src/index.ts';
@@ -12,11 +12,11 @@ import { type SimulationOptions, simulateMesh } from '../../../src/testing.ts';
 import { quiet } from '../../mesh/mesh-nodes.ts';
 
 /** Node 0 hosts nothing. */
-async function clocks(options: Partial<SimulationOptions> = {}) {
+async function clocks(options: Partial<SimulationOptions> = {}, sort: 'durable' | 'supervised' = 'durable') {
   const mesh = await simulateMesh({ nodes: 4, validators: 1, ...options });
   const log: string[] = [];
   const wakes: string[] = [];
-  const clock = ({ id, alarms, signal }: AgentContext) => {
+  const clock = ({ id, alarms, signal }: Pick<LocalContext<object>, 'id' | 'alarms' | 'signal'>) => {
     wakes.push(id);
     return {
       set: ([name, alarm]: [string, AlarmOptions]) => alarms.set(name, alarm),
@@ -43,8 +43,27 @@ async function clocks(options: Partial<SimulationOptions> = {}) {
       },
     };
   };
+  // The alarms call queries, because only those wait in the mailbox and are called again when they throw.
+  const definition = defineAgent({
+    name: 'clock',
+    local: clock,
+    actions: {
+      set: ({ alarms }, [name, alarm]: [string, AlarmOptions]) => alarms.set(name, alarm),
+      delete: ({ alarms }, name: string) => alarms.delete(name),
+    },
+    queries: {
+      ring: ({ local }, note: string) => local.ring(note),
+      work: ({ local }, ms: number) => local.work(ms),
+      change: ({ local }, change: [string, AlarmOptions | undefined]) => local.change(change),
+      fail: ({ local }) => local.fail(),
+    },
+    retryQueries: false,
+  });
   const [caller, ...hosts] = mesh.nodes as [Mesh, ...Mesh[]];
-  for (const host of hosts) host.agents.define('clock', clock, { idleMs: 5_000, concurrency: 1 });
+  for (const { agents } of hosts) {
+    if (sort === 'durable') agents.host(definition, { idleMs: 5_000, concurrency: 1 });
+    else agents.define('clock', clock, { concurrency: 1 });
+  }
   await mesh.advance(2_000);
   const get = (key = 'ada') => caller.agents.get<ReturnType<typeof clock>>('clock', key);
   return {
@@ -163,19 +182,24 @@ it.each([
   const fail = (Kind: new (text: string) => Error) => {
     if (isBroken) throw new Kind('confused');
   };
-  const clock = ({ alarms }: AgentContext) => ({
-    set: () => alarms.set(method, timing),
-    delete: () => alarms.delete(method),
-    refuses: () => fail(NonRetryableError),
-    throws: () => fail(Error),
-    runs: durable(async () => fail(Error)),
-    async hangs() {
-      if (hasHung) return mesh.advance(220_000);
-      hasHung = true;
-      fail(Error);
+  const clock = defineAgent({
+    name: 'clock',
+    actions: {
+      set: ({ alarms }) => alarms.set(method, timing),
+      delete: ({ alarms }) => alarms.delete(method),
+      runs: () => fail(Error),
+    },
+    queries: {
+      refuses: () => fail(NonRetryableError),
+      throws: () => fail(Error),
+      async hangs() {
+        if (hasHung) return mesh.advance(220_000);
+        hasHung = true;
+        fail(Error);
+      },
     },
   });
-  const ada = node.agents.define('clock', clock, { idleMs: 5_000, initialState: {}, concurrency: 2 }).get('ada');
+  const ada = node.agents.host(clock, { idleMs: 5_000, concurrency: 2 }).get('ada');
   const findings = () => node.health().findings.filter(({ check }) => check === 'alarms');
   await ada.set();
   await mesh.advance(90_000);
@@ -185,20 +209,24 @@ it.each([
   }
   isBroken = remedy === 'deleted';
   if (remedy === 'deleted') await ada.delete();
-  if (remedy === 'rerun') await node.workflows.get((await node.workflows.list({ agent: ada.id }))[0]!.id).rerun();
+  if (remedy === 'rerun')
+    await node.workflows.get((await node.workflows.list({ workflow: 'clock.runs' }))[0]!.id).rerun();
   await mesh.advance(130_000);
   expect(findings()).toEqual([]);
 });
 
-it('an alarm whose durable method throws enters health within seconds, and leaves it as soon', async () => {
+it('an alarm whose action throws enters health within seconds, and leaves it as soon', async () => {
   await using mesh = await simulateMesh({ nodes: [{ logger: quiet }] });
   const [node] = mesh.nodes;
-  const clock = ({ alarms }: AgentContext) => ({
-    set: () => alarms.set('ring', { delayMs: 0 }),
-    delete: () => alarms.delete('ring'),
-    ring: durable(() => Promise.reject(new Error('confused'))),
+  const clock = defineAgent({
+    name: 'clock',
+    actions: {
+      set: ({ alarms }) => alarms.set('ring', { delayMs: 0 }),
+      delete: ({ alarms }) => alarms.delete('ring'),
+      ring: () => Promise.reject(new Error('confused')),
+    },
   });
-  const ada = node.agents.define('clock', clock, { idleMs: 5_000, initialState: {} }).get('ada');
+  const ada = node.agents.host(clock, { idleMs: 5_000 }).get('ada');
   const checks = () => node.health().findings.map(({ check }) => check);
   expect(checks()).toEqual([]);
   await ada.set();
@@ -253,7 +281,7 @@ it.each([
   ['deletes', undefined, 1],
   ['sets', { delayMs: 3_600_000 }, 2],
 ])('a handler that %s its own alarm goes on, and is repeated only if that is still set', async (_, alarm, runs) => {
-  await using scene = await clocks();
+  await using scene = await clocks({}, 'supervised');
   const { mesh, set, log } = scene;
   await set('changeOwn', { delayMs: 0, input: alarm });
   await mesh.advance(20_000);
@@ -273,14 +301,15 @@ it('deleting an alarm drops all its failing calls, however many', async () => {
   expect(await stored()).toEqual([]);
 });
 
-it('a factory that sets an alarm does not recall the call that has woken it', async () => {
+it('a `local` that sets an alarm does not recall the call that has woken it', async () => {
   await using mesh = await simulateMesh({ nodes: 1 });
   let rings = 0;
-  const factory = async ({ alarms }: AgentContext) => {
-    await alarms.set('ring', { delayMs: 10_000 });
-    return { ring: () => ++rings };
-  };
-  await mesh.nodes[0]!.agents.define('clock', factory, { idleMs: 1_000 }).start();
+  const clock = defineAgent({
+    name: 'clock',
+    local: ({ alarms }) => alarms.set('ring', { delayMs: 10_000 }),
+    actions: { ring: () => ++rings },
+  });
+  await mesh.nodes[0]!.agents.host(clock, { idleMs: 1_000 }).start();
   await mesh.advance(35_000);
   expect(rings).toBe(3);
 });
@@ -301,11 +330,12 @@ it('gives an alarm up after its attempts', async () => {
   await using sim = await simulateMesh({ nodes: [{ logger: quiet }] });
   let rings = 0;
   const ring = () => Promise.reject(new Error(`no luck at ${++rings}`));
-  const clocks = sim.nodes[0].agents.define(
-    'clock',
-    ({ alarms }) => ({ set: () => alarms.set('ring', { delayMs: 0, attempts: 5 }), ring }),
-    { idleMs: 1_000 },
-  );
+  const clock = defineAgent({
+    name: 'clock',
+    actions: { set: ({ alarms }) => alarms.set('ring', { delayMs: 0, attempts: 5 }) },
+    queries: { ring },
+  });
+  const clocks = sim.nodes[0].agents.host(clock, { idleMs: 1_000 });
   await clocks.get('ada').set();
   await sim.advance(120_000);
   expect(rings).toBe(5);

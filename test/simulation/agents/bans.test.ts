@@ -67,11 +67,9 @@ describe.each(['ban', 'ban and unban', 'erase'])('%s', (how) => {
     const outbox = outboxOf(effects);
     one.agents.host(outbox);
     two.agents.host(outboxOf(effects, 'inbox'));
-    two.agents.define(
-      'clock',
-      ({ alarms, id }) => ({ tick: () => alarms.set('tick', { delayMs: 50 }).then(() => void effects.push(id)) }),
-      { idleMs: 1_000 },
-    );
+    two.agents.define('clock', ({ alarms, id }) => ({
+      tick: () => alarms.set('tick', { delayMs: 50 }).then(() => void effects.push(id)),
+    }));
     two.workflows.define('loop', async (flow) => {
       await flow.step('next', async () => {
         effects.push('loop');
@@ -86,7 +84,7 @@ describe.each(['ban', 'ban and unban', 'erase'])('%s', (how) => {
     await three.coordination.tasks('jobs').add(Array.from({ length: 70 }, (_, input) => ({ input, ...ada })));
     await at('ada/ping').ping('a', ada);
     await at('ada/relay').relay('inbox', ada);
-    await three.call('clock/ada', 0, { method: 'tick', ...ada });
+    await three.agents.get<{ tick(): void }>('clock', 'ada').tick(undefined, ada);
     await three.workflows.start('loop', 0, ada);
     const starts = Promise.allSettled(Array.from({ length: 60 }, () => at('ada').send.start(undefined, ada)));
     await sim.advance(400 + ((seed * 37) % 200));

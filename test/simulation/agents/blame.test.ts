@@ -1,13 +1,24 @@
 /** Tasks, runs and agents that end their processes, beside those that do not. One rule tells them apart. */
 import { expect, it } from 'vitest';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
-import { type AgentContext, durable, type Mesh } from '../../../src/index.ts';
+import { defineAgent, type Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { costly, seeds } from '../seeds.ts';
 
-const options = { idleMs: 600_000, initialState: {} };
+const options = { idleMs: 600_000 };
 const users = ['ada', 'bob', 'cy'];
 const never = () => new Promise<never>(() => undefined);
+const queries = { read: () => 'here' };
+
+const accountOf = (work: (ms: number) => Promise<unknown>, die: (culprit: string) => Promise<never>) =>
+  defineAgent({
+    name: 'account',
+    actions: {
+      report: ({ flow }, ms: number) => flow.step('research', () => work(ms).then(() => 'done')),
+      explode: ({ flow }) => flow.step('explode', () => die('call')),
+    },
+    queries,
+  });
 
 /** One validator, and a worker that is started again whenever it has ended. */
 async function scene(seed: number) {
@@ -30,18 +41,10 @@ async function scene(seed: number) {
       return never();
     };
     node.on('agentFailed', ({ agent }) => givenUp.push(agent));
-    const account = () => ({
-      read: () => 'here',
-      report: durable((flow, ms: number) => flow.step('research', () => work(ms).then(() => 'done'))),
-      explode: durable((flow) => flow.step('explode', () => die('call'))),
-    });
-    node.agents.define('account', account, options);
-    node.agents.define('factory', () => die('factory'), options);
-    const keeps = ({ keepAwake }: AgentContext) => {
-      keepAwake(die('keepAwake'));
-      return () => null;
-    };
-    node.agents.define('keepAwake', keeps, { idleMs: options.idleMs });
+    node.agents.host(accountOf(work, die), options);
+    node.agents.host(defineAgent({ name: 'local', local: () => die('local'), queries }), options);
+    const keeps = defineAgent({ name: 'keepAwake', local: ({ keepAwake }) => keepAwake(die('keepAwake')), queries });
+    node.agents.host(keeps, options);
     node.workflows.define('waits', (flow) => flow.event('go'));
     node.workflows.define('timer', (flow) => {
       void die('timer');
@@ -60,7 +63,7 @@ async function scene(seed: number) {
   };
   return {
     ...{ sim, keeper, deaths, givenUp, kill, revive },
-    account: (key: string) => keeper.agents.get<Account>('account', key),
+    account: (key: string) => keeper.agents.get(accountOf(never, never), key),
     stop: () => worker.stop(),
     /** Restarts the worker until it has outlived a lease and the pause before a last chance. */
     async calm(): Promise<void> {
@@ -77,14 +80,7 @@ async function scene(seed: number) {
   };
 }
 
-const shape = () => ({
-  read: () => 'here',
-  report: durable((_flow, _ms: number) => 'done'),
-  explode: durable(() => undefined),
-});
-type Account = ReturnType<typeof shape>;
-
-const culprits = ['factory', 'keepAwake', 'call', 'timer', 'task'] as const;
+const culprits = ['local', 'keepAwake', 'call', 'timer', 'task'] as const;
 
 async function simulate(seed: number, guilty: readonly (typeof culprits)[number][]): Promise<void> {
   await using all = await scene(seed);
@@ -97,8 +93,8 @@ async function simulate(seed: number, guilty: readonly (typeof culprits)[number]
   const call = guilty.includes('call') ? await account('eve').explode.start() : undefined;
   const timer = guilty.includes('timer') ? await keeper.workflows.start('timer') : undefined;
   if (guilty.includes('task')) await jobs.add({ key: 'task', input: 'task' });
-  const agents = guilty.filter((name) => name === 'factory' || name === 'keepAwake');
-  await Promise.allSettled(agents.map((kind) => keeper.call(`${kind}/eve`, null, { timeoutMs: 150 })));
+  const agents = guilty.filter((name) => name === 'local' || name === 'keepAwake');
+  await Promise.allSettled(agents.map((kind) => keeper.call(`${kind}/eve`, null, { method: 'read', timeoutMs: 150 })));
   await all.calm();
 
   expect(givenUp.sort()).toEqual(agents.map((kind) => `${kind}/eve`).sort());

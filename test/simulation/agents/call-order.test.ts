@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
-import { type CallOptions, defineAgent, durable, type Mesh } from '../../../src/index.ts';
+import { type CallOptions, defineAgent, type Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, type SimulatedNodeOptions, simulateMesh } from '../../../src/testing.ts';
 import { seeds } from '../seeds.ts';
 
@@ -41,28 +41,17 @@ type Draft = ReturnType<typeof draftWith>;
 interface Placement {
   readonly hosts: readonly SimulatedNodeOptions[];
   readonly options?: object;
-  /** The caller has no definition, and so does not know which methods are durable. */
+  /** The caller has no definition, and so does not know which methods are actions. */
   readonly isByName?: boolean;
 }
 
 const grant = { agents: [{ prefix: 'draft/', methods: ['edit', 'checked', 'edits'] }] };
 const placements: Record<string, Placement> = {
   cluster: { hosts: [{}, {}] },
-  'durable methods': { hosts: [{}, {}], isByName: true },
+  'by name': { hosts: [{}, {}], isByName: true },
   home: { hosts: [{ home: 'east' }, { home: 'east' }, { home: 'east' }], options: { home: 'byKey', eager: true } },
   link: { hosts: [{ zone: 'east', link: { grant } }], options: { home: 'byKey' } },
 };
-
-function defineByName({ agents }: Mesh): void {
-  agents.define(
-    'draft',
-    ({ state }) => {
-      const edit = durable(async (_, given: Edit) => note(state.edits, given));
-      return { edit, checked: edit, edits: () => state.edits };
-    },
-    { idleMs: 30_000, initialState: { edits: {} as Edits } },
-  );
-}
 
 async function scene({ hosts, options = {}, isByName }: Placement, seed = 1) {
   const nodes = [{}, ...hosts].map((node) => ({ ...node, logger }));
@@ -70,7 +59,7 @@ async function scene({ hosts, options = {}, isByName }: Placement, seed = 1) {
   onTestFinished(() => sim.stop());
   const [caller] = sim.nodes as [Mesh];
   const draft = draftWith(options, ({ text }) => (text === 'hangs' ? new Promise(quiet) : sim.advance(5)));
-  const deploy = (mesh: Mesh): void => void (isByName ? defineByName(mesh) : mesh.agents.host(draft));
+  const deploy = (mesh: Mesh): void => void mesh.agents.host(draft);
   sim.nodes.slice(1).forEach(deploy);
   await sim.advance(8_000);
   const agentOf = (key: string) => caller.agents.get((isByName ? 'draft' : draft) as Draft, `east/${key}`);

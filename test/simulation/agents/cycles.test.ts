@@ -1,9 +1,9 @@
 /** Calls that wait for each other, between agents on two nodes. */
 import { expect, it } from 'vitest';
-import { durable } from '../../../src/index.ts';
+import { defineAgent } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
-it('a cycle of durable calls fails and is named, a plain one is logged, and a slow chain is left alone', async () => {
+it('a cycle of actions fails and is named, one of queries is logged, and a slow chain is left alone', async () => {
   const logged: string[] = [];
   const [quiet, log] = [() => {}, (text: string) => void logged.push(text)];
   const logger = { debug: quiet, info: quiet, warn: log, error: log };
@@ -11,11 +11,12 @@ it('a cycle of durable calls fails and is named, a plain one is logged, and a sl
   const [a, b] = sim.nodes.map((mesh, at) => {
     const relay = async (method: string, [kind, ...rest]: string[]): Promise<unknown> =>
       kind === undefined ? sim.advance(3_000) : mesh.agents.get(kind, '1')[method]?.(rest, { timeoutMs: 5_000 });
-    const factory = () => ({
-      ask: durable((flow, path: string[]) => flow.step('relay', () => relay('ask', path))),
-      plain: (path: string[]) => relay('plain', path),
+    const kind = defineAgent({
+      name: at ? 'b' : 'a',
+      actions: { ask: ({ flow }, path: string[]) => flow.step('relay', () => relay('ask', path)) },
+      queries: { plain: (_, path: string[]) => relay('plain', path) },
     });
-    return mesh.agents.define(at ? 'b' : 'a', factory, { idleMs: 9_000, concurrency: 1, initialState: {} }).get('1');
+    return mesh.agents.host(kind, { idleMs: 9_000, concurrency: 1 }).get('1');
   });
   await sim.advance(2_000);
   await Promise.all([a?.ask(['b']), b?.plain(['a'])]);
@@ -36,17 +37,20 @@ it.each([
   await using sim = await simulateMesh({ nodes: 2, validators: 1 });
   const [mesh, worker] = sim.nodes;
   const get = (key: string, on = mesh) => on.agents.get('a', key) as unknown as ReturnType<typeof ends.get>;
-  const methods = {
-    end: durable((flow) => flow.sleep(3_000).then(() => 'ended')),
-    relay: (key: string): Promise<string> => get(key).end(),
-    ask: durable((flow, key: string): Promise<string> => {
-      if (way === 'child') return flow.child('relay', key);
-      return flow.step(way, async () =>
-        way === 'plain' ? get('2').relay(key) : (await get(key).end.start()).result(),
-      );
-    }),
-  };
-  const ends = mesh.agents.define('a', () => methods, { idleMs: 9_000, concurrency: 8, initialState: {} });
+  const kind = defineAgent({
+    name: 'a',
+    actions: {
+      end: ({ flow }) => flow.sleep(3_000).then(() => 'ended'),
+      ask({ flow }, key: string): Promise<string> {
+        if (way === 'child') return flow.child('relay', key);
+        return flow.step(way, async () =>
+          way === 'plain' ? get('2').relay(key) : (await get(key).end.start()).result(),
+        );
+      },
+    },
+    queries: { relay: (_, key: string): Promise<string> => get(key).end() },
+  });
+  const ends = mesh.agents.host(kind, { idleMs: 9_000, concurrency: 8 });
   worker.workflows.define('relay', (flow, key: string) => flow.step('call', () => get(key, worker).end()));
   await sim.advance(2_000);
   expect(await get('1').ask('3')).toBe('ended');

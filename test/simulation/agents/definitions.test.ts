@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { defineAgent, durable, type Flow, type Mesh } from '../../../src/index.ts';
+import { defineAgent, type Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
 
 let sim: SimulatedMesh;
@@ -61,20 +61,6 @@ describe('a definition', () => {
     });
   });
 
-  it('keeps its closed methods from the subjects of a node that cannot know them', async () => {
-    sim = await simulateMesh({ nodes: [{}, {}, { mode: 'hybrid', zone: 'ship', replicate: 'zone' }] });
-    const [host, full, ship] = sim.nodes as [Mesh, Mesh, Mesh];
-    host.agents.host(account);
-    await sim.advance(2_000);
-    const call = (from: Mesh, method: string, subject?: string) => from.call('account/a', 1, { method, subject });
-    for (const method of ['topUp', 'topUp.start'])
-      await expect(call(ship, method, 'eve')).rejects.toMatchObject({ cause: { code: 'NOT_PERMITTED' } });
-    expect(await host.workflows.list({ agent: 'account/a' })).toEqual([]);
-    expect([await call(ship, 'topUp'), await call(full, 'topUp', 'eve'), await call(ship, 'balance', 'eve')]).toEqual([
-      1, 2, 2,
-    ]);
-  });
-
   it('takes the options of its host', async () => {
     const [mesh] = await start();
     await mesh.agents.host(account).get('ada').topUp(1);
@@ -129,42 +115,5 @@ describe('a definition', () => {
     expect(await run.result()).toBe(false);
     expect(executions).toBeGreaterThan(1);
     expect(rings).toBe(1);
-  });
-
-  it('takes over the state and the open call of an older kind, and gives them back', async () => {
-    const [mesh] = await start();
-    const keys: string[] = [];
-    async function pay(flow: Flow, state: { paid: number }, amount: number): Promise<number> {
-      for (const name of ['first', 'second']) {
-        await flow.step(name, ({ key }) => void keys.push(key));
-        await flow.event(name);
-      }
-      state.paid += amount;
-      return state.paid;
-    }
-    const defineOlder = () =>
-      mesh.agents.define(
-        'payer',
-        ({ state }) => ({ pay: durable((flow, amount: number) => pay(flow, state, amount)) }),
-        { idleMs: 1_000, initialState: { paid: 1 }, replace: true },
-      );
-    const payer = defineAgent({
-      name: 'payer',
-      state: { paid: 1 },
-      actions: { pay: ({ flow, state }, amount: number) => pay(flow, state, amount) },
-    });
-    const run = await defineOlder().get('a').pay.start(5, { idempotencyKey: 'k' });
-    await sim.advance(5_000);
-    const ref = mesh.agents.host(payer, { replace: true }).get('a');
-    expect((await ref.pay.start(5, { idempotencyKey: 'k' })).id).toBe(run.id);
-    await run.signal('first');
-    await sim.advance(5_000);
-    expect(keys).toHaveLength(2);
-    defineOlder();
-    await run.signal('second');
-    expect(await run.result()).toBe(6);
-    expect(new Set(keys).size).toBe(2);
-    expect(keys).toHaveLength(2);
-    expect((await mesh.agents.inspect('payer/a'))?.state).toEqual({ paid: 6 });
   });
 });

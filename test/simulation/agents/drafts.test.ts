@@ -1,13 +1,6 @@
 /** A draft copies only the fields that its action reads, and programs cannot tell. */
 import { afterEach, expect, it } from 'vitest';
-import {
-  type DefineAgentOptions,
-  defineAgent,
-  durable,
-  type Frozen,
-  type Mesh,
-  type QueryContext,
-} from '../../../src/index.ts';
+import { type DefineAgentOptions, defineAgent, type Frozen, type Mesh, type QueryContext } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
 
 let sim: SimulatedMesh<readonly [Mesh]>;
@@ -110,21 +103,4 @@ it.each([0, 10_000])('stores no change that a reader makes to bytes, and misses 
   await book.clear();
   await sim.advance(5_000);
   expect(await book.key()).toEqual([0, 0]);
-});
-
-it('misses no change of a date that a plain method has changed before', async () => {
-  sim = await simulateMesh({ nodes: 1 });
-  const factory = ({ state }: { state: { due: Date } }) => ({
-    set: durable((_, time: number) => state.due.setTime(time)),
-    spoil: (time: number) => state.due.setTime(time),
-    due: () => state.due.getTime(),
-  });
-  const book = sim.nodes[0].agents
-    .define('book', factory, { idleMs: 1_000, initialState: { due: new Date(0) } })
-    .get('a');
-  await book.set(1);
-  await book.spoil(2);
-  await book.set(2);
-  await sim.advance(5_000);
-  expect(await book.due()).toBe(2);
 });

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { type AgentContext, defineAgent } from '../../../src/index.ts';
 import type { Mesh } from '../../../src/node/mesh.ts';
 import { watchSaves } from '../../agents/shared/states/watch-saves.ts';
 import { NodesOnDisk } from './nodes-on-disk.ts';
@@ -8,39 +9,58 @@ const boundMs = 15 * 60_000;
 /** SQLite's thread works in real time. Virtual time stands still meanwhile. */
 const forThread = { timeout: 20_000, interval: 250 };
 const secrets = /secret:[\w/-]+;/g;
-const kinds = {
-  sleeping: { idleMs: 1_000 },
-  eventual: { consistency: 'eventual' },
-  strong: { consistency: 'strong' },
-} as const;
+const supervised = ['eventual', 'strong'] as const;
+const kinds = ['sleeping', ...supervised];
 const sizes = { small: 100, medium: 20_000, large: 200_000 };
-const ids = Object.keys(kinds).flatMap((kind) => Object.keys(sizes).map((size) => `${kind}/${size}`));
+const ids = kinds.flatMap((kind) => Object.keys(sizes).map((size) => `${kind}/${size}`));
+
+async function more({ alarms, streams }: Pick<AgentContext, 'alarms' | 'streams'>, id: string): Promise<void> {
+  await alarms.set('ring', { delayMs: 86_400_000, input: `secret:alarm/${id};` });
+  await alarms.set('soon', { method: 'ring', delayMs: 10, input: `secret:rung/${id};` });
+  await streams.get<string>('answer').pipeFrom([`secret:item/${id};`]);
+}
 
 function define(mesh: Mesh): void {
-  for (const [kind, options] of Object.entries(kinds)) {
+  async function write([name, text]: readonly [string, string]): Promise<void> {
+    await using doc = await mesh.documents.open(name);
+    doc.getMap().set('text', text);
+  }
+  const sleeping = defineAgent({
+    name: 'sleeping',
+    state: { text: '' },
+    actions: {
+      keep({ state }, text: string) {
+        state.text = text;
+      },
+      /** The run of a call keeps its message, so a secret that only the state may hold comes in base64. */
+      decode({ state }, base64: string) {
+        state.text = atob(base64);
+      },
+      ring: () => undefined,
+      more: (context, id: string) => context.flow.step('more', () => more(context, id)),
+      write: ({ flow }, edit: readonly [string, string]) => flow.step('write', () => write(edit)),
+    },
+    queries: { loaded: ({ state }) => state.text },
+  });
+  mesh.agents.host(sleeping, { idleMs: 1_000 });
+  for (const consistency of supervised) {
     mesh.agents.define(
-      kind,
-      ({ state, save, alarms, streams }) => ({
-        keep: (text: string) => save(text),
-        loaded: () => state,
+      consistency,
+      (context) => ({
+        keep: (text: string) => context.save(text),
+        loaded: () => context.state,
         ring: () => undefined,
-        async more(id: string) {
-          await alarms.set('ring', { delayMs: 86_400_000, input: `secret:alarm/${id};` });
-          await alarms.set('soon', { method: 'ring', delayMs: 10, input: `secret:rung/${id};` });
-          await streams.get<string>('answer').pipeFrom([`secret:item/${id};`]);
-        },
-        async write([name, text]: readonly [string, string]) {
-          await using doc = await mesh.documents.open(name);
-          doc.getMap().set('text', text);
-        },
+        more: (id: string) => more(context, id),
+        write,
       }),
-      options,
+      { consistency },
     );
   }
 }
 
 interface Keeper {
   keep(text: string): void;
+  decode(base64: string): void;
   loaded(): unknown;
   more(id: string): void;
   write(edit: readonly [name: string, text: string]): void;
@@ -48,7 +68,7 @@ interface Keeper {
 
 /** Stores secrets in all ways, and returns a function that deletes them. */
 async function store(mesh: Mesh): Promise<() => Promise<void>> {
-  for (const kind of Object.keys(kinds)) {
+  for (const kind of kinds) {
     await mesh.agents.get<Keeper>(kind, 'other').keep(`kept:${kind};`);
     await mesh.agents.get<Keeper>(kind, 'other').write([`${kind}/other`, 'kept']);
     for (const [size, bytes] of Object.entries(sizes)) {
@@ -62,7 +82,6 @@ async function store(mesh: Mesh): Promise<() => Promise<void>> {
       if (size !== 'small') await copy.close();
     }
   }
-  await (await mesh.outbox.cast('eventual/small', 'secret:outbox;', { method: 'ring' })).applied();
   const workflow = mesh.workflows.define('echo', (flow, _: string) => flow.step('step', () => 'secret:step;'));
   const run = await workflow.start('secret:input;');
   await run.result();
@@ -99,7 +118,7 @@ it('an idle node erases what was deleted, keeps the rest, and then writes nothin
   await nodes.world.run(boundMs);
   expect(nodes.writes).toBe(writes);
   define(again);
-  for (const kind of Object.keys(kinds)) {
+  for (const kind of kinds) {
     expect(await nodes.run(again.agents.get<Keeper>(kind, 'other').loaded())).toBe(`kept:${kind};`);
     expect((await nodes.run(again.documents.open(`${kind}/other`))).getMap().get('text')).toBe('kept');
   }
@@ -113,7 +132,7 @@ it('what a patch has overwritten is erased, although no host of the agent runs a
   const keeper = ({ agents }: Mesh, length: number) => agents.get<Keeper>('sleeping', String(length));
   for (const length of lengths) {
     for (const text of [`secret:base/${length};`, `[secret:patch/${length};]`, ''])
-      await nodes.run(keeper(mesh, length).keep(text + '.'.repeat(length)));
+      await nodes.run(keeper(mesh, length).decode(btoa(text + '.'.repeat(length))));
   }
   await nodes.run(mesh.stop());
   using saves = watchSaves();

@@ -160,8 +160,7 @@ it('counts no time in which a home is cut off from its callers', async () => {
   expect(await east.agents.inspect('cart/east/ada')).toBeUndefined();
 });
 
-it('refuses a period that is too short, or for agents that never sleep', async () => {
+it('refuses a period that is too short', async () => {
   await using scene = await shop(undefined);
   expect(() => scene.deploy(30)).toThrow(/deleteAfterIdleMs must/);
-  expect(() => scene.mesh.agents.define('plain', () => ({}), { deleteAfterIdleMs: day })).toThrow(/needs idleMs/);
 });

@@ -11,7 +11,7 @@ async function meshIn(home: Home) {
   const errors: string[] = [];
   const quiet = () => {};
   const logger = { debug: quiet, info: quiet, warn: quiet, error: (text: string) => void errors.push(text) };
-  const places = { zone: { mode: 'hybrid', zone: 'east' }, spread: { home: 'east' }, root: {} } as const;
+  const places = { byKey: { mode: 'hybrid', zone: 'east' }, spread: { home: 'east' }, root: {} } as const;
   const host = { logger, ...places[home ?? 'root'] };
   const sim = await simulateMesh({ nodes: [{ logger }, host, host, host], validators: 1 });
   const [caller, third, second, first] = sim.nodes;
@@ -175,11 +175,6 @@ it.each<[string, boolean, (node: Mesh) => unknown]>([
   ['those with rebalance', true, ({ agents }) => agents.host(defineAgent({ ...job, local, rebalance: true }))],
   ['chats', true, ({ agents }) => agents.host(defineChat({ ...job, settings }))],
   ['chats with local', false, ({ agents }) => agents.host(defineChat({ ...job, settings, local }))],
-  [
-    'factories with rebalance',
-    true,
-    ({ agents }) => agents.define('job', () => job.queries, { idleMs: 30_000, rebalance: true }),
-  ],
 ])('busy %s move to a new host: %s', async (_, moves, hostOn) => {
   await using sim = await simulateMesh({ nodes: 2, validators: 1 });
   const [first, second] = sim.nodes;

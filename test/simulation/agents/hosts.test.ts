@@ -1,14 +1,12 @@
 /** The option `hosts` through the life of a kind, and the ids of stored agents. `organisations.test.ts` attacks them. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { StoredIds } from '../../../src/agents/durable/sleep/stored-ids.ts';
-import { MeshWaker } from '../../../src/agents/durable/sleep/waker.ts';
 import { maxHosts } from '../../../src/agents/shared/policy/host-commands.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { verifyDecision } from '../../../src/certificates.ts';
 import { defineAgent, type Mesh } from '../../../src/index.ts';
 import { maxParticipants } from '../../../src/protocols/coordination/primitives/proposals/commands.ts';
-import { Dispatcher } from '../../../src/protocols/messaging/dispatcher.ts';
 import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
 
@@ -170,27 +168,14 @@ describe('a kind with hosts', () => {
     await expect(b.access.verify(await c.access.grant(grant))).rejects.toMatchObject(notAHost);
   });
 
-  it('is called only at a named node by one that holds only its zone, whatever other nodes tell that', async () => {
-    sim = await simulateMesh({ nodes: [{}, {}, { mode: 'hybrid', zone: 'edge', replicate: 'zone' }], validators: 1 });
-    const [a, liar, edge] = sim.nodes as [Mesh, Mesh, Mesh];
-    host(a, [a]);
-    await sim.advance(1_000);
-    using find = vi.spyOn(MeshWaker.prototype, 'findForOther');
-    find.mockResolvedValueOnce({ spot: { node: liar.id, claim: undefined } });
-    using delivered = vi.spyOn(Dispatcher.prototype, 'submit');
-    expect(await edge.call('vault/main', 1, { method: 'add' })).toBe(1);
-    expect(find).toHaveBeenCalledTimes(2);
-    expect(delivered.mock.calls.filter(([{ agent }]) => agent === 'vault/main')).toHaveLength(1);
-  });
-
   it('is checked where it is defined', async () => {
     sim = await simulateMesh({ nodes: 1 });
     const [{ id, agents, access }] = sim.nodes as [Mesh];
-    const define = (kind: string, options: object) => () => agents.define(kind, () => () => 1, options);
-    expect(define('k', { hosts: [id] })).toThrow('needs idleMs');
-    expect(define('k', { idleMs: 1, hosts: [] })).toThrow('a list of 1 to 32');
-    expect(define('k', { idleMs: 1, hosts: ['node-1'] })).toThrow('whole node ids');
-    expect(define('k#', { idleMs: 1, hosts: [id] })).toThrow('in order to have hosts');
+    const define = (name: string, hosts: string[]) => () =>
+      agents.host(defineAgent({ name, vote: () => true }), { hosts });
+    expect(define('k', [])).toThrow('a list of 1 to 32');
+    expect(define('k', ['node-1'])).toThrow('whole node ids');
+    expect(define('k#', [id])).toThrow('in order to have hosts');
     await expect(access.assignHosts('k', ['node-1'])).rejects.toThrow('whole node ids');
   });
 });

@@ -2,7 +2,7 @@
 import { expect, it, vi } from 'vitest';
 import { FencedStore } from '../../../src/agents/shared/states/fenced-store.ts';
 import { QuorateError } from '../../../src/base/errors.ts';
-import { type ActionContext, defineAgent, durable, type Flow, type Mesh } from '../../../src/index.ts';
+import { type ActionContext, defineAgent, type Flow, type Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { count } from '../round-trips/count.ts';
 import { costly, seeds } from '../seeds.ts';
@@ -75,10 +75,7 @@ it.each(seeds(costly(3)))('others hear only of results that the history keeps, s
   expect(Math.max(...attempts)).toBe(2);
 });
 
-it.each([
-  ['an action', 2],
-  ['a durable method', 1],
-])('%s whose code ends two processes runs the step before it %i times', async (sort, times) => {
+it('an action whose code ends two processes runs the step before it twice', async () => {
   await using mesh = await simulateMesh({ nodes: 4, validators: 1 });
   const [first, ...hosts] = mesh.nodes;
   let [steps, crashes] = [0, 0];
@@ -87,8 +84,7 @@ it.each([
       await flow.step('count', () => ++steps);
       if (crashes++ < 2) await new Promise(() => mesh.crash(node));
     };
-    if (sort === 'an action') node.agents.host(agentWith(({ flow }) => code(flow)));
-    else node.agents.define('agent', () => ({ run: durable(code) }), { idleMs: 60_000, initialState: {} });
+    node.agents.host(agentWith(({ flow }) => code(flow)));
   }
   await mesh.advance(2_000);
   await (
@@ -99,7 +95,7 @@ it.each([
       )
       .run.start(0)
   ).result();
-  expect([steps, crashes]).toEqual([times, 3]);
+  expect([steps, crashes]).toEqual([2, 3]);
 });
 
 async function hosted<Result>(action: (context: Context, host: Mesh) => Promise<Result>) {

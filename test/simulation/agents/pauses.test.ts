@@ -122,18 +122,17 @@ it('forgets the pause of an agent that is deleted or erased, even if it never ha
   expect(await paused(mesh)).toEqual(['payment/adam']);
 });
 
-it('refuses a pause that would stop nothing, and says when it stops only a part', async () => {
+it('refuses a pause that would stop nothing, and says when it changes nothing', async () => {
   await using scene = await shop();
   const { agents } = scene.mesh;
   await scene.get('ada').add();
   agents.define('plain', () => ({ ping: () => 1 }));
-  agents.define('mixed', () => ({ ping: () => 1 }), { idleMs: 1_000, initialState: {} });
   await expect(agents.pause({ kind: 'paymnt' })).rejects.toThrow("'payment'");
   await expect(agents.pause({ kind: 'plain' })).rejects.toThrow('no durable methods');
   for (const target of [{}, { id: 'payment' }, { kind: 'payment/a' }, { ...kind, id: 'payment/a' }, 'payment'])
     await expect(agents.pause(target as never)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
-  expect(await agents.pause({ kind: 'mixed' })).toMatchObject({ notes: [expect.stringContaining('plain methods')] });
-  expect(await agents.pause({ kind: 'mixed' })).toMatchObject({ hasChanged: false });
+  expect(await agents.pause(kind)).toMatchObject({ hasChanged: true });
+  expect(await agents.pause(kind)).toMatchObject({ hasChanged: false });
 });
 
 it('reaches a home that was away, a new one and a restored root, and names a linked site', async () => {

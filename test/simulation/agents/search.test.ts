@@ -1,6 +1,6 @@
 /** Agents are found by criteria, awake or asleep, and through deploys. */
 import { expect, it } from 'vitest';
-import { type CallOptions, type Criteria, defineAgent, durable, type Mesh } from '../../../src/index.ts';
+import { type CallOptions, type Criteria, defineAgent, type Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
 interface State {
@@ -163,11 +163,10 @@ it('fills a team with sleeping agents and new ones, and replaces only one that i
   expect([await team.members(), logged]).toEqual([{ ...members, chair: ['reviewer/cy'] }, []]);
 });
 
-it('keeps the members of a kind of agents.define as children, unless it has durable methods', async () => {
+it('keeps the members of a supervised kind as children, and not those of a durable one', async () => {
   await using scene = await office(undefined);
-  const options = { idleMs: 1_000, initialState: {} };
-  scene.eu.agents.define('plain', () => ({ ask: () => 1 }), options);
-  scene.eu.agents.define('steady', () => ({ ask: durable(() => 1) }), options);
+  scene.eu.agents.define('plain', () => ({ ask: () => 1 }));
+  scene.eu.agents.host(defineAgent({ name: 'steady', actions: { ask: () => 1 } }));
   await scene.sim.advance(1_000);
   await using team = await scene.caller.agents.team('t', { roles: { a: { kind: 'plain' }, b: { kind: 'steady' } } });
   expect(await team.members()).toEqual({ a: ['t/a-1'], b: ['steady/t/b-1'] });

@@ -1,7 +1,7 @@
-/** A mistake is an error for a kind of `defineAgent`. Older forms work as before, and warn once. */
+/** A mistake is an error for a kind of `defineAgent`. Supervised agents and workflows warn once. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { chatAgent } from '../../../src/ai-sdk.ts';
-import { defineAgent, durable, type Mesh } from '../../../src/index.ts';
+import { chatsOf, defineChat } from '../../../src/ai-sdk.ts';
+import { defineAgent, type Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
 import { says, scripted } from '../../integrations/ai-sdk/scripted.ts';
 
@@ -25,11 +25,6 @@ const counter = defineAgent({
   actions: { add: ({ state }, by: number) => (state.wallet.credits += by) },
   queries: { read: ({ state }) => state.wallet.credits },
 });
-const defineOlder = (mesh: Mesh) =>
-  mesh.agents.define('older', ({ state }) => ({ add: durable((_, by: number) => (state.wallet.credits += by)) }), {
-    idleMs: 1_000,
-    initialState,
-  });
 
 describe('an extra argument', () => {
   it('is refused on each reference to a definition, even before its host is known', async () => {
@@ -45,8 +40,10 @@ describe('an extra argument', () => {
     expect(logged).toEqual([]);
   });
 
-  it('is dropped for an older kind', async () => {
-    const add = loosely(defineOlder(await start()).get('a').add);
+  it('is dropped for a supervised agent', async () => {
+    let credits = 0;
+    const kind = (await start()).agents.define('plain', () => ({ add: (by: number) => (credits += by) }));
+    const add = loosely(kind.get('a').add);
     expect([await add(1, 5), await add(1, {}, 5)]).toEqual([1, 2]);
     expect(logged).toEqual([expect.stringContaining('add({ first, second })')]);
   });
@@ -95,24 +92,23 @@ describe('a call to an agent outside of a step', () => {
     expect(await ada.read()).toBe(11);
   });
 
-  it('is sent from a durable method or a workflow', async () => {
+  it('is sent from a workflow', async () => {
     const mesh = await start();
     const ada = mesh.agents.host(counter).get('a');
-    const give = () => ada.add(1);
-    const bob = mesh.agents.define('giver', () => ({ give: durable(give) }), { idleMs: 1_000, initialState }).get('b');
-    const gifts = mesh.workflows.define('gift', give);
-    expect([await bob.give(), await bob.give(), await (await gifts.start(undefined)).result()]).toEqual([1, 2, 3]);
-    expect(logged).toEqual([
-      expect.stringContaining("'giver.give' calls 'add'"),
-      expect.stringContaining("'gift' calls"),
-    ]);
+    const gifts = mesh.workflows.define('gift', () => ada.add(1));
+    const give = async () => (await gifts.start(undefined)).result();
+    expect([await give(), await give()]).toEqual([1, 2]);
+    expect(logged).toEqual([expect.stringContaining("'gift' calls 'add'")]);
   });
 
   it('is sent from the settings of a chat, without a warning', async () => {
     const mesh = await start();
     const ada = mesh.agents.host(counter).get('a');
     const model = scripted(() => says('Hello.'));
-    const chats = chatAgent(mesh, 'chat', async () => ({ model, instructions: `Credits: ${await ada.read()}` }));
+    const settings = async () => ({ model, instructions: `Credits: ${await ada.read()}` });
+    const chat = defineChat({ name: 'chat', settings });
+    mesh.agents.host(chat);
+    const chats = chatsOf(mesh, chat);
     expect(await (await chats.send('a', 'Hi')).result()).toMatchObject({ type: 'finish' });
     expect(logged).toEqual([]);
   });
@@ -198,29 +194,6 @@ describe('a change that would be lost', () => {
     const advice = expect.stringContaining('Write await before');
     expect(await Promise.all(late)).toEqual([advice, advice, expect.stringContaining('read only')]);
     expect(Object.isFrozen(own)).toBe(false);
-  });
-
-  it('is logged when an older kind falls asleep without saving it', async () => {
-    const { agents } = await start();
-    for (const name of ['saves', 'forgets', 'lists']) {
-      const kind = agents.define(
-        name,
-        ({ state, save, lists }) => {
-          state.wakes += 1;
-          return {
-            async add() {
-              if (name !== 'forgets') lists.get('a').push(1);
-              if (name !== 'lists') state.n += 1;
-              if (name === 'saves') await save(state);
-            },
-          };
-        },
-        { idleMs: 1_000, initialState: { n: 0, wakes: 0 } },
-      );
-      for (const key of ['a', 'b']) await kind.get(key).add();
-      await sim.advance(5_000);
-    }
-    expect(logged).toEqual(['forgets', 'lists'].map((name) => expect.stringContaining(`'${name}' fell asleep with`)));
   });
 });
 

@@ -1,7 +1,7 @@
 /** Messages race with agents that fall asleep, wake, move and lose their hosts. */
 import { expect, it } from 'vitest';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
-import { type AgentContext, defineAgent, isQuorateError, type Mesh } from '../../../src/index.ts';
+import { defineAgent, isQuorateError, type Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
 import { count } from '../round-trips/count.ts';
 import { costly, seeds } from '../seeds.ts';
@@ -20,20 +20,19 @@ async function race(seed: number, kills: boolean) {
     loss: seed % 2 ? 0 : 0.01,
   });
   let wakes = 0;
-  const log = ({ state = [], save }: AgentContext<readonly Message[]>) => {
-    wakes += 1;
-    return {
-      async add(message: Message) {
-        state = [...state, message];
-        await save(state);
-      },
-      all: () => state,
-      [Symbol.asyncDispose]: () => mesh.advance(rng.below(20)),
-    };
-  };
+  const log = defineAgent({
+    name: 'log',
+    state: { messages: [] as Message[] },
+    local() {
+      wakes += 1;
+      return { [Symbol.asyncDispose]: () => mesh.advance(rng.below(20)) };
+    },
+    actions: { add: ({ state }, message: Message) => void state.messages.push(message) },
+    queries: { all: ({ state }) => state.messages },
+  });
   const strategy = (['keyed', 'leastLoaded', 'nearest'] as const)[rng.below(3)] as 'keyed';
   const options = { idleMs: 1 + rng.below(30), concurrency: 1, placement: { strategy } };
-  const define = (node: Mesh) => node.agents.define('log', log, options);
+  const define = (node: Mesh) => node.agents.host(log, options);
   const at = (index: number) => mesh.nodes[index] as Mesh;
   // Nodes 0 to 2 send, 2 to 4 host, and 3 and 4 come and go.
   for (const index of [2, 3, 4]) define(at(index));
@@ -45,7 +44,7 @@ async function race(seed: number, kills: boolean) {
     const pending: Promise<unknown>[] = [];
     for (let number = 0; number < 60; number++) {
       const key = keys[rng.below(keys.length)] as string;
-      const { add } = at(sender).agents.get<ReturnType<typeof log>>('log', key);
+      const { add } = at(sender).agents.get(log, key);
       const isCast = rng.below(2) === 0;
       const sent = isCast ? add.cast([sender, number]) : add([sender, number]);
       // A mailbox dies with its process.
@@ -79,7 +78,7 @@ async function race(seed: number, kills: boolean) {
   await disturbing;
 
   for (const key of keys) {
-    const applied = await at(0).agents.get<ReturnType<typeof log>>('log', key).all();
+    const applied = await at(0).agents.get(log, key).all();
     expect(new Set(applied.map(String)).size).toBe(applied.length);
     expect(applied).toEqual(expect.arrayContaining(acknowledged.get(key) as Message[]));
     for (const sender of [0, 1, 2]) {

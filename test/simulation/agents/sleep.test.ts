@@ -1,36 +1,34 @@
-/** Agents with `idleMs`, when hosts fill up, leave, die or are deployed anew. */
+/** Durable agents, when hosts fill up, leave, die or are deployed anew. */
 import { expect, it } from 'vitest';
-import type { AgentContext, AgentKindOptions, FailedAgent, Mesh } from '../../../src/index.ts';
+import { type AgentContext, defineAgent, type FailedAgent, type HostOptions, type Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, type SimulationOptions, simulateMesh } from '../../../src/testing.ts';
 
-type Lines = readonly string[];
 const forLong = { idleMs: 600_000 };
 
 /** Node 0 is the validator, and hosts nothing. */
-async function chats(kind: AgentKindOptions<Lines> | undefined, options: Partial<SimulationOptions> = {}) {
+async function chats(kind: HostOptions | undefined, options: Partial<SimulationOptions> = {}) {
   const mesh: SimulatedMesh = await simulateMesh({ nodes: 3, validators: 1, ...options });
   const wakes: string[] = [];
-  const chat = ({ id, state = [], save, keepAwake, fail }: AgentContext<Lines>) => {
-    wakes.push(id);
-    const add = async (line: string) => {
-      state = [...state, line];
-      await save(state);
-    };
-    return {
-      add,
-      slowly: (line: string) => mesh.advance(2_000).then(() => add(line)),
-      lines: () => state,
-      work: (ms: number) => keepAwake(mesh.advance(ms)),
-      fail: () => fail(new Error('confused')),
-    };
-  };
-  const define = (node: Mesh, given = kind) => node.agents.define('chat', chat, given);
+  const handled: [line: string, wakes: number][] = [];
+  const chat = defineAgent({
+    name: 'chat',
+    state: { lines: [] as string[] },
+    local: ({ id }) => void wakes.push(id),
+    actions: { add: ({ state }, line: string) => void state.lines.push(line) },
+    queries: {
+      slowly: (_, line: string) => mesh.advance(2_000).then(() => handled.push([line, wakes.length])),
+      lines: ({ state }) => state.lines,
+      work: ({ keepAwake }, ms: number) => keepAwake(mesh.advance(ms)),
+    },
+    retryQueries: false,
+  });
+  const define = (node: Mesh, given = kind) => node.agents.host(chat, given);
   const [caller, ...hosts] = mesh.nodes as [Mesh, Mesh, Mesh, ...Mesh[]];
   const kinds = kind === undefined ? [] : hosts.map((host) => define(host));
   await mesh.advance(2_000);
   return {
-    ...{ mesh, wakes, caller, hosts, kinds, define },
-    get: (key = 'ada', from = caller) => from.agents.get<ReturnType<typeof chat>>('chat', key),
+    ...{ mesh, wakes, handled, caller, hosts, kinds, define },
+    get: (key = 'ada', from = caller) => from.agents.get(chat, key),
     hostOf: (key = 'ada') => mesh.nodes.find(({ id }) => id === caller.registry.lookup(`chat/${key}`)?.node) as Mesh,
     awake: () =>
       caller.registry
@@ -79,20 +77,17 @@ it('an agent that kills its processes is given up, and the others are not', asyn
       define(again);
       host(again);
     };
-    const bomb = ({ save, keepAwake }: AgentContext) => {
-      keepAwake(
-        save(kills)
-          .then(() => mesh.advance(1_500))
-          .then(() => void kill()),
-      );
-      return () => 'tick';
-    };
-    node.agents.define('bomb', bomb, { ...forLong, maxFailures: 4 });
+    const bomb = defineAgent({
+      name: 'bomb',
+      local: ({ keepAwake }) => keepAwake(mesh.advance(1_500).then(() => void kill())),
+      actions: { tick() {} },
+    });
+    node.agents.host(bomb, { ...forLong, maxFailures: 4 });
   };
   for (const node of scene.hosts) host(node);
   await mesh.advance(1_000);
   await get().add('a');
-  await caller.call('bomb/one', null);
+  await caller.call('bomb/one', null, { method: 'tick' });
   await mesh.advance(60_000);
   expect(kills).toBe(4);
   expect(failed).toMatchObject([{ agent: 'bomb/one', error: expect.stringContaining('4 times in a row') }]);
@@ -152,7 +147,7 @@ it('placement and requires apply, and an idle agent gives way', async () => {
 
 it('a host that leaves handles its mailbox first, and hands on agents that are at work', async () => {
   await using scene = await chats({ ...forLong, concurrency: 1 });
-  const { mesh, get, hostOf, wakes, hosts, kinds } = scene;
+  const { mesh, get, hostOf, wakes, handled, hosts, kinds } = scene;
   await get().work(100_000);
   const host = hostOf();
   for (const line of ['a', 'b', 'c', 'd']) await get().slowly.cast(line);
@@ -160,27 +155,21 @@ it('a host that leaves handles its mailbox first, and hands on agents that are a
   await mesh.advance(1_000);
   expect(wakes).toHaveLength(2);
   expect(hostOf()).not.toBe(host);
-  expect(await get().lines()).toEqual(['a', 'b', 'c', 'd']);
+  expect(handled).toEqual(['a', 'b', 'c', 'd'].map((line) => [line, 1]));
 });
 
-it('an agent that fails is made anew for the casts in its mailbox', async () => {
-  await using scene = await chats({ ...forLong, concurrency: 1 });
-  const { mesh, get, wakes } = scene;
-  await Promise.all([get().slowly.cast('a'), get().fail.cast(), get().add.cast('b'), get().add.cast('c')]);
-  await mesh.advance(4_000);
-  expect([await get().lines(), wakes.length]).toEqual([['a', 'b', 'c'], 2]);
-});
-
-it('a factory that always throws runs ever less often', async () => {
+it('a `local` that always throws runs ever less often', async () => {
   await using scene = await chats(undefined);
   let runs = 0;
-  const broken = (): (() => void) => {
+  const local = (): never => {
     throw new Error(`run ${++runs}`);
   };
-  scene.hosts[0].agents.define('broken', broken, forLong);
+  scene.hosts[0].agents.host(defineAgent({ name: 'broken', local, queries: { ping: () => 1 } }), forLong);
   await scene.mesh.advance(100);
   for (let call = 0; call < 100; call++) {
-    await expect(scene.caller.call('broken/one', null)).rejects.toThrow(/does not run: Error: run \d/);
+    await expect(scene.caller.call('broken/one', null, { method: 'ping' })).rejects.toThrow(
+      /does not run: Error: run \d/,
+    );
     await scene.mesh.advance(100);
   }
   expect(runs).toBeLessThan(10);
@@ -189,7 +178,7 @@ it('a factory that always throws runs ever less often', async () => {
 it('a call before any host is up, or while all restart, leaves nothing that stays awake', async () => {
   await using scene = await chats(undefined);
   const { mesh, caller, get, define, hosts, awake } = scene;
-  const early = get().add('a');
+  const early = caller.agents.get<{ add(line: string): void }>('chat', 'ada').add('a');
   await mesh.advance(3_000);
   for (const host of hosts) define(host, { idleMs: 1_000 });
   await early;
@@ -205,50 +194,65 @@ it('a call before any host is up, or while all restart, leaves nothing that stay
   expect(awake()).toEqual([]);
 });
 
-it.each(['eventual', 'strong'] as const)('idleMs is rolled out to a kind that is %s, and back', async (consistency) => {
-  await using scene = await chats({ consistency });
-  const { mesh, caller, get, define, awake } = scene;
-  const expected = new Map<string, string[]>();
-  const addTo = async (line: string, ...keys: string[]) => {
-    for (const key of keys) {
-      await get(key).add(line);
-      expected.set(key, [...(expected.get(key) ?? []), line]);
-      expect(await get(key).lines(), key).toEqual(expected.get(key));
-    }
-  };
-  const deploy = async (index: number, options: AgentKindOptions<Lines>) => {
-    define(await mesh.restart(mesh.nodes[index] as Mesh), options);
-    await mesh.advance(100);
-  };
-  await addTo('before', 'ada', 'bob', 'quiet', 'stopped');
-  await caller.agents.stop('chat/stopped');
-  await deploy(1, { idleMs: 1_000 });
-  await addTo('mixed', 'ada', 'bob');
-  await mesh.advance(5_000);
-  expect(awake()).toEqual(['ada', 'bob', 'quiet']);
-  await deploy(2, { idleMs: 1_000 });
-  await mesh.advance(5_000);
-  expect(awake()).toEqual([]);
-  const listed = await Array.fromAsync(caller.agents.all('chat'));
-  expect(listed.map(({ key }) => key)).toEqual(['ada', 'bob', 'quiet', 'stopped']);
-  await addTo('asleep', 'ada', 'stopped', 'new', 'newer');
-  await mesh.advance(5_000);
-  await addTo('awake', 'bob');
-  await get('bob').work(100_000);
-  await deploy(1, { consistency });
-  await addTo('mixed again', 'ada', 'bob', 'new');
-  await deploy(2, { consistency });
-  await addTo('after', ...expected.keys());
-});
+it.each(['eventual', 'strong'] as const)(
+  'a supervised kind that is %s becomes durable, and back',
+  async (consistency) => {
+    await using scene = await chats(undefined);
+    const { mesh, caller, hosts, define, awake } = scene;
+    const chat = ({ state = { lines: [] }, save }: AgentContext<{ lines: string[] }>) => ({
+      add(line: string) {
+        state.lines.push(line);
+        return save(state);
+      },
+      lines: () => state.lines,
+    });
+    const supervised = (node: Mesh) => node.agents.define('chat', chat, { consistency });
+    const durable = (node: Mesh) => define(node, { idleMs: 1_000 });
+    const get = (key: string) => caller.agents.get<ReturnType<typeof chat>>('chat', key);
+    hosts.forEach(supervised);
+    await mesh.advance(2_000);
+    const expected = new Map<string, string[]>();
+    const addTo = async (line: string, ...keys: string[]) => {
+      for (const key of keys) {
+        await get(key).add(line);
+        expected.set(key, [...(expected.get(key) ?? []), line]);
+        expect(await get(key).lines(), key).toEqual(expected.get(key));
+      }
+    };
+    const deploy = async (index: number, host: (node: Mesh) => unknown) => {
+      host(await mesh.restart(mesh.nodes[index] as Mesh));
+      await mesh.advance(100);
+    };
+    await addTo('before', 'ada', 'bob', 'quiet', 'stopped');
+    await caller.agents.stop('chat/stopped');
+    await deploy(1, durable);
+    await addTo('mixed', 'ada', 'bob');
+    await mesh.advance(5_000);
+    expect(awake()).toEqual(['ada', 'bob', 'quiet']);
+    await deploy(2, durable);
+    await mesh.advance(5_000);
+    expect(awake()).toEqual([]);
+    const listed = await Array.fromAsync(caller.agents.all('chat'));
+    expect(listed.map(({ key }) => key)).toEqual(['ada', 'bob', 'quiet', 'stopped']);
+    await addTo('asleep', 'ada', 'stopped', 'new', 'newer');
+    await mesh.advance(5_000);
+    await addTo('awake', 'bob');
+    await scene.get('bob').work(100_000);
+    await deploy(1, supervised);
+    await addTo('mixed again', 'ada', 'bob', 'new');
+    await deploy(2, supervised);
+    await addTo('after', ...expected.keys());
+  },
+);
 
-it.each(['all', 'zone'] as const)('a hybrid node that replicates %s wakes an agent by its id', async (replicate) => {
-  await using scene = await chats(undefined, { nodes: [{}, {}, { mode: 'hybrid', zone: 'ship', replicate }] });
+it('a hybrid node wakes an agent by its id', async () => {
+  await using scene = await chats(undefined, { nodes: [{}, {}, { mode: 'hybrid', zone: 'ship' }] });
   const { mesh, get, hosts, define, awake } = scene;
   const [host, ship] = hosts;
   define(host, { idleMs: 100 });
   await mesh.advance(2_000);
   const ways = [
-    () => ship.outbox.cast('chat/ada', 'a', { method: 'add' }),
+    () => ship.cast('chat/ada', 'a', { method: 'add' }),
     () => Promise.all(['b', 'c'].map((line) => ship.call('chat/ada', line, { method: 'add' }))),
     async () =>
       expect(await Array.fromAsync(ship.stream('chat/ada', null, { method: 'lines' }))).toEqual([['a', 'b', 'c']]),
@@ -276,8 +280,8 @@ it('a node that has just started calls an agent that is awake, and leaves it as 
 it('agents that take long to fall asleep do not make a full node end more of them', async () => {
   await using scene = await chats(undefined, { nodes: [{}, { registry: { maxAgentsPerNode: 40 } }] });
   const { mesh, caller, hosts } = scene;
-  const slow = () => ({ ping: () => 1, [Symbol.asyncDispose]: () => mesh.advance(3_000) });
-  hosts[0].agents.define('slow', slow, forLong);
+  const local = () => ({ [Symbol.asyncDispose]: () => mesh.advance(3_000) });
+  hosts[0].agents.host(defineAgent({ name: 'slow', local, queries: { ping: () => 1 } }), forLong);
   await mesh.advance(100);
   for (let key = 0; key < 40; key++) {
     await caller.call(`slow/${key}`, null, { method: 'ping' });

@@ -1,6 +1,6 @@
 /** Work that cannot go on is in its status, in health and in the log, and leaves them when its code arrives. */
 import { expect, it, vi } from 'vitest';
-import { type AgentContext, durable, type Flow, type Mesh } from '../../../src/index.ts';
+import { defineAgent, type Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
 interface Code {
@@ -15,25 +15,24 @@ async function bank(hostCount = 1) {
   const nodes = [{ logger }, ...Array.from({ length: hostCount }, () => ({ logger: { ...logger, warn() {} } }))];
   const sim = await simulateMesh({ nodes, validators: 1 });
   const [caller, ...hosts] = sim.nodes as [Mesh, Mesh, ...Mesh[]];
-  const rings: number[] = [];
-  const account = (isBroken: boolean, { state = { credits: 0 }, alarms }: AgentContext<{ credits: number }>) => {
-    if (isBroken) throw new Error('BANK_URL is not set');
-    return {
-      topUp: durable(() => ++state.credits),
-      refund: durable(async (flow: Flow) => void (await flow.approve('manager', 'Refund?'))),
-      remind: (delayMs: number) => alarms.set('ring', { delayMs }),
-      ring: () => void rings.push(sim.now),
-    };
-  };
-  const deploy = ({ isBroken = false, ...options }: Code = {}, host = hosts[0]) =>
-    host.agents.define('account', (context: AgentContext<{ credits: number }>) => account(isBroken, context), {
-      ...{ idleMs: 2_000, initialState: { credits: 0 }, replace: true },
-      ...options,
+  const account = ({ isBroken = false, ...versions }: Code = {}) =>
+    defineAgent({
+      name: 'account',
+      state: { credits: 0 },
+      local() {
+        if (isBroken) throw new Error('BANK_URL is not set');
+      },
+      actions: {
+        topUp: ({ state }) => ++state.credits,
+        refund: async ({ flow }) => void (await flow.approve('manager', 'Refund?')),
+      },
+      ...versions,
     });
+  const deploy = (code?: Code, host = hosts[0]) => host.agents.host(account(code), { idleMs: 2_000, replace: true });
   caller.health();
   return {
-    ...{ sim, caller, hosts, rings, deploy },
-    get: (key = 'ada') => caller.agents.get<ReturnType<typeof account>>('account', key),
+    ...{ sim, caller, hosts, deploy },
+    get: (key = 'ada') => caller.agents.get(account(), key),
     findings: (node = caller) =>
       node.health().findings.map(({ check, found, advice }) => `${check}: ${found}. ${advice}`),
     logged: (pattern: RegExp) => logger.warn.mock.calls.filter(([line]) => pattern.test(line)),
@@ -47,7 +46,7 @@ const badMigration = (): never => {
 };
 
 it.each<[string, Code, RegExp]>([
-  ['a factory that throws', { stateVersion: 2, migrate, isBroken: true }, /BANK_URL/],
+  ['a `local` that throws', { stateVersion: 2, migrate, isBroken: true }, /BANK_URL/],
   ['a migration that throws', { stateVersion: 3, migrate: badMigration }, /no such field/],
   ['a rollback', {}, /state has version 2/],
 ])('after %s, a due call says why it waits, and goes on with the next deploy', async (_, bad, why) => {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { createMesh, defineAgent, durable } from '../../../../src/index.ts';
+import { createMesh, defineAgent } from '../../../../src/index.ts';
 import { isAgentDefinition } from '../../../../src/work/workflows/agent-definition.ts';
 
 const add = (): void => {};
@@ -15,7 +15,6 @@ it.each([
   [{ queries: { 'add.start': add } }, 'cannot be called'],
   [{ queries: { _own: add } }, 'cannot be called'],
   [{ actions: { add: 1 } }, 'actions.add must be a function'],
-  [{ actions: { add: durable(add) } }, 'needs no durable()'],
   [{ actions: { add: (_: object, a: number, b: number) => a + b } }, 'Write add(context, { first, second })'],
   [{ actions: { async *add() {} } }, 'actions.add cannot yield'],
   [{ clients: ['ad'] }, "clients.ad is neither an action nor a query (Did you mean 'add'?)"],

@@ -5,7 +5,7 @@ import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { backupDataDir, restoreDataDir } from '../../../../src/admin.ts';
 import { OrderedDocuments } from '../../../../src/agents/shared/documents/ordered-documents.ts';
 import { seededRng } from '../../../../src/base/runtime/clock.ts';
-import { createMesh, type Mesh, type OpenDocumentOptions } from '../../../../src/index.ts';
+import { createMesh, defineAgent, type Mesh, type OpenDocumentOptions } from '../../../../src/index.ts';
 import { simulateMesh } from '../../../../src/testing.ts';
 import { seeds } from '../../../simulation/seeds.ts';
 
@@ -24,10 +24,14 @@ async function read(mesh: Mesh, name: string): Promise<string> {
 }
 
 const host = (mesh: Mesh) =>
-  mesh.agents.define(
-    'notes',
-    ({ id }) => ({ write: (text: string) => write(mesh, id, text), read: () => read(mesh, id) }),
-    { idleMs: 1_000 },
+  mesh.agents.host(
+    defineAgent({
+      name: 'notes',
+      idleMs: 1_000,
+      // An action would keep the agent's record by itself.
+      queries: { write: ({ id }, text: string) => write(mesh, id, text), read: ({ id }) => read(mesh, id) },
+      retryQueries: ['read'],
+    }),
   );
 const namesAt = async (mesh: Mesh) => (await mesh.documents.list()).map(({ name }) => name);
 const troubleOf = (mesh: Mesh) => mesh.health().findings.find(({ check }) => check === 'documents');

@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { createMesh, type Mesh } from '../../../../src/index.ts';
+import { createMesh, defineAgent, type Mesh } from '../../../../src/index.ts';
 import { documentsIn } from '../../../../src/node/files/document-file.ts';
 
 async function write(mesh: Mesh, ...names: string[]): Promise<void> {
@@ -23,7 +23,7 @@ async function left(mesh: Mesh, ...names: string[]): Promise<string[]> {
   return found;
 }
 
-const host = (mesh: Mesh) => mesh.agents.define('project', () => ({ ping() {} }), { idleMs: 60_000 });
+const host = (mesh: Mesh) => mesh.agents.host(defineAgent({ name: 'project', queries: { ping() {} } }));
 
 it('leaves documents whose names only look like those of an agent', async () => {
   await using mesh = await createMesh();
