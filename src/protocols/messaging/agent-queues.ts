@@ -122,7 +122,7 @@ export class AgentQueues {
         });
       }
     }
-    this.#agentLimits.set(agent, { ...limits, [copies]: given[copies] ?? 1 });
+    this.#agentLimits.set(agent, { ...limits, [copies]: limits[copies] ?? 1 });
     const queue = this.byAgent.get(agent);
     if (queue === undefined) return [];
     if (queue.mailbox.idle) this.byAgent.delete(agent);
