@@ -2,7 +2,8 @@
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { type Mesh, type MeshOptions, serveControl } from '../../src/index.ts';
+import { serveControl } from '../../src/admin.ts';
+import type { Mesh, MeshOptions } from '../../src/index.ts';
 import { isSoleValidator, ofVolume } from '../../src/node/health/volume.ts';
 import { ephemeralPlaceOf } from '../../src/storage/ephemeral-disk.ts';
 import { freePort } from '../ports.ts';

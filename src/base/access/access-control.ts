@@ -44,7 +44,7 @@ export interface Access extends Subjects {
    *
    * @remarks
    * It also cancels the subject's queued actions of `defineAgent`, such as the turns of a `defineChat` that have not
-   * begun. They stay listed as `cancelled`. A `chatAgent` keeps such questions, but does not answer them.
+   * begun. They stay listed as `cancelled`.
    * Other work goes on, unless `work` says otherwise.
    * If some work is out of reach, that is logged, or with `work: 'cancel'` an error.
    *

@@ -1,6 +1,7 @@
 /** Choices that are added and retired at run time, on whole nodes in virtual time. */
 import { describe, expect, expectTypeOf, it } from 'vitest';
-import type { Mesh, ObservedVariable, Variable } from '../../../src/index.ts';
+import type { ObservedVariable } from '../../../src/admin.ts';
+import type { Mesh, Variable } from '../../../src/index.ts';
 import { baseCodec } from '../../../src/protocols/variables/learning/sums/codec.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { findingOf, quiet, shopWith, until } from '../links/mirrors.ts';

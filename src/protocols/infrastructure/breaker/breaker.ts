@@ -49,8 +49,8 @@ export interface BreakerOptions {
   /** The nodes that share the breaker. Default `'cluster'`. */
   readonly scope?: Scope | undefined;
   /**
-   * Agents to try in order while the breaker is open, until one accepts the call. Its failure is final. Alarms,
-   * invitations to vote or bid, and messages of an outbox never go to a fallback.
+   * Agents to try in order while the breaker is open, until one accepts the call. Its failure is final. Alarms
+   * and invitations to vote or bid never go to a fallback.
    *
    * @remarks
    * `start` returns the run of the agent that took the call, and `attach` finds it only at that agent. The repeat of a

@@ -41,7 +41,7 @@ export interface RateLimiterOptions {
    *
    * @remarks
    * If you change it, the current period keeps its end and what was spent. Nodes that name different zones share one
-   * count, and report a conflict.
+   * count, and report a conflict. A node in a page needs a browser with `Temporal` for it.
    */
   readonly timeZone?: string | undefined;
   /** The nodes that share the limit. Default `'cluster'`, which `total` and `strict` require. */
