@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { a2aHandler } from '../../src/a2a.ts';
 import { connect } from '../../src/client.ts';
 import { createMesh, defineAgent, type Permission } from '../../src/index.ts';
-import { defineAccount, served } from '../client/served.ts';
+import { served } from '../client/served.ts';
 import { transports } from './transports.ts';
 
 const vault = defineAgent({
@@ -104,12 +104,12 @@ it('over A2A, a closed method is no skill', async () => {
   expect(await sent.text()).toContain('skill must be one of: total.');
 });
 
-it("a client's extra argument fails for a definition, and is dropped with one warning for an older kind", async () => {
+it("a client's extra argument fails for a definition, and is dropped with one warning for a registered agent", async () => {
   const { mesh, url, token } = await served();
   const warn = vi.spyOn(console, 'warn').mockReturnValue();
   onTestFinished(() => warn.mockRestore());
   mesh.agents.host(vault);
-  defineAccount(mesh);
+  await mesh.registry.register('till/ada', { pay: (amount: number) => amount }, { methods: { pay: {} } });
   using client = connect(url, { token });
   type Loose = (...given: unknown[]) => Promise<unknown> & AsyncIterable<unknown>;
   const payOf = (kind: string) =>
@@ -118,6 +118,6 @@ it("a client's extra argument fails for a definition, and is dropped with one wa
   for (const send of [() => pay(1, 2), () => pay.start(1, {}, 3), () => Array.fromAsync(pay.stream(1, 2))])
     await expect(send()).rejects.toThrow(/one object: pay(\.start)?\(\{ first, second/);
   expect(await mesh.workflows.list()).toEqual([]);
-  expect([await payOf('account')(1, 2), await payOf('account')(1, 2)]).toEqual([1, 2]);
+  expect([await payOf('till')(1, 2), await payOf('till')(3, 4)]).toEqual([1, 3]);
   expect(warn.mock.calls).toEqual([[expect.stringContaining('pay({ first, second })')]]);
 });

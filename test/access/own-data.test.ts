@@ -1,7 +1,7 @@
 /** What a grant without `can` and `methods` keeps from a user of things that others use too. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client.ts';
-import { type AccessGrant, createMesh, defineAgent, durable, type Mesh } from '../../src/index.ts';
+import { type AccessGrant, createMesh, defineAgent, type Mesh } from '../../src/index.ts';
 import { simulateMesh } from '../../src/testing.ts';
 import { served } from '../client/served.ts';
 import { transports } from './transports.ts';
@@ -34,10 +34,6 @@ describe('the methods of an agent without a definition', () => {
       agents.define('library', () => new Library(), { methods, count: 1 });
       await expect.poll(() => registry.query({ kind: 'library' })).toHaveLength(1);
       return 'library@*';
-    },
-    asleep: async ({ agents }) => {
-      const handler = () => ({ find: durable(() => 'a book'), apiKey: () => 'SECRET' });
-      return agents.define('library', handler, { methods, idleMs: 1_000, initialState: {} }).get('main').id;
     },
   };
 

@@ -1,6 +1,6 @@
 /** Ada against Bob on an agent that they share. MCP and A2A have no routes for runs, and are in their own files. */
 import { describe, expect, it } from 'vitest';
-import { durable } from '../../src/index.ts';
+import { defineAgent } from '../../src/index.ts';
 import { servedRoutes } from '../../src/integrations/http/routes.ts';
 import { shopOver } from './shop.ts';
 import { transports } from './transports.ts';
@@ -73,18 +73,21 @@ describe.each(Object.entries(transports))('over %s', (_, transport) => {
   });
 });
 
-it('the calls of agents.define keep their order of arrival, and outlast a revocation', async () => {
+it("with order: 'arrival', users do not take turns", async () => {
   const { mesh, as, approve } = await shopOver(transports.HTTP);
   const served: unknown[] = [];
-  const methods = () => ({
-    refund: durable((flow) => flow.approve('refund')),
-    buy: durable((flow) => flow.step('serve', () => served.push(flow.subject))),
+  const definition = defineAgent({
+    name: 'desk',
+    order: 'arrival',
+    actions: {
+      refund: ({ flow }) => flow.approve('refund'),
+      buy: ({ flow }) => flow.step('serve', () => served.push(flow.subject)),
+    },
+    clients: ['buy'],
   });
-  const options = { idleMs: 30_000, initialState: {}, methods: { buy: {} } };
-  const desk = mesh.agents.define('desk', methods, options).get('main');
+  const desk = mesh.agents.host(definition).get('main');
   const first = await desk.refund.start();
   for (const user of ['ada', 'ada', 'bob']) await (await as(user)).call('buy.start', '', desk.id);
-  await mesh.access.revoke({ subject: 'ada' });
   await approve(first.id);
   await desk.buy();
   expect(served).toEqual(['ada', 'ada', 'bob', undefined]);

@@ -5,6 +5,7 @@ import * as Y from 'yjs';
 import { serveControl } from '../../src/admin.ts';
 import { runCli } from '../../src/cli/program.ts';
 import { toJson } from '../../src/control/json.ts';
+import { defineAgent } from '../../src/index.ts';
 import { runtimeFolder } from '../cli/runtime-folder.ts';
 import { shopOver } from './shop.ts';
 import { transports } from './transports.ts';
@@ -172,23 +173,27 @@ it('each is one command, and an erased user uses nothing', async () => {
   expect(await quorate('erase 42 --kinds chat')).toBe('0 1 item erased\n');
 });
 
-it('nobody pays for the state that another user has grown, and the saves of plain methods count', async () => {
+it('nobody pays for the state that another user has grown', async () => {
   const { mesh, as, useOf } = await shopOver(transports.HTTP);
-  mesh.agents.define('pad', ({ state, save }) => ({ add: (text: string) => save({ text: state.text + text }) }), {
-    idleMs: 30_000,
-    initialState: { text: '' },
-    methods: { add: {} },
+  // A call is stored too. So the text is no message, and only the state is large.
+  const pad = defineAgent({
+    name: 'pad',
+    state: { text: '' },
+    actions: {
+      add({ state }, length: string) {
+        state.text += textOf(Number(length));
+      },
+    },
+    clients: ['add'],
   });
+  mesh.agents.host(pad);
   const limits = { storedBytes: 30_000 };
   const [ada, bob] = [await as('ada', { limits }), await as('bob', { limits })];
-  await ada.call('add', textOf(20_000), 'pad/all');
+  await ada.call('add', '20000', 'pad/all');
   expect((await useOf('ada'))?.storedBytes).toBeGreaterThan(20_000);
-  await bob.call('add', '!', 'pad/all');
-  expect(await mesh.access.usage()).toEqual([]);
-  expect((await ada.call('add', textOf(20_000), 'pad/ada')).status).toBe(200);
-  // The handler has run, so the error must not say that nothing was done.
-  expect((await ada.call('add', textOf(20_000), 'pad/ada')).body).toMatchObject({
-    code: 'HANDLER_FAILED',
-    data: { reason: 'client-limit' },
-  });
+  await bob.call('add', '2', 'pad/all');
+  for (const user of ['ada', 'bob']) expect((await useOf(user))?.storedBytes).toBeLessThan(2_000);
+  // The second call begins within the limit, and so may end beyond it.
+  for (const _ of [1, 2]) expect((await ada.call('add', '20000', 'pad/ada')).status).toBe(200);
+  expect(await ada.call('add', '2', 'pad/ada')).toMatchObject(beyond('storedBytes'));
 });

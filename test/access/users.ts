@@ -3,7 +3,14 @@ import { expect } from 'vitest';
 import * as Y from 'yjs';
 import { ignoring } from '../../src/base/catching.ts';
 import type { Operation } from '../../src/control/operation.ts';
-import { type AccessGrant, type AskRoundOptions, createMesh, durable, type Flow, type Mesh } from '../../src/index.ts';
+import {
+  type AccessGrant,
+  type AskRoundOptions,
+  createMesh,
+  defineAgent,
+  type Flow,
+  type Mesh,
+} from '../../src/index.ts';
 
 export async function meshOfUsers(): Promise<Mesh> {
   const mesh = await createMesh({ logLevel: 'silent' });
@@ -11,12 +18,15 @@ export async function meshOfUsers(): Promise<Mesh> {
   mesh.workflows.define('shared', ask);
   mesh.variables.float('shared', { min: 0, max: 9, default: 7, learn: true });
   mesh.workflows.define('poll', (flow, terms: AskRoundOptions) => flow.ask('poll', terms));
-  mesh.agents.define('chat', ({ id }) => ({ ask: durable(ask), who: () => id }), {
+  const chat = defineAgent({
+    name: 'chat',
     idleMs: 600_000,
-    initialState: {},
-    methods: { ask: {}, who: {} },
+    actions: { ask: ({ flow }, text: string) => ask(flow, text) },
+    queries: { who: ({ id }) => id },
+    clients: ['ask', 'who'],
     publish: (state) => state,
   });
+  mesh.agents.host(chat);
   return mesh;
 }
 

@@ -5,7 +5,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import { onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
 import { type GatewayOptions, serveClients } from '../../src/http.ts';
-import { type AccessGrant, durable, type Mesh } from '../../src/index.ts';
+import { type AccessGrant, defineAgent, type Mesh } from '../../src/index.ts';
 import type { Json } from '../integrations/http/api.ts';
 import { node } from '../mesh/mesh-nodes.ts';
 import { pollUntil } from '../mesh/poll.ts';
@@ -46,27 +46,22 @@ export async function served(options: GatewayOptions = {}) {
   return { mesh, token: await grant(mesh), ...(await serve(mesh, options)) };
 }
 
-export const defineAccount = (mesh: Mesh) =>
-  mesh.agents.define(
-    'account',
-    ({ state }) => ({
-      total: () => state.total,
-      pay: durable(async (_, amount: number) => {
-        state.total += amount;
-        return state.total;
-      }),
-      async *digits(text: string) {
-        yield* text;
-      },
-    }),
-    {
-      idleMs: 60_000,
-      initialState: { total: 0 },
-      methods: { total: {}, pay: {}, digits: {} },
-      publish: ({ total }) => ({ total }),
+const account = defineAgent({
+  name: 'account',
+  idleMs: 60_000,
+  state: { total: 0 },
+  actions: { pay: ({ state }, amount: number) => (state.total += amount) },
+  queries: {
+    total: ({ state }) => state.total,
+    async *digits(_, text: string) {
+      yield* text;
     },
-  );
-export type Account = ReturnType<typeof defineAccount>;
+  },
+  clients: ['total', 'pay', 'digits'],
+  publish: ({ total }) => ({ total }),
+});
+export const defineAccount = (mesh: Mesh) => mesh.agents.host(account);
+export type Account = typeof account;
 
 /** Returns a function that takes the next item. */
 export function reader<T>(items: AsyncIterable<T>) {

@@ -59,7 +59,13 @@ it('follows a stream to its end', async () => {
 });
 
 it('lists the agents of a kind, also those that sleep', async () => {
-  const chats = mesh.agents.define('chat', ({ save }) => ({ say: (text: string) => save(text) }), { idleMs: 600_000 });
+  const chat = defineAgent({
+    name: 'chat',
+    idleMs: 600_000,
+    state: { text: '' },
+    actions: { say: ({ state }, text: string) => void Object.assign(state, { text }) },
+  });
+  const chats = mesh.agents.host(chat);
   for (const key of ['ada', 'bob']) await chats.get(key).say('hello');
   await mesh.agents.stop('chat/ada');
   expect(await quorate('agents --all chat')).toMatch(/^0 AGENT.*\nchat\/ada +asleep .*\nchat\/bob +awake +here/);
@@ -69,12 +75,15 @@ it('lists the agents of a kind, also those that sleep', async () => {
 });
 
 it('searches awake and sleeping agents by criteria, and for a client only below a prefix that it may read', async () => {
-  const judges = mesh.agents.define('judge', ({ save }) => ({ learn: (language: string) => save({ language }) }), {
+  const judge = defineAgent({
+    name: 'judge',
     idleMs: 600_000,
     capabilities: ['law'],
-    initialState: { language: 'ts' },
+    state: { language: 'ts' },
+    actions: { learn: ({ state }, language: string) => void Object.assign(state, { language }) },
     metadata: ({ language }) => ({ language }),
   });
+  const judges = mesh.agents.host(judge);
   for (const key of ['ada', 'adam', 'bob']) await judges.get(key).learn(key === 'adam' ? 'py' : 'ts');
   await mesh.agents.stop('judge/ada');
   const line = 'agents search capabilities=law custom.language=ts';

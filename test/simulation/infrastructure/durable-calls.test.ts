@@ -1,6 +1,6 @@
 /** Limits and breakers apply to calls that wake an agent or only start a run, and count a repeated call once. */
 import { describe, expect, it } from 'vitest';
-import { type Criteria, durable, type Mesh } from '../../../src/index.ts';
+import { type Criteria, defineAgent, type Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
 const silent = { debug() {}, info() {}, warn() {}, error() {} };
@@ -9,26 +9,24 @@ const meshOf = (count: number) =>
 
 /** Hosts a kind whose `ask` fails for the message 'fail', and waits for an event for the message 'wait'. */
 function hostModels(mesh: Mesh, ran: string[] = [], woken: string[] = []) {
-  return mesh.agents.define(
-    'model',
-    ({ id, alarms }) => {
-      woken.push(id);
-      const ask = durable(async (flow, message: string) => {
+  const model = defineAgent({
+    name: 'model',
+    capabilities: ['answer'],
+    custom: { provider: 'acme' },
+    local: ({ id }) => void woken.push(id),
+    actions: {
+      async ask({ id, flow }, message: string) {
         await flow.step('note', () => void ran.push(`${id} ${message}`));
         if (message === 'fail') throw new Error('down');
         if (message === 'wait') await flow.event('go');
         return id;
-      });
-      return {
-        ask,
-        $vote: ask,
-        who: () => id,
-        note: (text: string) => void ran.push(text),
-        remind: (input: string) => alarms.set('ask', { delayMs: 1_000, input }),
-      };
+      },
+      remind: ({ alarms }, input: string) => alarms.set('ask', { delayMs: 1_000, input }),
     },
-    { idleMs: 30_000, initialState: {}, capabilities: ['answer'], custom: { provider: 'acme' } },
-  );
+    queries: { who: ({ id }) => id, note: (_, text: string) => void ran.push(text) },
+    vote: () => true,
+  });
+  return mesh.agents.host(model);
 }
 type Models = ReturnType<typeof hostModels>;
 const modelAt = (mesh: Mesh, key: string) => mesh.agents.get('model', key) as unknown as ReturnType<Models['get']>;
@@ -72,7 +70,7 @@ describe('a limit', () => {
     expect(ran).toEqual(texts);
   });
 
-  it('takes one token for a durable call and its repeats, but one for each call of a plain method', async () => {
+  it('takes one token for a durable call and its repeats, but one for each query', async () => {
     await using sim = await meshOf(1);
     const [mesh] = sim.nodes as [Mesh];
     const main = hostModels(mesh).get('main');
@@ -171,6 +169,6 @@ describe('a breaker', () => {
     expect(ran).toEqual(['model/main fail', 'model/main hi']);
 
     mesh.infrastructure.circuitBreaker(withSpare).trip();
-    await expect(main.$vote.start('plan')).rejects.toMatchObject(open);
+    await expect(mesh.call(main.id, 'plan', { method: '$vote.start' })).rejects.toMatchObject(open);
   });
 });

@@ -1,26 +1,36 @@
 /** What wakes and runs cost. Node 0 validates, node 1 hosts, and node 2 calls. */
 import { expect, it } from 'vitest';
-import { type AgentContext, defineAgent, durable, type Flow } from '../../../src/index.ts';
+import { defineAgent, type Flow } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { count } from './count.ts';
 
-const user = ({ state, save }: AgentContext<string>) => ({ read: () => state, write: (text: string) => save(text) });
+const user = defineAgent({
+  name: 'user',
+  idleMs: 600_000,
+  state: { text: '' },
+  actions: { write: ({ state }, text: string) => void Object.assign(state, { text }) },
+  queries: { read: ({ state }) => state.text },
+});
 
 async function steps(flow: Flow, length: number): Promise<void> {
   for (let n = 0; n < length; n++) await flow.step('step', () => n);
 }
-const worker = () => ({ run: durable(steps) });
+const worker = defineAgent({
+  name: 'worker',
+  idleMs: 600_000,
+  actions: { run: ({ flow }, length: number) => steps(flow, length) },
+});
 
 async function scene() {
   const mesh = await simulateMesh({ nodes: 3, validators: 1, latency: 1 });
   const [validator, host, caller] = mesh.nodes;
-  host.agents.define('user', user, { idleMs: 600_000 });
-  host.agents.define('worker', worker, { idleMs: 600_000, initialState: {} });
+  host.agents.host(user);
+  host.agents.host(worker);
   host.workflows.define('default', steps);
   host.workflows.define('optimistic', steps, { optimistic: true });
   await mesh.advance(5_000);
-  const userOf = (key: string) => caller.agents.get<ReturnType<typeof user>>('user', key);
-  const workerOf = (key: string) => caller.agents.get<ReturnType<typeof worker>>('worker', key);
+  const userOf = (key: string) => caller.agents.get(user, key);
+  const workerOf = (key: string) => caller.agents.get(worker, key);
   const run = async (workflow: string, length: number) => (await host.workflows.start(workflow, length)).result();
   await Promise.all([workerOf('first').run(1), run('optimistic', 1)]);
   await mesh.advance(300);
@@ -48,9 +58,11 @@ it('a wake takes one commit, and so does falling asleep', async () => {
   });
   const take = { 'states.take': 1 };
   expect(await count(() => userOf('a').read())).toEqual(costs(1, 2, take));
-  expect(await count(() => userOf('b').write('text'))).toEqual(costs(2, 2, { ...take, 'states.write': 1 }));
+  expect(await count(() => userOf('b').write('text'))).toEqual(
+    costs(3, 2, { ...take, 'journal.start': 1, 'states.write': 1 }),
+  );
   expect(await count(() => workerOf('c').run(1))).toEqual(
-    costs(4, 2, { ...take, 'journal.start': 1, 'journal.append': 2 }),
+    costs(3, 2, { ...take, 'journal.start': 1, 'journal.append': 1 }),
   );
   expect(await count(() => caller.agents.stop('user/b'))).toEqual(costs(1, 1, { 'states.release': 1 }));
 });

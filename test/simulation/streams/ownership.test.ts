@@ -1,6 +1,6 @@
 /** A stream ends when the work that writes it has failed for good, and not before. */
 import { expect, it, onTestFinished } from 'vitest';
-import { durable, type Flow, type StreamWriter } from '../../../src/index.ts';
+import { defineAgent, type Flow, type StreamWriter } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { quiet } from '../../mesh/mesh-nodes.ts';
 
@@ -24,7 +24,7 @@ async function scene(failures = 1, nodes = 1) {
     workflow: (code: (flow: Flow) => Promise<void>) => mesh.workflows.define('reply', code).start(),
     method: (code: (flow: Flow) => Promise<void>) =>
       mesh.agents
-        .define('chat', () => ({ reply: durable(code) }), { idleMs: 1_000, initialState: {} })
+        .host(defineAgent({ name: 'chat', idleMs: 1_000, actions: { reply: ({ flow }) => code(flow) } }))
         .get('ada')
         .reply.start(),
   };
@@ -150,11 +150,13 @@ it('waits for a fallback after a task with a token has failed', async () => {
 
 it('waits for an alarm whose pauses have grown long', async () => {
   const { mesh, stream, model, outcome } = await scene(8);
-  const chats = mesh.agents.define(
-    'chat',
-    ({ alarms }) => ({ set: () => alarms.set('ring', { delayMs: 0 }), ring: () => stream.pipeFrom(model()) }),
-    { idleMs: 1_000 },
-  );
-  await chats.get('ada').set();
+  // An alarm tries a query again. It would start an action only once.
+  const chat = defineAgent({
+    name: 'chat',
+    idleMs: 1_000,
+    actions: { set: ({ alarms }) => alarms.set('ring', { delayMs: 0 }) },
+    queries: { ring: () => stream.pipeFrom(model()) },
+  });
+  await mesh.agents.host(chat).get('ada').set();
   expect(await outcome).toBe('whole');
 });
