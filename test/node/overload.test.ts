@@ -4,7 +4,7 @@ import { pacedModel } from '../../bench/chat/paced-model.ts';
 import { DurableHost } from '../../src/agents/durable/calls/durable-host.ts';
 import { Host } from '../../src/agents/durable/sleep/host.ts';
 import { MeshWaker } from '../../src/agents/durable/sleep/waker.ts';
-import { chatAgent } from '../../src/ai-sdk.ts';
+import { chatsOf, defineChat } from '../../src/ai-sdk.ts';
 import { surroundings } from '../../src/base/forwarding.ts';
 import { maxWaiting } from '../../src/base/load/admission.ts';
 import { LoadControl } from '../../src/base/load/load-control.ts';
@@ -58,7 +58,9 @@ async function busyNode(backlog: number) {
 it('refuses users before anything is stored, says so, and recovers', async () => {
   const { mesh, load, pass, one } = await busyNode(1_000);
   const onCall = vi.fn();
-  const chats = chatAgent(mesh, 'chat', () => ({ model: pacedModel({ tokens: 50, gapMs: 0 }, onCall) }));
+  const chat = defineChat({ name: 'chat', settings: () => ({ model: pacedModel({ tokens: 50, gapMs: 0 }, onCall) }) });
+  mesh.agents.host(chat);
+  const chats = chatsOf(mesh, chat);
   const messages = [{ id: 'q', role: 'user', parts: [{ type: 'text', text: 'Hello' }] }];
   const body = JSON.stringify({ trigger: 'submit-message', messages });
   const headers = { 'content-type': 'application/json' };

@@ -8,7 +8,7 @@ import {
 } from 'ai';
 import { MockLanguageModelV4 } from 'ai/test';
 import { beforeAll, expect, it } from 'vitest';
-import { chatAgent } from '../../src/ai-sdk.ts';
+import { chatsOf, defineChat } from '../../src/ai-sdk.ts';
 import { connect } from '../../src/client.ts';
 import { chatTransport, useChatHistory, useChatTransport } from '../../src/react.ts';
 import { served } from '../client/served.ts';
@@ -53,15 +53,16 @@ async function setUp() {
     },
   });
   const tools = { book: tool({ inputSchema: jsonSchema<object>({}), execute: (input) => booked.push(input) }) };
-  const chats = chatAgent(
-    t.mesh,
-    'chat',
-    ({ subject }) => {
+  const chat = defineChat({
+    name: 'chat',
+    settings({ subject }) {
       subjects.push(subject);
       return { model, tools, toolApproval: { book: 'user-approval' } };
     },
-    { maxMessageBytes: 1_000 },
-  );
+    maxMessageBytes: 1_000,
+  });
+  t.mesh.agents.host(chat);
+  const chats = chatsOf(t.mesh, chat);
   /** Holds answers after their first word, until the result is called. */
   function hold(): () => void {
     const { promise, resolve } = Promise.withResolvers<void>();

@@ -2,7 +2,7 @@ import type { LanguageModelV4Prompt } from '@ai-sdk/provider';
 import { APICallError, type ChatInit, isToolUIPart, jsonSchema, tool, type UIMessage } from 'ai';
 import { MockLanguageModelV4 } from 'ai/test';
 import { describe, expect, it } from 'vitest';
-import { type ChatAgentOptions, chatAgent } from '../../../src/ai-sdk.ts';
+import { type ChatOptions, chatsOf, defineChat } from '../../../src/ai-sdk.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { Page, until } from './page.ts';
 import { type Answer, calls, partsOf, says } from './scripted.ts';
@@ -33,7 +33,7 @@ const refused = (statusCode: number) =>
   });
 const user = (text: string, id = text) => ({ id, role: 'user', parts: [{ type: 'text', text }] });
 
-async function setUp(nodes = 1, options?: ChatAgentOptions) {
+async function setUp(nodes = 1, options?: ChatOptions) {
   const sim = await simulateMesh({ nodes, seed: 1 });
   const world = { pauseMs: 200, host: -1, booked: [] as unknown[], error: undefined as Error | undefined, breaks: 0 };
   async function* slowly(answer: Answer) {
@@ -50,11 +50,10 @@ async function setUp(nodes = 1, options?: ChatAgentOptions) {
     },
   });
   const inputSchema = jsonSchema<object>({});
-  const all = sim.nodes.map((mesh, at) =>
-    chatAgent(
-      mesh,
-      'chat',
-      ({ key, alarms }) => {
+  const all = sim.nodes.map((mesh, at) => {
+    const chat = defineChat({
+      name: 'chat',
+      settings({ key, alarms }) {
         world.host = at;
         const tools = {
           book: tool({ inputSchema, execute: (input) => world.booked.push({ key, ...input }) }),
@@ -70,9 +69,11 @@ async function setUp(nodes = 1, options?: ChatAgentOptions) {
         };
         return { model, tools, toolApproval: { book: 'user-approval' } };
       },
-      options,
-    ),
-  );
+      ...options,
+    });
+    mesh.agents.host(chat);
+    return chatsOf(mesh, chat);
+  });
   /** On a node that does not host the chat, if there is one. */
   const chats = () => all[(world.host + 1) % nodes]!;
   const request = (method: string, body?: unknown, query = '') =>
@@ -105,7 +106,7 @@ async function setUp(nodes = 1, options?: ChatAgentOptions) {
   };
 }
 
-describe('the history of a chatAgent', () => {
+describe('the history of a chat', () => {
   it('is kept for each key, and takes only the last message of a page', async () => {
     await using t = await setUp();
     expect((await t.request('GET')).status).toBe(204);
@@ -206,7 +207,7 @@ describe('the history of a chatAgent', () => {
   });
 });
 
-describe('a turn of a chatAgent', () => {
+describe('a turn of a chat', () => {
   it('waits for the turn of another tab, and shows in the history meanwhile', async () => {
     await using t = await setUp();
     const other = await t.open();
@@ -334,7 +335,7 @@ describe('a turn of a chatAgent', () => {
   });
 });
 
-describe('the tools of a chatAgent', () => {
+describe('the tools of a chat', () => {
   it('ask the page, and run once when several tabs decide', async () => {
     await using t = await setUp();
     await t.page.sendMessage({ text: 'use book look' });
@@ -403,7 +404,7 @@ describe('the tools of a chatAgent', () => {
   });
 });
 
-describe('the turns of a chatAgent', () => {
+describe('the turns of a chat', () => {
   it('count towards a limit, also when they wake their chat', async () => {
     await using t = await setUp();
     const limit = { id: 'turns', requestsPerSecond: 0.01, burst: 1, scope: 'node' } as const;

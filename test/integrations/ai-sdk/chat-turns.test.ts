@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { type FileUIPart, isStepCount, type LanguageModel, tool, wrapLanguageModel } from 'ai';
 import { describe, expect, it } from 'vitest';
 import * as z from 'zod';
-import { type ChatOptions, type ChatSettings, chatAgent, defineChat, shared, stepOf } from '../../../src/ai-sdk.ts';
+import { type ChatOptions, type ChatSettings, chatsOf, defineChat, shared, stepOf } from '../../../src/ai-sdk.ts';
 import type { Flow } from '../../../src/index.ts';
 import { chatWorld, file, never, refused, textsIn } from './chat-world.ts';
 import { calls, outputsIn, says, scripted } from './scripted.ts';
@@ -199,7 +199,9 @@ describe('a turn that waits', () => {
       errorText: expect.stringMatching(/^The budget is spent.* after .* GMT/),
     });
 
-    const patient = chatAgent(t.mesh, 'patient', () => ({ model }));
+    const waiting = defineChat({ name: 'patient', settings: () => ({ model }), maxWaitMs: Infinity });
+    t.mesh.agents.host(waiting);
+    const patient = chatsOf(t.mesh, waiting);
     const run = await patient.send('ada', 'c');
     await t.sim.advance(5_000);
     expect(await run.status()).toMatchObject({ reason: expect.stringContaining('budget'), delay: { kind: 'limit' } });
@@ -217,28 +219,26 @@ describe('a turn that waits', () => {
   });
 });
 
-describe('chatAgent', () => {
+describe('a chat', () => {
   it.each([
-    [{}, 'running'],
+    [{ stallMs: Infinity }, 'running'],
     [{ stallMs: 5_000 }, 'done'],
   ])('with %o leaves a silent turn %s', async (options, state) => {
-    const t = await chatWorld(chatWith(broken));
-    const chats = chatAgent(
-      t.mesh,
-      'plain',
-      ({ key }) => (key === 'model' ? { model: scripted(never), maxRetries: 0 } : never<ChatSettings>()),
-      options,
+    const t = await chatWorld(
+      defineChat({
+        name: 'chat',
+        settings: ({ key }) => (key === 'model' ? { model: scripted(never), maxRetries: 0 } : never<ChatSettings>()),
+        ...options,
+      }),
     );
-    const turns = [await chats.send('model', 'a'), await chats.send('settings', 'a')];
+    const turns = [await t.chats.send('model', 'a'), await t.chats.send('settings', 'a')];
     await t.sim.advance(400_000);
     for (const { id } of turns) expect(await t.mesh.workflows.get(id).status()).toMatchObject({ state });
   });
 
-  it('counts files against maxMessageBytes', async () => {
-    const t = await chatWorld(chatWith(broken));
-    const chats = chatAgent(t.mesh, 'plain', broken, { maxMessageBytes: 1_000 });
-    const body = JSON.stringify({ message: { id: 'q', role: 'user', parts: [file('image/png', randomBytes(1_000))] } });
-    expect((await chats.respond('ada', new Request('http://localhost/', { method: 'POST', body }))).status).toBe(413);
+  it("with files: 'data-urls' counts them against maxMessageBytes", async () => {
+    const t = await chatWorld(chatWith(broken, { files: 'data-urls', maxMessageBytes: 1_000 }));
+    expect((await t.post(file('image/png', randomBytes(1_000)))).status).toBe(413);
   });
 });
 

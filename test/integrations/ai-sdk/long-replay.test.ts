@@ -2,7 +2,7 @@
 import { isStepCount, tool } from 'ai';
 import { expect, it } from 'vitest';
 import * as z from 'zod';
-import { chatAgent } from '../../../src/ai-sdk.ts';
+import { chatsOf, defineChat } from '../../../src/ai-sdk.ts';
 import { createMesh } from '../../../src/index.ts';
 import { refused } from './chat-world.ts';
 import { calls, says, scripted } from './scripted.ts';
@@ -26,7 +26,12 @@ it('the replay of a long turn lets the event loop run', async () => {
     if (stepNumber === rounds - 1) hadTurned.push(hasTurned);
   }
   await using mesh = await createMesh();
-  const chats = chatAgent(mesh, 'chat', () => ({ model, tools, prepareStep, stopWhen: isStepCount(100) }));
+  const chat = defineChat({
+    name: 'chat',
+    settings: () => ({ model, tools, prepareStep, stopWhen: isStepCount(100) }),
+  });
+  mesh.agents.host(chat);
+  const chats = chatsOf(mesh, chat);
   expect(await (await chats.send('ada', 'Read all.')).result()).toEqual({ type: 'finish', finishReason: 'stop' });
   expect(hadTurned).toEqual([true, true]);
 });

@@ -1,7 +1,7 @@
 /** What the users of a site see: through its own node without a link, and through the office with one. */
 import { MockLanguageModelV4 } from 'ai/test';
 import { expect, it } from 'vitest';
-import { chatAgent } from '../../../src/ai-sdk.ts';
+import { chatsOf, defineChat } from '../../../src/ai-sdk.ts';
 import { hostOffice, hostTill, type Till } from '../../../src/cli/demo/story/chain.ts';
 import type { Services } from '../../../src/cli/demo/story/services.ts';
 import { connect } from '../../../src/client.ts';
@@ -140,7 +140,11 @@ it('a chat at a site that is cut off finishes its answer after a crash, and the 
     }
   }
   const model = new MockLanguageModelV4({ doStream: async () => ({ stream: ReadableStream.from(slowly()) }) });
-  const host = (mesh: Mesh) => chatAgent(mesh, 'chat', () => ({ model }), { home: 'byKey' });
+  const chat = defineChat({ name: 'chat', home: 'byKey', settings: () => ({ model }) });
+  const host = (mesh: Mesh) => {
+    mesh.agents.host(chat);
+    return chatsOf(mesh, chat);
+  };
   const pageOf = (chats: ReturnType<typeof host>, messages?: Page['messages']) =>
     new Page((_, request) => chats.respond('shop/ada', request), messages);
   const [atOffice, first] = [host(sim.nodes[0]), host(sim.nodes[1])];

@@ -1,12 +1,12 @@
-/** `home: 'byKey'` and `scope: 'home'` reach the data of `home: 'zone'` and `scope: 'zone'`. */
+/** `scope: 'home'` reaches the data of `scope: 'zone'`. */
 import { expect, it } from 'vitest';
 import { defineAgent } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
-const till = (home: 'zone' | 'byKey', scope: 'zone' | 'home') =>
+const till = (scope: 'zone' | 'home') =>
   defineAgent({
     name: 'till',
-    home,
+    home: 'byKey',
     state: { sold: 0 },
     actions: {
       async sell({ state, flow }) {
@@ -18,16 +18,16 @@ const till = (home: 'zone' | 'byKey', scope: 'zone' | 'home') =>
     },
   });
 
-it('a deploy changes both spellings in the middle of a call', async () => {
+it('a deploy changes the spelling in the middle of a call', async () => {
   await using sim = await simulateMesh({ nodes: [{}, { mode: 'hybrid', zone: 'shop' }], validators: 1 });
   const [office, shop] = sim.nodes;
-  const before = shop.agents.host(till('zone', 'zone'));
+  const before = shop.agents.host(till('zone'));
   await before.get('shop/1').sell();
-  const selling = await office.agents.get(till('byKey', 'home'), 'shop/1').sell.start();
+  const selling = await office.agents.get(till('home'), 'shop/1').sell.start();
   await sim.advance(1_000);
   expect((await shop.coordination.inspect('drawer', { scope: 'home' }))?.name).toBe('zone/shop/drawer');
   await before[Symbol.asyncDispose]();
-  const after = shop.agents.host(till('byKey', 'home'));
+  const after = shop.agents.host(till('home'));
   expect(await selling.result()).toEqual([2, 1]);
   sim.partition([shop]);
   expect(await after.get('shop/1').sell()).toEqual([3, 1]);
