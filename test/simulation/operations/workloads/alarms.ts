@@ -1,5 +1,5 @@
 /** Agents that set an alarm and fall asleep: each alarm that was acknowledged calls its agent, with its input. */
-import type { AgentContext } from '../../../../src/index.ts';
+import * as quorate from '../../../../src/index.ts';
 import { type Record, seconds } from '../record.ts';
 import type { Payloads } from './payloads.ts';
 import { eventually, type Workload } from './workload.ts';
@@ -10,21 +10,29 @@ export function alarms(record: Record, payloads: Payloads): Workload {
   let count = 0;
 
   return {
-    isRecent: true,
+    isMissing: quorate.defineAgent === undefined,
     run({ name, mesh, signal, rng, repeat }) {
-      const factory = ({ id, alarms }: AgentContext) => ({
-        async plan(delayMs: number) {
-          await alarms.set('remind', { delayMs, input: payloads.wrap(id) });
-          acknowledgedAt.set(id, record.now);
+      const reminder = quorate.defineAgent({
+        name: 'reminder',
+        idleMs: 200,
+        actions: {
+          plan: ({ id, alarms, flow }, delayMs: number) =>
+            flow.step('set', async () => {
+              record.count('durable calls accepted');
+              await alarms.set('remind', { delayMs, input: payloads.wrap(id) });
+              acknowledgedAt.set(id, record.now);
+            }),
         },
-        remind(input: string) {
-          if (payloads.unwrap(input) !== id) record.violated('alarms', `${id} got the input of another alarm`);
-          record.detail(`${name} reminds ${id}`);
-          record.count('alarms fired');
-          fired.add(id);
+        queries: {
+          remind({ id }, input: string) {
+            if (payloads.unwrap(input) !== id) record.violated('alarms', `${id} got the input of another alarm`);
+            record.detail(`${name} reminds ${id}`);
+            record.count('alarms fired');
+            fired.add(id);
+          },
         },
       });
-      mesh.agents.define('reminder', factory, { idleMs: 200 });
+      mesh.agents.host(reminder);
       repeat(800, async () => {
         const id = `reminder/${++count}`;
         await mesh.call(id, rng.below(5_000), { method: 'plan', timeoutMs: 25_000, signal });

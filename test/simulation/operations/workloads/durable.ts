@@ -1,28 +1,29 @@
-/** Durable methods: each accepted call changes its agent once, after all calls that were accepted before it was sent. */
-import type { AgentKindOptions, Mesh } from '../../../../src/index.ts';
+/** Actions: each accepted call changes its agent once, after all calls that were accepted before it was sent. */
+import type { HostOptions, Mesh } from '../../../../src/index.ts';
 import * as quorate from '../../../../src/index.ts';
 import { type Record, seconds } from '../record.ts';
 import { patience, type Workload } from './workload.ts';
 
 /** Undefined when the simulation runs a release that lacks it. A named import would then not load. */
-const { durable } = quorate;
+const { defineAgent } = quorate;
 const keys = ['a', 'b'];
 
-export const ledgersOn = (mesh: Mesh, kind: string, options: Pick<AgentKindOptions, 'home'> = {}) =>
-  mesh.agents.define(
-    kind,
-    ({ state, lists }) => ({
-      book: durable(async (flow, call: number) => {
-        state.count += 1;
-        lists.get('calls').push(await flow.step('check', () => call));
-        if (call % 8 === 0) await flow.sleep(1_500);
-      }),
-      read: durable(async (_flow, _none: undefined) => ({
-        count: state.count,
-        calls: await lists.get<number>('calls').slice(),
-      })),
+export const ledgersOn = (mesh: Mesh, kind: string, options: Pick<HostOptions, 'home'> = {}) =>
+  mesh.agents.host(
+    defineAgent({
+      name: kind,
+      idleMs: 300,
+      state: { count: 0 },
+      actions: {
+        async book({ state, lists, flow }, call: number) {
+          state.count += 1;
+          lists.get('calls').push(await flow.step('check', () => call));
+          if (call % 8 === 0) await flow.sleep(1_500);
+        },
+        read: async ({ state, lists }) => ({ count: state.count, calls: await lists.get<number>('calls').slice() }),
+      },
     }),
-    { idleMs: 300, initialState: { count: 0 }, ...options },
+    options,
   );
 export type Ledgers = ReturnType<typeof ledgersOn>;
 type Ledger = ReturnType<Ledgers['get']>;
@@ -30,7 +31,7 @@ type Ledger = ReturnType<Ledgers['get']>;
 /** These actions take no step, so they run before they are stored. Returns undefined if the release lacks `eager`. */
 function eagerLedger() {
   try {
-    return quorate.defineAgent?.({
+    return defineAgent?.({
       name: 'tally',
       eager: true,
       idleMs: 1_000,
@@ -87,7 +88,7 @@ export function durableCalls(record: Record): Workload {
   const books = bookKeeper(record, 'durable');
   const tally = eagerLedger();
   return {
-    isMissing: durable === undefined,
+    isMissing: defineAgent === undefined,
     run({ mesh, signal, rng, repeat }) {
       const ledgers = ledgersOn(mesh, 'ledger');
       kinds.set(mesh, ledgers);

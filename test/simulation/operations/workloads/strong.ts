@@ -1,5 +1,6 @@
 /** Strong agents that save notes. Only a rollback may lose a save that was acknowledged: no split or lost disk may. */
 import type { AgentContext, Mesh } from '../../../../src/index.ts';
+import * as quorate from '../../../../src/index.ts';
 import { type Record, seconds } from '../record.ts';
 import type { Payloads } from './payloads.ts';
 import { patience, type Workload } from './workload.ts';
@@ -32,11 +33,17 @@ function notebooks(record: Record, payloads: Payloads, kind: 'strong' | 'sleepin
 
   return {
     isRecent: true,
+    isMissing: sleeps && quorate.defineAgent === undefined,
     run({ name, mesh, signal, rng, repeat }) {
-      const factory = ({ id, state = '[]', save }: AgentContext<string>) => {
-        let kept: number[] = JSON.parse(payloads.unwrap(state));
+      const notesIn = (text: string): number[] => JSON.parse(payloads.unwrap(text));
+      const begin = (id: string, text: string): number[] => {
+        const kept = notesIn(text);
         record.detail(`${name} runs the agent ${id}, with ${kept.length} notes`);
         if (sleeps && kept.length > 0) record.count('wakes with a state');
+        return kept;
+      };
+      const factory = ({ id, state = '[]', save }: AgentContext<string>) => {
+        let kept = begin(id, state);
         return {
           async add(note: number) {
             kept = [...kept, note];
@@ -45,8 +52,24 @@ function notebooks(record: Record, payloads: Payloads, kind: 'strong' | 'sleepin
           },
         };
       };
-      // About the pause between two calls, so that some arrive while the agent falls asleep.
-      mesh.agents.define(kind, factory, sleeps ? { idleMs: 200 } : { consistency: 'strong' });
+      if (sleeps) {
+        const notebook = quorate.defineAgent({
+          name: kind,
+          // About the pause between two calls, so that some arrive while the agent falls asleep.
+          idleMs: 200,
+          state: { text: '[]' },
+          local: ({ id, state }) => void begin(id, state.text),
+          actions: {
+            add({ state }, note: number) {
+              record.count('durable calls accepted');
+              const kept = [...notesIn(state.text), note];
+              state.text = payloads.wrap(JSON.stringify(kept));
+              return kept;
+            },
+          },
+        });
+        mesh.agents.host(notebook);
+      } else mesh.agents.define(kind, factory, { consistency: 'strong' });
       let isStarted = sleeps;
       repeat(300, async () => {
         const [id, note] = [ids[rng.below(ids.length)]!, ++notes];
