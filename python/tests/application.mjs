@@ -1,24 +1,23 @@
 // What the tests of calling find in the shared node.
-import { defineAgent, durable } from 'quorate';
+import { defineAgent } from 'quorate';
 
 export default async function register(mesh) {
-  mesh.agents.define(
-    'ts-account',
-    ({ state }) => ({
-      pay: durable(async (_flow, amount = 1) => (state.total += amount)),
-      async *count(to) {
-        for (let n = 0; n < to; n++) yield n;
+  mesh.agents.host(
+    defineAgent({
+      name: 'ts-account',
+      state: { total: 0 },
+      actions: { pay: ({ state }, amount = 1) => (state.total += amount) },
+      queries: {
+        async *count(_, to) {
+          for (let n = 0; n < to; n++) yield n;
+        },
+        fail() {
+          throw new Error('overdrawn');
+        },
       },
-      fail() {
-        throw new Error('overdrawn');
-      },
-    }),
-    {
-      idleMs: 30_000,
-      initialState: { total: 0 },
-      methods: { pay: {}, count: {}, fail: {} },
+      clients: ['pay', 'count', 'fail'],
       publish: ({ total }) => total,
-    },
+    }),
   );
   mesh.agents.host(
     defineAgent({

@@ -30,8 +30,9 @@ const tally = defineAgent({
 });
 const agent = mesh.agents.host(tally).get('all');
 mesh.agents.define('saver', ({ save }) => ({ keep: (name: Name) => save(values[name]() as never) }), {
-  idleMs: 30_000,
+  consistency: 'strong',
 });
+await mesh.agents.start('saver', { id: 'saver/all' });
 
 const places: Record<string, (name: Name) => Promise<unknown>> = {
   state: agent.state,

@@ -2,7 +2,7 @@
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { type Dashboard, serveDashboard } from '../../src/http.ts';
-import { createMesh, type Mesh } from '../../src/index.ts';
+import { createMesh, defineAgent, type Mesh } from '../../src/index.ts';
 import { chromiumProgram, startBrowser } from './pages.ts';
 
 describe.skipIf(chromiumProgram === undefined)('the page of a node', () => {
@@ -115,20 +115,17 @@ describe.skipIf(chromiumProgram === undefined)('the page of a node', () => {
   });
 
   it('finds sleeping agents by a capability and by criteria', async () => {
-    await using judges = mesh.agents.define(
-      'judge',
-      ({ save }) =>
-        (language: string) =>
-          save({ language }),
-      {
-        idleMs: 600_000,
-        capabilities: ['law'],
-        initialState: { language: 'ts' },
-        metadata: ({ language }) => ({ language }),
-      },
-    );
+    const judge = defineAgent({
+      name: 'judge',
+      idleMs: 600_000,
+      capabilities: ['law'],
+      state: { language: 'ts' },
+      actions: { learn: ({ state }, language: string) => void Object.assign(state, { language }) },
+      metadata: ({ language }) => ({ language }),
+    });
+    await using judges = mesh.agents.host(judge);
     for (const key of ['py', 'ts']) {
-      await mesh.call(judges.get(key).id, key);
+      await judges.get(key).learn(key);
       await mesh.agents.stop(`judge/${key}`);
     }
     const field = page.getByRole('searchbox');

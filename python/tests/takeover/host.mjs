@@ -1,19 +1,22 @@
 // The twin of host.py.
-import { durable } from 'quorate';
+import { defineAgent } from 'quorate';
 
 export default function register(mesh) {
   const report = (what, round) => mesh.call('witness', `ts ${what} ${round}`, { timeoutMs: 170_000 });
-  mesh.agents.define(
-    'ts',
-    ({ state }) => ({
-      add: durable(async (flow, round) => {
-        await flow.step('once', () => report('method', round));
-        state.rounds.push(round);
-        await flow.step('hold', () => report('hold', round));
-        return state.rounds;
-      }),
+  mesh.agents.host(
+    defineAgent({
+      name: 'ts',
+      idleMs: 60_000,
+      state: { rounds: [] },
+      actions: {
+        async add({ state, flow }, round) {
+          await flow.step('once', () => report('method', round));
+          state.rounds.push(round);
+          await flow.step('hold', () => report('hold', round));
+          return state.rounds;
+        },
+      },
     }),
-    { idleMs: 60_000, initialState: { rounds: [] } },
   );
   mesh.workflows.define('ts', async (flow, round) => {
     await flow.step('once', () => report('workflow', round));

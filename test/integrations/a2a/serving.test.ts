@@ -9,6 +9,7 @@ import {
   type AgentMetadata,
   type CallContext,
   createMesh,
+  defineAgent,
   PublicError,
 } from '../../../src/index.ts';
 import { clientOf, outcomeOf, resultsOf, stateOf, token, View, valuesOf } from './served.ts';
@@ -181,9 +182,9 @@ describe('an agent', () => {
 
   it('may be asleep, or any replica of a kind', async () => {
     const { mesh, answer } = await served(() => 'unused', { agents: ['ada', 'chat/7', 'twin@*'], method: 'say' });
-    const agent = () => ({ say: (text: string) => `${text}!` });
-    mesh.agents.define('chat', agent, { idleMs: 1_000 });
-    mesh.agents.define('twin', agent, { count: 2, methods: { say: {} } });
+    const say = (text: string) => `${text}!`;
+    mesh.agents.host(defineAgent({ name: 'chat', queries: { say: (_, text: string) => say(text) }, clients: ['say'] }));
+    mesh.agents.define('twin', () => ({ say }), { count: 2, methods: { say: {} } });
     const to = (id: string) => clientOf(new URL(`../${id}/`, url).href, 'JSONRPC', answer);
     for (const id of ['chat%2F7', 'twin@*']) expect(resultsOf(await (await to(id)).send('hi'))).toEqual(['hi!']);
     expect((await (await to('twin@*')).card()).skills).toMatchObject([{ id: 'say' }]);

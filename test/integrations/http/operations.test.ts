@@ -50,7 +50,7 @@ it('lists, calls and streams agents', async () => {
 });
 
 it('attaches to calls, and watches agents', async () => {
-  const kind = mesh.agents.define('lamp', () => ({}), { idleMs: 1_000, initialState: {}, publish: () => 'off' });
+  const kind = mesh.agents.host(defineAgent({ name: 'lamp', actions: { on() {} }, publish: () => 'off' }));
   expect((await api.ok('agents/attach', { agent: 'lamp/a', method: 'on', key: 'k' })).id).toMatch(/^lamp\/a\/on:/);
   expect(items(await api.ok('agents/watch', { agent: 'lamp/a' }, {}, 1))).toEqual([{ state: 'off' }]);
   await kind[Symbol.asyncDispose]();

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
-import type { AgentContext, Mesh } from '../../../src/index.ts';
+import { type AgentContext, defineAgent, type Mesh } from '../../../src/index.ts';
 import { dateOf } from '../../../src/protocols/pbft/replicated.ts';
 import { decodeEntry, nameIn, type SignedEntry, signEntry } from '../../../src/protocols/store/archive/format.ts';
 import type { MemoryObjectStore } from '../../storage/objects/memory-store.ts';
@@ -299,11 +299,16 @@ test('deleted agents leave the store after the retention, and the others stay', 
   await using world = await archivedMesh({ nodes: 1 }, { keepMs: 3_600_000 });
   const { agents } = world.nodes[0] as Mesh;
   const factory = ({ save }: AgentContext<unknown>) => ({ keep: (state: unknown) => save(state) });
-  const users = agents.define('user', factory, { idleMs: 1_000 });
+  // A message would be stored too, as a second large value.
+  const kept: Record<string, unknown> = { small: 'secret 1', large: ['secret 2', small], other: ['still here', large] };
+  const user = defineAgent({
+    name: 'user',
+    idleMs: 1_000,
+    actions: { keep: ({ state, key }) => void Object.assign(state, { kept: kept[key] }) },
+  });
+  const users = agents.host(user);
   agents.define('helper', factory, { consistency: 'eventual' });
-  await users.get('small').keep('secret 1');
-  await users.get('large').keep(['secret 2', small]);
-  await users.get('other').keep(['still here', large]);
+  for (const key of Object.keys(kept)) await users.get(key).keep();
   await (await agents.start<ReturnType<typeof factory>>('helper', { id: 'helper' })).keep('secret 3');
   await world.advance(100_000);
   for (const id of ['user/small', 'user/large', 'helper']) await agents.delete(id);

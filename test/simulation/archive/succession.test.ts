@@ -1,6 +1,7 @@
 /** Successors, copies and paused writers beside a mesh, in one archive. */
 import { expect, it } from 'vitest';
 import { pause, seededRng } from '../../../src/base/runtime/clock.ts';
+import { defineAgent } from '../../../src/index.ts';
 import { chooseGroup, groupsIn } from '../../../src/node/backup/archived-groups.ts';
 import { promote } from '../../../src/node/backup/claims.ts';
 import { headKey } from '../../../src/protocols/store/archive/head.ts';
@@ -179,7 +180,12 @@ scenario('of nodes that start together, one ends up with the mesh', 'take-over',
 });
 
 scenario('work that never ends does not hold up the last write', 'take-over', async (all, first) => {
-  const stuck = first.mesh.agents.define('stuck', () => ({ hang: () => new Promise(() => {}) }), { idleMs: 1_000 });
+  const definition = defineAgent({
+    name: 'stuck',
+    queries: { hang: () => new Promise(() => {}) },
+    retryQueries: false,
+  });
+  const stuck = first.mesh.agents.host(definition);
   const call = Promise.allSettled([stuck.get('one').hang()]);
   const confirmed = load(all, first);
   await all.wait(2_000);

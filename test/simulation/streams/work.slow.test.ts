@@ -1,6 +1,6 @@
 /** Agents, steps and tasks that die while they write, in whole simulated meshes. */
 import { expect, test } from 'vitest';
-import type { AgentContext, Mesh, StreamEntry } from '../../../src/index.ts';
+import { type AgentContext, defineAgent, type Mesh, type StreamEntry } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
 import { quiet } from '../../mesh/mesh-nodes.ts';
 
@@ -139,11 +139,15 @@ test('an agent that sleeps stays awake while it writes, and its streams outlast 
   const { model } = scripted(mesh);
   const signals: AbortSignal[] = [];
   for (const node of workers) {
-    const factory = ({ streams, signal }: AgentContext) => {
-      signals.push(signal);
-      return { ask: (name: string) => void streams.get(name).pipeFrom(model(node)) };
-    };
-    node.agents.define('chat', factory, { idleMs: 1_000 });
+    const chat = defineAgent({
+      name: 'chat',
+      idleMs: 1_000,
+      local: ({ signal }) => void signals.push(signal),
+      actions: {
+        ask: ({ streams, flow }, name: string) => flow.step('ask', () => void streams.get(name).pipeFrom(model(node))),
+      },
+    });
+    node.agents.host(chat);
   }
   await mesh.advance(2_000);
   await page.streams.get('chat/other').append('of no agent');

@@ -1,6 +1,6 @@
 /** Everything that reads a large value meets a cold one while the store is down, and goes on when it is back. */
 import { expect, onTestFinished, test } from 'vitest';
-import { type AgentContext, durable, type Mesh } from '../../../src/index.ts';
+import { type AgentContext, defineAgent, type Mesh, type QueryContext } from '../../../src/index.ts';
 import { archivedMesh } from '../archive/archived-mesh.ts';
 
 const text = 'cold '.repeat(10_000);
@@ -95,25 +95,25 @@ test('a workflow waits in its replay, and in a step without retries', async () =
 
 test.each(['state', 'list'])('a sleeping agent with a cold %s, and its durable call', async (where) => {
   const { a, fail, recover } = await start();
-  const kind = a.agents.define(
-    'user',
-    ({ state, lists }) => {
-      const read = async () => state.text + (await lists.get<string>('l').slice()).join('');
-      return {
-        read,
-        write: durable(async () => {
-          if (where === 'state') state.text = text;
-          else lists.get('l').push(text);
-        }),
-        later: durable(async (flow) => {
-          await flow.event('go');
-          return (await read()).length;
-        }),
-      };
+  const read = async ({ state, lists }: Pick<QueryContext<{ text: string }>, 'state' | 'lists'>) =>
+    state.text + (await lists.get<string>('l').slice()).join('');
+  const user = defineAgent({
+    name: 'user',
+    idleMs: 1_000,
+    state: { text: '' },
+    actions: {
+      write({ state, lists }) {
+        if (where === 'state') state.text = text;
+        else lists.get('l').push(text);
+      },
+      async later(context) {
+        await context.flow.event('go');
+        return (await read(context)).length;
+      },
     },
-    { idleMs: 1_000, initialState: { text: '' } },
-  );
-  const ada = kind.get('ada');
+    queries: { read },
+  });
+  const ada = a.agents.host(user).get('ada');
   await ada.write();
   const run = await ada.later.start(undefined);
   await fail();

@@ -1,6 +1,6 @@
 /** Optimistic runs whose owners are killed and cut off. Each step returns something new, so a lost result shows. */
 import { expect, it } from 'vitest';
-import { durable, type Flow, type Mesh } from '../../../src/index.ts';
+import type { Flow, Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { maxUnstored } from '../../../src/work/workflows/run/core/state.ts';
 import { Scene } from '../../work/workflows/scene.ts';
@@ -12,9 +12,7 @@ const length = 240;
 /** A step's own number, and what the code knew when it began. */
 type Link = { readonly id: number; readonly after: number; readonly now: number };
 
-const cases = seeds(costly(2)).flatMap((seed) => ['workflow', 'method'].map((sort) => ({ seed, sort })));
-
-it.each(cases)('a $sort tells others only what its history keeps, seed $seed', async ({ seed, sort }) => {
+it.each(seeds(costly(2)))('a workflow tells others only what its history keeps, seed %i', async (seed) => {
   await using mesh = await simulateMesh({ nodes: 5, validators: 1, seed });
   const [first, ...hosts] = mesh.nodes;
   // Far enough apart that each owner has become optimistic again.
@@ -53,14 +51,9 @@ it.each(cases)('a $sort tells others only what its history keeps, seed $seed', a
     return chain;
   };
   first.workflows.define('hears', (_, id: number) => told.push(id));
-  const agentOn = (node: Mesh) => () => ({ run: durable(codeOn(node), optimistic) });
-  for (const node of hosts) {
-    node.workflows.define('chain', codeOn(node), optimistic);
-    node.agents.define('chain', agentOn(node), { idleMs: 60_000, initialState: {} });
-  }
+  for (const node of hosts) node.workflows.define('chain', codeOn(node), optimistic);
   await mesh.advance(2_000);
-  const agent = first.agents.get<ReturnType<ReturnType<typeof agentOn>>>('chain', 'a');
-  const run = await (sort === 'method' ? agent.run.start() : first.workflows.start<number[]>('chain'));
+  const run = await first.workflows.start<number[]>('chain');
   const chain = await run.result();
   const links = (await run.steps()).filter(({ name }) => name.startsWith('link')).map(({ result }) => result as Link);
   expect(links.map(({ id }) => id)).toEqual(chain.slice(1));
