@@ -10,7 +10,7 @@
  * - `--streams` (default: 5,000): streams of each sort that are opened at once.
  *
  * The agents that are woken are drawn at random from all, and a wrong state fails the run. A failover ends when the
- * agent has saved on the other host and answered. `sleepingFailoverMs` is for an awake agent with `idleMs`. A stream
+ * agent has saved on the other host and answered. `sleepingFailoverMs` is for a durable agent that is awake. A stream
  * counts as open if it delivered an item before any got its second, and then delivered that too and ended.
  */
 import { join } from 'node:path';

@@ -1,5 +1,5 @@
 /**
- * What a turn of `chatAgent` costs as its history grows, and durable calls beside Restate and Rivet.
+ * What a turn of `defineChat` costs as its history grows, and durable calls beside Restate and Rivet.
  *
  *   npm run bench -- chat [--json] [--rounds 3 --seconds 3 --samples 30 --paced 2 --longTurns 3]
  *

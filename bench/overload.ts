@@ -11,7 +11,7 @@
 import { randomUUID } from 'node:crypto';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { chatAgent } from '../src/ai-sdk.ts';
+import { chatsOf, defineChat } from '../src/ai-sdk.ts';
 import { createMesh, defineAgent, isQuorateError } from '../src/index.ts';
 import { startServer, validatorsIn } from './chat/paced.ts';
 import { dueTimesIn, pacedModel } from './chat/paced-model.ts';
@@ -43,7 +43,9 @@ const starting = others.map((mesh) => startServer(place, { mesh, onlyValidates: 
 const [mesh] = await Promise.all([createMesh(own), ...starting]);
 const model = pacedModel({ tokens, gapMs }, () => seen.modelCalls++);
 // Each question has a new chat. If those stayed awake, memory would grow with the answers, and not with the load.
-const chats = chatAgent(mesh, 'chat', () => ({ model }), { idleMs: 1_000 });
+const definition = defineChat({ name: 'chat', idleMs: 1_000, settings: () => ({ model }) });
+mesh.agents.host(definition);
+const chats = chatsOf(mesh, definition);
 
 /** Refused requests whose bodies are unread. They are used again, so that making the load takes little of the thread. */
 const unread: Request[] = [];

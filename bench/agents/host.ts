@@ -3,15 +3,19 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type * as Quorate from '../../src/index.ts';
 
 process.on('disconnect', () => process.exit());
-const { createMesh }: typeof Quorate = await import(new URL('dist/index.js', import.meta.url).href);
+const { createMesh, defineAgent }: typeof Quorate = await import(new URL('dist/index.js', import.meta.url).href);
 const mesh = await createMesh(JSON.parse(process.argv[2] ?? '') as Quorate.MeshOptions);
 const streams = Number(process.argv[3]);
 
-const user = ({ state, save }: Quorate.AgentContext<string>) => ({
-  write: (text: string) => save(text),
-  read: () => state,
+const user = defineAgent({
+  name: 'user',
+  idleMs: 1_000,
+  eager: true,
+  state: { text: '' },
+  actions: { write: ({ state }, text: string) => void Object.assign(state, { text }) },
+  queries: { read: ({ state }) => state.text },
 });
-mesh.agents.define('user', user, { idleMs: 1_000 });
+mesh.agents.host(user);
 
 const counter = ({ state = 0, save }: Quorate.AgentContext<number>) => ({
   async add() {
@@ -21,7 +25,15 @@ const counter = ({ state = 0, save }: Quorate.AgentContext<number>) => ({
   },
 });
 mesh.agents.define('strong', counter, { consistency: 'strong' });
-mesh.agents.define('awake', counter, { idleMs: 600_000 });
+
+const awake = defineAgent({
+  name: 'awake',
+  idleMs: 600_000,
+  eager: true,
+  state: { count: 0 },
+  actions: { add: ({ state }) => ({ count: ++state.count, node: mesh.id }) },
+});
+mesh.agents.host(awake);
 
 function speaker() {
   let gate = Promise.withResolvers<void>();

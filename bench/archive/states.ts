@@ -3,26 +3,28 @@ import assert from 'node:assert/strict';
 import { randomFillSync } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
-import type { AgentContext, Mesh } from '../../src/index.ts';
+import { defineAgent, type Mesh } from '../../src/index.ts';
 import { type Cluster, progress } from './cluster.ts';
 
 /** Files shrink within about 15 s, so disks that have not for this long have settled. */
 const settledMs = 30_000;
 
-function usersOf(mesh: Mesh) {
-  const user = ({ state, save }: AgentContext<Uint8Array>) => ({
-    async fill(bytes: number) {
-      const random = randomFillSync(new Uint8Array(bytes));
-      await save(random);
-      return crc32(random);
+const user = defineAgent({
+  name: 'user',
+  idleMs: 100,
+  state: { random: new Uint8Array() },
+  actions: {
+    // Not in a step, whose result would be stored beside the state.
+    fill({ state }, bytes: number) {
+      state.random = randomFillSync(new Uint8Array(bytes));
+      return crc32(state.random);
     },
-    hash: () => state && crc32(state),
-  });
-  return mesh.agents.define('user', user, { idleMs: 100 });
-}
+  },
+  queries: { hash: ({ state }) => crc32(state.random) },
+});
 
 export async function fill(cluster: Cluster, gb: number, stateMB: number) {
-  const users = usersOf(cluster.mesh);
+  const users = cluster.mesh.agents.host(user);
   const bytes = Math.round(stateMB * 1e6);
   const count = Math.ceil((gb * 1e9) / bytes);
   const hashes: number[] = [];
@@ -53,7 +55,7 @@ export async function fill(cluster: Cluster, gb: number, stateMB: number) {
 
 /** Checks that all agents are there. Wakes up to `most` of all ages, one at a time, and checks their states. */
 export async function wakeTimes(mesh: Mesh, hashes: readonly number[], most: number): Promise<number[]> {
-  const users = usersOf(mesh);
+  const users = mesh.agents.host(user);
   assert.equal((await Array.fromAsync(mesh.agents.all('user'))).length, hashes.length);
   const times: number[] = [];
   for (let n = 0; n < hashes.length; n += Math.ceil(hashes.length / most)) {

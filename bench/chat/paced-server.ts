@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { createUIMessageStreamResponse, streamText, toUIMessageStream } from 'ai';
-import { chatAgent } from '../../src/ai-sdk.ts';
+import { chatsOf, defineChat } from '../../src/ai-sdk.ts';
 import { serveClients } from '../../src/http.ts';
 import { createMesh, type MeshOptions } from '../../src/index.ts';
 import { question } from './model.ts';
@@ -34,7 +34,9 @@ const pace = { tokens: 0, gapMs: 0 };
 let modelCalls = 0;
 const model = pacedModel(pace, () => void modelCalls++);
 const mesh = config.mesh && (await createMesh(config.mesh));
-const chats = mesh && !config.onlyValidates ? chatAgent(mesh, 'chat', () => ({ model })) : undefined;
+const chat = defineChat({ name: 'chat', settings: () => ({ model }) });
+if (!config.onlyValidates) mesh?.agents.host(chat);
+const chats = mesh && chatsOf(mesh, chat);
 
 async function ask(key: string, onText: (text: string) => void): Promise<void> {
   const body = JSON.stringify({ message: question() });

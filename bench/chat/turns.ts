@@ -1,4 +1,4 @@
-/** Times turns of `chatAgent` on a member with one validator, and the same turns on the AI SDK alone. */
+/** Times turns of `defineChat` on a member with one validator, and the same turns on the AI SDK alone. */
 import {
   convertToModelMessages,
   createUIMessageStreamResponse,
@@ -6,8 +6,8 @@ import {
   toUIMessageStream,
   type UIMessage,
 } from 'ai';
-import { type ChatAgent, chatAgent } from '../../src/ai-sdk.ts';
-import { createMesh } from '../../src/index.ts';
+import { type ChatOptions, type Chats, chatsOf, defineChat } from '../../src/ai-sdk.ts';
+import { createMesh, type Mesh } from '../../src/index.ts';
 import { quantile } from '../harness.ts';
 import { inParallel, until } from '../peers/loops.ts';
 import { Place } from '../peers/place.ts';
@@ -44,7 +44,13 @@ async function timed(respond: (request: Request) => Promise<Response>): Promise<
   return { whole, prompt, rest: whole - prompt, firstToken };
 }
 
-const turn = (chats: ChatAgent, key: string): Promise<Times> => timed((request) => chats.respond(key, request));
+function hostChats(mesh: Mesh, options: ChatOptions = {}): Chats {
+  const chat = defineChat({ name: 'chat', settings, ...options });
+  mesh.agents.host(chat, { idleMs: 3_600_000, replace: true });
+  return chatsOf(mesh, chat);
+}
+
+const turn = (chats: Chats, key: string): Promise<Times> => timed((request) => chats.respond(key, request));
 
 const plainTurn = (history: readonly UIMessage[]): Promise<Times> =>
   timed(async (request) => {
@@ -62,14 +68,13 @@ const median = (all: readonly Times[], part: keyof Times): number =>
 export async function measureTurns(samples: number): Promise<Readonly<Record<string, number>>> {
   await using place = new Place();
   await using mesh = await createMesh({ mode: 'cluster', ...JSON.parse(await systems.quorate.serve(place)) });
-  const idleMs = 3_600_000;
   const shortKeys = Array.from({ length: samples }, (_, n) => `short-${n}`);
   const usedBytes = async (): Promise<number> => (await mesh.coordination.storage()).usedBytes;
   const ended = (): Promise<void> =>
     until('The end of the turns', async () => (await mesh.workflows.list({ open: true })).length === 0, 1);
 
   // Real turns make the histories. Whole prompts would only make that slow.
-  const filling = chatAgent(mesh, 'chat', settings, { idleMs, promptTurns: 0 });
+  const filling = hostChats(mesh, { promptTurns: 0 });
   await Promise.all([
     inParallel(999, 2, () => turn(filling, 'long')),
     ...shortKeys.map((key) => inParallel(9, 1, () => turn(filling, key))),
@@ -77,7 +82,7 @@ export async function measureTurns(samples: number): Promise<Readonly<Record<str
   await ended();
   for (const key of ['long', ...shortKeys]) await mesh.agents.stop(`chat/${key}`);
 
-  const chats = chatAgent(mesh, 'chat', settings, { idleMs, replace: true });
+  const chats = hostChats(mesh);
   async function turnAfter(turns: number, key: string): Promise<Times> {
     const times = await turn(chats, key);
     if (marks.messages !== 2 * turns + 1)

@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
 import type { LanguageModel } from 'ai';
-import { chatAgent } from '../../src/ai-sdk.ts';
+import { defineChat } from '../../src/ai-sdk.ts';
 import { serveClients } from '../../src/http.ts';
 import { createMesh } from '../../src/index.ts';
 import { limits } from '../../templates/chat/limits.ts';
@@ -32,7 +32,7 @@ const model = {
 } as unknown as LanguageModel;
 
 const mesh = await createMesh();
-chatAgent(mesh, 'chat', () => ({ model }), { files: 'references' });
+mesh.agents.host(defineChat({ name: 'chat', settings: () => ({ model }) }));
 const server = createServer().listen(0, '127.0.0.1');
 await once(server, 'listening');
 serveClients(mesh, { server });

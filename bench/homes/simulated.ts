@@ -1,6 +1,6 @@
 /** The figures of `bench/homes.ts` that come from simulated meshes, in virtual time. */
 import assert from 'node:assert/strict';
-import { chatAgent } from '../../src/ai-sdk.ts';
+import { chatsOf, defineChat } from '../../src/ai-sdk.ts';
 import { seededRng } from '../../src/base/runtime/clock.ts';
 import { defineAgent, type Mesh } from '../../src/index.ts';
 import { resolveSimulation } from '../../src/testing/options.ts';
@@ -32,9 +32,11 @@ export async function regionFigures(): Promise<Record<'zoneCallMs' | 'zoneFirstT
   });
   const counter = counterIn('byKey');
   const model = instantModel(() => undefined);
+  const chat = defineChat({ name: 'chat', home: 'byKey', settings: () => ({ model }) });
   const chats = sim.nodes.map((node) => {
     node.agents.host(counter, { idleMs: 600_000 });
-    return chatAgent(node, 'chat', () => ({ model }), { home: 'byKey', idleMs: 600_000 });
+    node.agents.host(chat, { idleMs: 600_000 });
+    return chatsOf(node, chat);
   });
   await untilSeated(sim, sim.nodes);
   const [callMs, tokenMs]: [number[], number[]] = [[], []];

@@ -5,13 +5,16 @@ process.on('disconnect', () => process.exit());
 const { createMesh, defineAgent }: typeof Quorate = await import(new URL('dist/index.js', import.meta.url).href);
 const mesh = await createMesh(JSON.parse(process.argv[2] ?? '') as Quorate.MeshOptions);
 
-// A plain save fills the store sooner than an action, which also leaves a run.
-mesh.agents.define('reviewer', ({ save }) => ({ learn: (language: string) => save({ language }) }), {
+const reviewer = defineAgent({
+  name: 'reviewer',
   idleMs: 1_000,
+  eager: true,
   capabilities: ['review'],
-  initialState: { language: 'none' },
+  state: { language: 'none' },
+  actions: { learn: ({ state }, language: string) => void Object.assign(state, { language }) },
   metadata: ({ language }) => ({ language }),
 });
+mesh.agents.host(reviewer);
 
 const voter = defineAgent({
   name: 'voter',
