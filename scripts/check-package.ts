@@ -267,7 +267,7 @@ step('a program in TypeScript compiles, declarations checked', () => {
 /** Imports only `quorate`, although some of the inferred types are exported by other entry points. */
 const library = `import { createMesh } from 'quorate';
 export const mesh = await createMesh();
-export const { registry, membership, coordination, agents, workflows, outbox, variables, infrastructure } = mesh;
+export const { registry, membership, coordination, agents, workflows, variables, infrastructure } = mesh;
 export const status = mesh.status();
 export const { peers, feeds, coordination: { zone, replica } } = status;
 export const { findings } = mesh.health();

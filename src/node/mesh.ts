@@ -29,7 +29,6 @@ import type { AgentRef } from '../protocols/messaging/ref.ts';
 import type { Registry } from '../protocols/registry/registry.ts';
 import type { Variables } from '../protocols/variables/variables.ts';
 import type { OperationsLog } from '../work/operations-log/operations-log.ts';
-import type { Outbox } from '../work/outbox/outbox.ts';
 import type { Schedules } from '../work/schedules/schedules.ts';
 import type { Streams } from '../work/streams/streams.ts';
 import type { Workflows } from '../work/workflows/workflows.ts';
@@ -115,13 +114,6 @@ export interface Mesh<Custom = Record<string, Value>, Services = Record<string, 
    * for await (const { by, verb, reason } of mesh.operationsLog.list({ target: 'order/7' })) console.log(by, verb, reason);
    */
   readonly operationsLog: OperationsLog;
-  /**
-   * Stores messages on disk while the rest of the mesh is unreachable, and sends them when the connection returns.
-   *
-   * @example
-   * await mesh.outbox.cast('head-office', { sold: 3 });
-   */
-  readonly outbox: Outbox;
   /**
    * Yjs documents that agents, devices and pages edit together, also offline.
    *
