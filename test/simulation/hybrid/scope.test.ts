@@ -103,5 +103,4 @@ it('no member can take the zone of nodes with another mode from them', async () 
   await node.stop();
   const back = await mesh.restart(node);
   expect(await back.coordination.counter('builds', { scope: 'zone' }).add(5)).toBe(10);
-  await back.outbox.cast('nobody', 1);
 });
