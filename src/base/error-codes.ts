@@ -392,7 +392,6 @@ export type ErrorCode =
    * - A person rejected a workflow's request for approval, or the run has already ended.
    * - An agent is not a participant of a vote, has already voted, or runs on another node.
    * - A node that is not a validator voted on a change of validators.
-   * - The node has `replicate: 'zone'`, and the operation needs the whole mesh.
    *
    * What to do: Give a client a new token with the grant that it needs. In a workflow, catch the error to handle a
    * rejection. Otherwise, send the request from the agent's own node, or from a validator.

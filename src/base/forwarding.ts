@@ -1,7 +1,6 @@
 /** What a mesh offers beyond its public API: to adapters, to its operations, and to the proxies of code in clients. */
 
 import { agentInIds } from './access/owned-ids.ts';
-import { QuorateError } from './errors.ts';
 import type { LoadControl } from './load/load-control.ts';
 import type { Clock } from './runtime/clock.ts';
 
@@ -215,12 +214,7 @@ export interface ParkedCalls {
   readonly problems: readonly string[];
 }
 
-/** Throws `NOT_PERMITTED` for a node that holds only its zone. */
-export function deploysOf({ agents }: { readonly agents: object }): DeployControl {
-  if (deploys in agents) return agents[deploys] as DeployControl;
-  const text = "A node with replicate: 'zone' cannot check open runs. Use a node that knows the whole mesh.";
-  throw new QuorateError('NOT_PERMITTED', text);
-}
+export const deploysOf = ({ agents }: { readonly agents: object }): DeployControl => Reflect.get(agents, deploys);
 
 /** `mesh.variables` has its `DefineFor` under this key. */
 export const forSubject: unique symbol = Symbol.for('quorate.forSubject');

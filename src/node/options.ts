@@ -2,7 +2,6 @@
 
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { AccessGrant } from '../base/access/access.ts';
-import type { Earlier } from '../base/deprecated.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import type { Logger, LogLevels } from '../base/reporting/log.ts';
 import type { Value } from '../base/value.ts';
@@ -175,25 +174,6 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    */
   readonly mirrorAccess?: boolean;
   /**
-   * Which agents, variables and rate limits of other nodes this node keeps track of.
-   * - `all`: Those of every node.
-   * - `zone`: Only those of its own zone. It looks up the rest on demand, which lets a small device join a large mesh.
-   *   This needs `mode: 'hybrid'`. See docs/reference/older-ways.md.
-   *
-   * A node with `zone` differs in these ways:
-   * - `lookup`, `query`, `resolve`, `count`, `tools` and `watch` see its zone, and the last 32 other nodes on which a
-   *   search found an agent. Barriers, votes and `affects` cover only these agents.
-   * - If no known agent matches, calls and `registry.find` search the whole mesh, with criteria of up to about 1,000
-   *   bytes. They fail with `NOT_DELIVERED` while no member with `all` is reachable, so run at least one such member,
-   *   and preferably three.
-   * - `mesh.agents` throws `NOT_PERMITTED`. So do `callAll` and `castAll` by criteria, unless you pass
-   *   `resolve: { scope: 'zone' }`.
-   * - Its first variable, breaker, limit or monitor without `scope: 'zone'` fetches that kind of state from all nodes.
-   * - It can take a minute to notice that an agent's id is already taken in another zone.
-   * @defaultValue `'all'`
-   */
-  readonly replicate?: 'all' | 'zone';
-  /**
    * The version of your application, such as `v42` or the hash of a commit: 1 to 64 characters of
    * `a-z A-Z 0-9 . _ - + @ : /`. It labels this node, and the runs that its code works on.
    * @defaultValue the value of `QUORATE_RELEASE`
@@ -356,7 +336,7 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
      * @defaultValue 64 MiB
      */
     readonly maxMessageBytes?: number;
-  } & Earlier['calls'];
+  };
   /**
    * How nodes join and leave. The failure detector itself needs no tuning. It raises false alarms only when the event
    * loop is blocked, so run heavy computation in worker threads.
@@ -539,12 +519,6 @@ export interface CoordinationOptions {
    * @defaultValue a third of the free disk space, adjusted as that changes. Without a disk, an eighth of the memory
    */
   readonly quotaBytes?: number;
-  /**
-   * Has no effect, because larger chunks made no save faster. `true` logs a warning.
-   * @defaultValue false
-   * @deprecated Leave it out. Values that were stored with it still open.
-   */
-  readonly largeChunks?: boolean;
 }
 
 /** The fields of a `defineStateMachine` result that the options need. */

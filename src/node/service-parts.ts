@@ -36,7 +36,6 @@ import type { HomeChannels } from './health/mesh-homes.ts';
 import type { WorkWatch } from './health/work-watch.ts';
 import type { Platform, PlatformCoordination } from './platform.ts';
 import type { SubjectData, SubjectParts } from './subjects/inventory.ts';
-import type { noAgents } from './wiring/zone-only.ts';
 
 export interface Parts {
   readonly platform: Platform<unknown>;
@@ -78,9 +77,8 @@ export interface Parts {
   readonly workflows: HomeWorkflows & FeatureWorkflows;
   /** Logs each text once. */
   readonly warn: (text: string) => void;
-  /** A node that holds only its zone refuses all operations on agents, and knows no `hosts`. */
-  readonly agents: (MeshAgents | ReturnType<typeof noAgents>) & FeatureAgents;
-  readonly hosts: KindHosts | undefined;
+  readonly agents: MeshAgents & FeatureAgents;
+  readonly hosts: KindHosts;
   /** Services add theirs when they start. */
   readonly agentPlugins: AgentPlugin[];
   readonly definitions: Definitions;

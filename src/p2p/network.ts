@@ -145,6 +145,8 @@ export interface Network {
   ban(peer: NodeId, forMs: number, reason: string): void;
   /** Closes all connections to a peer, and refuses new ones for good. The peer is told why when it dials. */
   exclude(peer: NodeId): void;
+  /** Closes all connections to a peer, and refuses it with `detail` until it has restarted with a later epoch. */
+  turnAway(peer: NodeId, epoch: number, detail: string): void;
   /**
    * Replaces the key of a network that has one. New connections are made with the first key, and accepted with any.
    * With `holders`, the connections to all other peers end.

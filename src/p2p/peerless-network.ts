@@ -20,6 +20,7 @@ export function peerlessNetwork(self: NodeId): Network {
     hangUp: nothing,
     ban: nothing,
     exclude: nothing,
+    turnAway: nothing,
     setKeys: nothing,
     isConnected: () => false,
     peers: () => [],

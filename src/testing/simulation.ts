@@ -180,7 +180,7 @@ class Simulation implements SimulatedMesh {
       for (const machine of site.machines) await this.#boot(machine);
       await this.#until(() => site.hasMet, `The nodes of '${name}' have not found each other`);
       const sees = ({ machines }: Circle, peer: string): boolean =>
-        machines.every(({ mesh, options }) => options.replicate === 'zone' || (mesh && linksOf(mesh.links).isUp(peer)));
+        machines.every(({ mesh }) => mesh && linksOf(mesh.links).isUp(peer));
       if (site.invitation !== undefined)
         await this.#until(() => sees(site, hubName) && sees(hub, name), `The site '${name}' has not reached its hub`);
     }
@@ -530,7 +530,7 @@ class Simulation implements SimulatedMesh {
         return parts;
       },
     });
-    if (this.#replays && options.replicate !== 'zone') (deploysOf(mesh) as Deploys).audit(auditWith);
+    if (this.#replays) (deploysOf(mesh) as Deploys).audit(auditWith);
     this.#meshes.add(mesh);
     machine.mesh = mesh;
     return mesh;

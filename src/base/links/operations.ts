@@ -24,7 +24,7 @@ export interface OperatorContext extends Attribution {
   permit(operand: Operand): Promise<void>;
 }
 
-/** `mesh.workflows` has its `FindSite` under this key, unless the node holds only its zone. */
+/** `mesh.workflows` has its `FindSite` under this key. */
 export const findSite: unique symbol = Symbol.for('quorate.findSite');
 
 /** Resolves with the linked site that has all of an operand. */

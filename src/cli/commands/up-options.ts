@@ -85,11 +85,6 @@ export const input = {
     "wait this long for the answer (default: the hub's, or 10s)",
     period,
   ),
-  replicate: option(
-    '--replicate <part>',
-    "'all' (default), or 'zone' to keep only this zone's data, which needs --hybrid",
-    oneOf('all', 'zone'),
-  ),
   dataDir: option(
     '--data-dir <dir>',
     'store the identity and data here (default: a directory per user and mesh)',
@@ -281,7 +276,7 @@ function modeAndLinks(options: Options): Pick<MeshOptions, 'mode' | 'link' | 'ac
 
 /** Converts the flags to mesh options. Does not validate them, because `createMesh` does. */
 export function meshOptions(options: Options, logger: Logger, piped: string): MeshOptions {
-  const { mesh, name, zone, replicate, dataDir, listen, announce: announced, relay, bootstrap, allow } = options;
+  const { mesh, name, zone, dataDir, listen, announce: announced, relay, bootstrap, allow } = options;
   const { home, release, validators, f, group, anchor, found, durable, trustChanges } = options;
   const coordination = {
     validators,
@@ -295,7 +290,7 @@ export function meshOptions(options: Options, logger: Logger, piped: string): Me
     durable: durable === false || (options.ephemeral && dataDir === undefined) ? false : undefined,
     changes: trustChanges ? 'trust' : undefined,
   };
-  const chosen = { mesh, name, zone, home, replicate, dataDir, listen, announce: announced, relay, bootstrap, allow };
+  const chosen = { mesh, name, zone, home, dataDir, listen, announce: announced, relay, bootstrap, allow };
   const discover = options.ephemeral ? false : undefined;
   const { networkKeyFile: keyFile } = options;
   const readKey = () => (isStandardInput(keyFile) ? networkKeyIn(piped, 'standard input') : readNetworkKey(keyFile));

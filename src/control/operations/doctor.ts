@@ -1,7 +1,7 @@
 /** The checks that run inside a node, and the findings of all others. `quorate doctor` adds those that must run outside it. */
 import { ignoring } from '../../base/catching.ts';
 import { messageOf } from '../../base/errors.ts';
-import { deploys, deploysOf } from '../../base/forwarding.ts';
+import { deploysOf } from '../../base/forwarding.ts';
 import { surveyOf } from '../../base/reporting/activity.ts';
 import { type Finding, ok, warn } from '../../base/reporting/finding.ts';
 import type { Mesh } from '../../node/mesh.ts';
@@ -66,7 +66,6 @@ async function examine(mesh: Mesh, facts: Facts, signal: AbortSignal): Promise<F
 
 /** A call that waits while its agent sleeps meets the deployed code only when it wakes. This finds the trouble before. */
 async function checkDeployedCode(mesh: Mesh, signal: AbortSignal): Promise<Finding[]> {
-  if (!(deploys in mesh.agents)) return []; // A node that holds only its zone does not know the hosts.
   const { checked, isWhole, silent, problems } = await deploysOf(mesh).parkedCalls(signal);
   const [first] = problems;
   const all = "'quorate check FILE' tries all open calls against a module.";

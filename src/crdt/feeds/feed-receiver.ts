@@ -31,7 +31,6 @@ export type Outcome =
   /** Over a limit, too fast, of another version, or its author is not allowed. */
   | 'refused'
   /** The envelope belongs to a feed that this node does not hold. */
-  | 'not held'
   | 'invalid';
 
 export interface Received extends Partial<FeedStoreEvents['head']> {
@@ -71,8 +70,6 @@ export interface FeedStoreEvents {
 export interface ReceivePolicy {
   /** Returns whether an author's envelopes are accepted. Default: all authors are allowed. */
   readonly allowed?: (author: NodeId) => boolean;
-  /** Returns whether this node holds a feed of another author. Default: it holds all. */
-  readonly holds?: ((author: NodeId, store: StoreName) => boolean) | undefined;
   /** Evicts a departed author to make room for a new one, and returns whether it did. Default: evicts none. */
   readonly makeRoom?: () => boolean;
   /** Verifies a signature. Default: Node.js verifies each one. Simulated nodes use this to share their results. */
@@ -147,8 +144,6 @@ export class FeedReceiver {
     if (author.id === this.#parts.ownKey.id) return { ...this.#receiveOwn(envelope), ...about };
     if (this.#policy.allowed?.(author.id) === false)
       return { verdict: 'ignore', outcome: 'refused', reason: 'not allowed', ...about };
-    if (this.#policy.holds?.(author.id, envelope.store) === false)
-      return { verdict: 'ignore', outcome: 'not held', ...about };
     const early = this.#refusal({ author, envelope, about }, now, paced);
     if (early !== undefined) return early;
     if (!this.#isSigned(envelope, author)) return { ...invalid('signature'), ...about };

@@ -58,8 +58,7 @@ export class FeedStore implements Feeds {
     this.#replicas = new Replicas(this.#digest, this.limits);
     const shared = { mesh, identity, epoch, limits: this.limits };
     this.#own = new Map(storeNames.map((store) => [store, new OwnFeed({ ...shared, store })]));
-    const { holds } = options;
-    this.#syncSource = { replicas: this.#replicas, ownKey: this.#ownKey, ownEpoch: epoch, own: this.#own, holds };
+    this.#syncSource = { replicas: this.#replicas, ownKey: this.#ownKey, ownEpoch: epoch, own: this.#own };
     const onChanges = (changes: readonly FeedChange[]): void => this.#emitChanges(changes);
     const parts = { ...this.#syncSource, mesh, keys, limits: this.limits, events: this.#events, onChanges };
     this.#receiver = new FeedReceiver(parts, options);
@@ -166,11 +165,6 @@ export class FeedStore implements Feeds {
   /** Drops the feeds of an author that was never a member. They are accepted again if they arrive again. */
   drop(author: NodeId): void {
     this.#emitChanges(this.#replicas.forget(author, true));
-  }
-
-  /** Drops one feed. It is accepted again once this node holds it again. */
-  release(author: NodeId, store: StoreName): void {
-    this.#emitChanges(this.#replicas.release(author, store));
   }
 
   /** Yields all authors that count towards the limit of authors. This node is not included. */

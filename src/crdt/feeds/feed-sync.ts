@@ -31,14 +31,7 @@ export interface SyncSource {
   readonly ownKey: AuthorKey;
   readonly ownEpoch: number;
   readonly own: ReadonlyMap<StoreName, OwnFeed>;
-  /** As in `FeedStoreOptions`. */
-  readonly holds: ((author: NodeId, store: StoreName) => boolean) | undefined;
 }
-
-/** The position reported for an unwanted feed. No envelope comes after it. */
-const end: Position = { epoch: Number.MAX_SAFE_INTEGER, seq: Number.MAX_SAFE_INTEGER };
-/** The position reported for a feed that is wanted from the beginning. */
-const beginning: Position = { epoch: 0, seq: 0 };
 
 export function summarise(source: SyncSource, buckets: ReadonlySet<number>): RemoteAuthor[] {
   const { replicas, ownKey } = source;
@@ -57,12 +50,10 @@ export function summarise(source: SyncSource, buckets: ReadonlySet<number>): Rem
     // If a forgotten author has returned, its other feeds are wanted even if they have not changed.
     const returned = replicas.hasReturned(author.id);
     add(author, (store) => {
-      const isHeld = source.holds?.(author.id, store);
-      if (isHeld === false) return notKept(store, end);
       const log = replicas.log(author.id, store);
       // Request a dormant feed from its current position, so that newer envelopes can wake it.
       const floor = returned ? undefined : replicas.floor(author.id, store);
-      return headOf(store, log) ?? notKept(store, floor ?? (isHeld && beginning));
+      return headOf(store, log) ?? notKept(store, floor);
     });
   }
   for (const author of replicas.forgotten()) add(author, (store) => notKept(store, replicas.floor(author.id, store)));

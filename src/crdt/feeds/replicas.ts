@@ -281,12 +281,6 @@ export class Replicas {
     this.#tombstones.delete(id);
   }
 
-  /** Drops one feed. It can be accepted again unchanged. */
-  release(id: NodeId, store: StoreName): readonly FeedChange[] {
-    const author = this.#authors.get(id);
-    return author === undefined ? [] : this.#drop(author, store);
-  }
-
   /** Returns the visible values of one feed. */
   values(id: NodeId, store: StoreName): ReadonlyMap<string, Value> | undefined {
     const feed = this.#authors.get(id)?.feeds.get(store);

@@ -28,7 +28,6 @@ export const expiryService = defineService({
     'expiry.release': (command, sender) => unlessValidator(sender, byKind(command, sender)),
   }),
   start({ lifecycle }, { homes, hosts, entries, coordination, agentPlugins }: Needed) {
-    if (hosts === undefined) return;
     // Within one home only waits are looked up, because a delayed message keeps its agent by `agentRows`.
     const queries = waitKinds.flatMap(({ namedBy }) => namedBy ?? []);
     agentPlugins.push({

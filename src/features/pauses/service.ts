@@ -7,7 +7,6 @@ import { guardsOf } from '../../agents/shared/guard/guard.ts';
 import { defineService } from '../../node/service.ts';
 import type { Needs } from '../../node/service-parts.ts';
 import { validatorJobs } from '../../node/wiring/between-homes.ts';
-import { refuse } from '../../node/wiring/zone-only.ts';
 import type { GuardContext } from '../../protocols/store/declare.ts';
 import { kindAbove } from '../../work/host-lists.ts';
 import type { Pauses, WorkflowPauses } from './api/pauses.ts';
@@ -26,14 +25,6 @@ import { pauses } from './validator/rows.ts';
 /** An agent of any kind may start a workflow, so its pause acts on all kinds. */
 const byTarget = ({ target, of }: PauseCommand, sender: GuardContext) =>
   of === 'workflow' ? unlessValidator(sender, ofPrefix('', sender)) : ofKind(kindAbove(target) || target, sender);
-
-/** The methods on a node that holds only its zone, which refuses all operations on agents. */
-const refusals: Pauses = {
-  pause: async () => refuse('pause')(),
-  unpause: async () => refuse('unpause')(),
-  paused: refuse('paused'),
-  allPaused: refuse('allPaused'),
-};
 
 /** Adds the methods of pauses to `mesh.agents`, and returns the plugin for durable agents. */
 function addPauses(agents: MeshAgents, parts: PauseParts): AgentPlugin {
@@ -75,8 +66,7 @@ export const pausesService = defineService({
   ],
   start({ lifecycle }, parts: PauseParts & Needs<'agents' | 'agentPlugins' | 'coordination' | 'workflows'>) {
     const { agents, agentPlugins, homes, coordination } = parts;
-    if ('hosts' in agents) agentPlugins.push(addPauses(agents, parts));
-    else Object.assign(agents, refusals);
+    agentPlugins.push(addPauses(agents, parts));
     Object.assign(parts.workflows, {
       pause: (workflow, options) => changeWorkflowPause(parts, 'pause', workflow, options),
       unpause: (workflow, options) => changeWorkflowPause(parts, 'unpause', workflow, options),

@@ -34,8 +34,7 @@ export interface HomeDirectoryParts {
   readonly groups: Pick<Groups, 'announced' | 'seatsOf' | 'isAlone'>;
   readonly links: Pick<KnownLinks, 'isUp'>;
   readonly entries: SharedEntries;
-  /** Undefined on a node that holds only its zone. */
-  readonly hosts: KindHosts | undefined;
+  readonly hosts: KindHosts;
   readonly isEdge: boolean;
   readonly channels: { of(home: Home): HomeChannels };
   /** What this node has found about the runs and alarms of its own home. Its report leaves out the reasons. */
@@ -215,9 +214,9 @@ export class HomeDirectory implements MeshHomes {
       const kinds = byHome.getOrInsertComputed(home, () => new Map());
       kinds.getOrInsertComputed(kind, () => []).push(node);
     };
-    for (const kind of hosts?.kinds() ?? []) {
+    for (const kind of hosts.kinds()) {
       const isInRoot = groups.isAlone || homes.schemeOf(kind) !== 'zone';
-      for (const { node, servesHome } of hosts?.of(kind) ?? []) {
+      for (const { node, servesHome } of hosts.of(kind)) {
         if (isInRoot) add(rootName, kind, node);
         if (servesHome) add(servesHome, kind, node);
       }

@@ -13,8 +13,7 @@ import type { StorageUsage } from '../../protocols/store/quota/usage.ts';
 export interface MeshHomes {
   /**
    * Returns the root, whose name is `''`, and then the other homes by name. It sends nothing: it reads what their
-   * validators announce. A node with `replicate: 'zone'` hears only those of its own home.
-   * `links.list()` has the linked sites, whose validators a hub does not know.
+   * validators announce. `links.list()` has the linked sites, whose validators a hub does not know.
    */
   list(): readonly HomeStatus[];
   /** Returns the validators of one home, to ask or change them. Throws `NOT_FOUND` unless `list` has that name. */

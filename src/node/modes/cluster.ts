@@ -14,7 +14,7 @@ import type { Finding } from '../../base/reporting/finding.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
-import type { StoreName } from '../../crdt/feeds/feeds.ts';
+import { refuseZoneOnly } from '../../migrate/zone-only.ts';
 import { reach } from '../../p2p/channels/outbound-channel.ts';
 import { misbehaviourBanMs, Reputation } from '../../p2p/limits/reputation.ts';
 import type { Network } from '../../p2p/network.ts';
@@ -22,16 +22,12 @@ import { DocumentStore } from '../../protocols/documents/copies/document-store.t
 import { MeshDocuments } from '../../protocols/documents/mesh-documents.ts';
 import type { DocumentsParts } from '../../protocols/documents/parts.ts';
 import { answerCheckups } from '../../protocols/membership/checkup.ts';
-import { holdsAll } from '../../protocols/membership/membership.ts';
 import type { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
 import { ClusterMessaging } from '../../protocols/messaging/cluster.ts';
 import type { LocalMessagingOptions } from '../../protocols/messaging/local.ts';
 import { ClusterRegistry } from '../../protocols/registry/cluster-registry.ts';
-import { answerFinds, type Finds } from '../../protocols/registry/finds.ts';
 import type { RegistryDependencies } from '../../protocols/registry/local-registry.ts';
-import type { Registry } from '../../protocols/registry/registry.ts';
 import type { NamedValue } from '../../protocols/replication/feed-journal.ts';
-import { HeldPart } from '../../protocols/replication/held-part.ts';
 import { Replication } from '../../protocols/replication/replication.ts';
 import { FeedEntries } from '../../protocols/sharing/feed-entries.ts';
 import { MemoryChunkStore } from '../../storage/chunk-store.ts';
@@ -44,11 +40,10 @@ import type { Host } from '../host.ts';
 import { type Assembly, type PlatformReport, partOf } from '../parts.ts';
 import type { Platform, SharedStores } from '../platform.ts';
 import { isRootless } from '../rootless.ts';
-import { findOthers, openFeeds, registryHeads } from '../wiring/feeds.ts';
+import { openFeeds, registryHeads } from '../wiring/feeds.ts';
 import { watchForLaterEpoch } from '../wiring/later-epoch.ts';
 import { makeMembership } from '../wiring/membership.ts';
 import type { Directory } from '../wiring/store.ts';
-import { sourceChoice } from '../wiring/zone-only.ts';
 import { type ClusterCoordination, clusterCoordination } from './coordination.ts';
 import { Departures } from './departures.ts';
 import { join, logRefusals, untilJoinedOrAlone } from './joining.ts';
@@ -58,15 +53,12 @@ import { feedsOfSite } from './site-feeds.ts';
 export class ClusterPlatform<Custom> implements Platform<Custom> {
   readonly self: NodeId;
   readonly membership: MeshMembership;
-  readonly states: Platform<Custom>['states'];
-  resumption: MeshResumption | undefined;
+  readonly states: { readonly store: OwnStore; readonly peers: StatePeers };
   readonly findings: () => Finding[];
   readonly #assembly: Assembly<Custom>;
   readonly #host: Host;
   readonly #refusals: RefusalCounts;
   readonly #reputation: Reputation;
-  /** The feeds that this node replicates. Undefined if it replicates all. */
-  readonly #held: HeldPart | undefined;
   readonly #store: FeedStore;
   readonly #replication: Replication;
   readonly #gatekeeper: Gatekeeper;
@@ -76,7 +68,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
   #joined = Promise.resolve();
   // Created later, by the methods of the same names.
   #registry!: ClusterRegistry<Custom>;
-  #finds: Finds | undefined;
+  resumption!: MeshResumption;
   #stores!: SharedStores<FeedEntries>;
   #documents!: MeshDocuments;
   #messaging!: ClusterMessaging;
@@ -105,11 +97,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       else this.#refused(peer, reason, from);
     });
     const ofReplication = partOf(assembly, 'replication');
-    if (options.replicate === 'zone') {
-      this.#held = new HeldPart(options.zone, options.membership.liars + 1, ofReplication.onError);
-    }
     this.#store = openFeeds(assembly, host, {
-      held: this.#held,
       refusals: this.#refusals,
       makeRoom: () => this.#departures.makeRoom(),
       isExcluded: (author) => this.#gatekeeper.excluded.has(author),
@@ -125,7 +113,6 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       file: host.gatekeeperFile,
     });
     lifecycle.add('gatekeeper', () => this.#gatekeeper.stop());
-    this.#held?.follow(this.#store);
     this.#replication = new Replication({
       meshName: options.mesh,
       store: this.#store,
@@ -133,16 +120,6 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       clock: ofReplication.clock,
       rng,
       log: (level, message, data) => ofReplication.options.logger[level](message, data),
-      holdsAll: (peer) => holdsAll(this.membership.get(peer)),
-      part: this.#held && {
-        held: this.#held,
-        choice: sourceChoice({
-          membership: () => this.membership,
-          isConnected: (peer) => network.isConnected(peer),
-          rng,
-          liars: options.membership.liars,
-        }),
-      },
     });
     lifecycle.add('replication', () => this.#replication.stop());
     const membership = makeMembership(ofMembership, {
@@ -153,15 +130,17 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       isExcluded: (peer) => this.#gatekeeper.excluded.has(peer),
       replication: this.#replication,
       neededPeers: () => [
-        ...this.#replication.neededPeers(),
         ...this.#coordination.orderings().flatMap((ordering) => ordering.neededPeers()),
-        ...(this.states.peers?.peers() ?? []),
+        ...this.states.peers.peers(),
       ],
       busyPeers: () => [...this.#messaging.busyPeers(), ...this.#documents.peers()],
       onMisbehaviour: (peer, reason) => this.#misbehaved(peer, reason),
     });
     this.membership = membership;
-    this.states = { store, peers: options.replicate === 'zone' ? undefined : this.#shareStates(store) };
+    this.states = { store, peers: this.#shareStates(store) };
+    const { logger } = ofMembership.options;
+    const { onError } = ofMembership;
+    refuseZoneOnly({ network, membership, feeds: this.#store, replication: this.#replication, logger, onError });
     if (options.listen.length > 0) answerCheckups({ network, clock, membership });
     lifecycle.add('membership', async () => {
       await membership.leave();
@@ -173,7 +152,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     this.#isolation = new IsolationMonitor(membership, {
       meshName: options.mesh,
       clock,
-      logger: ofMembership.options.logger,
+      logger,
       bootstrap: () => membership.diagnostics().bootstrap,
     });
     lifecycle.add('isolation', () => this.#isolation.stop());
@@ -195,7 +174,6 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
   }
 
   registry(parts: RegistryDependencies<Custom>): ClusterRegistry<Custom> {
-    const { clock, rng } = this.#assembly;
     const { options, clock: ownClock } = partOf(this.#assembly, 'registry');
     this.#registry = new ClusterRegistry<Custom>({
       ...parts,
@@ -213,23 +191,16 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
         );
       },
     });
-    const registry = this.#registry as Registry<unknown>;
-    answerFinds({ network: this.#host.network, clock, rng, registry });
-    if (this.#held !== undefined) {
-      const parts = { held: this.#held, store: this.#store, replication: this.#replication, registry: this.#registry };
-      this.#finds = findOthers(this.#assembly, this.#host, parts);
-    }
     return this.#registry;
   }
 
   fills(): Fill[] {
-    return [...this.#store.fills(), ...(this.states.peers ? [this.states.peers.fill] : [])];
+    return [...this.#store.fills(), this.states.peers.fill];
   }
 
   stores(): SharedStores<FeedEntries> {
     const { clock, lifecycle, onError } = this.#assembly;
-    const onHoldAll = (store: StoreName): void => this.#held?.include(store);
-    const parts = { feeds: this.#store, membership: this.membership, clock, onHoldAll, onError };
+    const parts = { feeds: this.#store, membership: this.membership, clock, onError };
     const variables = new FeedEntries({ ...parts, store: 'variables' });
     const entries = new FeedEntries({ ...parts, store: 'entries' });
     this.#stores = { variables, entries };
@@ -272,8 +243,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       network: this.#host.network,
       membership: this.membership,
       ensureConnected: (peer, signal) => this.membership.ensureConnected(peer, signal),
-      heads: registryHeads(this.#store, this.#replication, this.#registry, this.#held),
-      seek: this.#finds && ((target) => this.#finds?.seek(target)),
+      heads: registryHeads(this.#store, this.#replication, this.#registry),
       onMisbehaviour: (peer, reason) => this.#misbehaved(peer, `messaging: ${reason}`),
     });
     return this.#messaging;
@@ -296,7 +266,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
 
   async join(): Promise<void> {
     const { network } = this.#host;
-    this.resumption?.readBeside((await this.#assembly.stoppedBeside?.()) ?? []);
+    this.resumption.readBeside((await this.#assembly.stoppedBeside?.()) ?? []);
     await network.start();
     await this.#assembly.onListening?.(network.addresses());
     this.#replication.start();
@@ -310,14 +280,13 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
   /** Delays messages to unknown agents until this node has joined or failed to. A hybrid node starts before that. */
   #awaitAgents(): void {
     const messaging = this.#messaging;
-    const { seek } = messaging;
     const joined = untilJoinedOrAlone(this.#assembly, this.membership).then(() => {
-      messaging.seek = seek;
+      messaging.seek = undefined;
     });
     this.#joined = joined;
     messaging.seek = (target) => {
       const isKnown = this.#registry.resolve(target, { strategy: 'random' }) !== undefined;
-      return isKnown ? undefined : joined.then(() => seek?.(target));
+      return isKnown ? undefined : joined;
     };
   }
 
@@ -431,4 +400,4 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
 }
 
 /** The normal outcomes of honest envelopes. Every other outcome that the feeds count is a refusal. */
-const ordinaryOutcomes: ReadonlySet<string> = new Set(['applied', 'duplicate', 'stale', 'gap', 'not held']);
+const ordinaryOutcomes: ReadonlySet<string> = new Set(['applied', 'duplicate', 'stale', 'gap']);

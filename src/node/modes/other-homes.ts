@@ -72,9 +72,8 @@ export class OtherHomes<Custom> {
 
   #follow(name: string): OtherHome {
     if (this.#isStopped) throw stopped();
-    const { membership, directory, entries } = this.#parts;
+    const { membership, directory } = this.#parts;
     const nameOf = (node: string): string => membership.nameOf(node);
-    entries.holdAll();
     const ordering = this.#makeOrdering(name);
     const store = storeFor(this.#assembly, ordering, this.#host, nameOf, directory, {
       home: name,

@@ -20,13 +20,11 @@ interface MemberParts {
   readonly coordination: () => ClusterCoordination;
 }
 
-/** Returns undefined for a node that supervises no agents. */
 export function resumptionOver<Custom>(
   { options, clock, lifecycle, onError }: Assembly<Custom>,
   { network, journal }: Host,
   { former, entries, membership, exchanged, coordination }: MemberParts,
-): MeshResumption | undefined {
-  if (options.replicate === 'zone') return undefined;
+): MeshResumption {
   const listed = new Set(options.bootstrap);
   const resumption = new MeshResumption({
     clock,

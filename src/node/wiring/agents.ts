@@ -2,7 +2,6 @@
 
 import type { StuckAgents } from '../../agents/api/agents.ts';
 import { checkCallers } from '../../agents/durable/definition/callers.ts';
-import { RelayedWaker } from '../../agents/durable/sleep/relayed-waker.ts';
 import { MeshAgents } from '../../agents/mesh-agents.ts';
 import { alarmsOver } from '../../agents/shared/alarms/mesh-alarms.ts';
 import { byId, byKind, type Check, internal, ofKind, ofName, open } from '../../agents/shared/guard/checks.ts';
@@ -22,7 +21,6 @@ import type { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
 import type { Assembly } from '../parts.ts';
 import { defineService } from '../service.ts';
 import type { Needs, Parts } from '../service-parts.ts';
-import { noAgents } from './zone-only.ts';
 
 const byRecord: Check<{ readonly id: string; readonly of: string }> = ({ id, of }, sender) =>
   ofName(id, sender) ?? ofKind(of, sender);
@@ -60,16 +58,13 @@ export const agentsService = defineService({
   reducers: ({ agentRows, isOfLink }) => [Object.assign(new StatesReducer(agentRows, isOfLink), { voiceOf })],
   guards,
   start(assembly, parts: Needed): Pick<Parts, 'agents' | 'hosts' | 'agentPlugins' | 'definitions'> {
-    const { options, clock } = assembly;
     const { policies, registry, messaging } = parts;
     const { membership } = parts.platform;
-    const warn = warnOnce(options.logger);
+    const warn = warnOnce(assembly.options.logger);
     const agentPlugins: Parts['agentPlugins'] = [];
-    const agents = options.replicate === 'zone' ? noAgents() : agentsOver(assembly, parts, warn, agentPlugins);
-    const hosts = 'hosts' in agents ? agents.hosts : undefined;
+    const agents = agentsOver(assembly, parts, warn, agentPlugins);
+    const { hosts } = agents;
     const definitions = checkCallers({ hosts, policies, registry, membership, messaging, warn });
-    if (options.replicate === 'zone')
-      messaging.sendQueues.waker = new RelayedWaker({ clock, membership, registry, messaging, policies });
     // Later services add the methods of features.
     return { agents: agents as Parts['agents'], hosts, agentPlugins, definitions };
   },

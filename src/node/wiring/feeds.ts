@@ -1,14 +1,10 @@
 import { QuorateError } from '../../base/errors.ts';
 import { endOfId, type NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
-import { Deadline } from '../../base/runtime/waiting.ts';
 import { FeedStore } from '../../crdt/feeds/feed-store.ts';
 import type { RegistryHeads } from '../../protocols/messaging/cluster.ts';
 import type { ClusterRegistry } from '../../protocols/registry/cluster-registry.ts';
-import { Finds } from '../../protocols/registry/finds.ts';
-import type { Registry } from '../../protocols/registry/registry.ts';
 import { erasedStores } from '../../protocols/replication/feed-journal.ts';
-import type { HeldPart } from '../../protocols/replication/held-part.ts';
 import type { Replication } from '../../protocols/replication/replication.ts';
 import { eraseAfterMs } from '../../storage/erasure.ts';
 import type { RefusalCounts } from '../health/status.ts';
@@ -17,12 +13,8 @@ import type { Assembly } from '../parts.ts';
 
 /** The minimum interval between warnings that the mesh is full, in milliseconds. A rejected node keeps sending. */
 const warnFullEveryMs = 60_000;
-/** How long to wait for a reported node to become a known member. Short, because both come from the same source. */
-const strangerMs = 500;
 
 interface FeedParts {
-  /** The feeds that this node replicates. Undefined if it replicates all. */
-  readonly held: HeldPart | undefined;
   readonly refusals: RefusalCounts;
   readonly makeRoom: () => boolean;
   readonly isExcluded: (author: NodeId) => boolean;
@@ -31,7 +23,7 @@ interface FeedParts {
 export function openFeeds<Custom>(
   assembly: Assembly<Custom>,
   host: Host,
-  { held, refusals, makeRoom, isExcluded }: FeedParts,
+  { refusals, makeRoom, isExcluded }: FeedParts,
 ): FeedStore {
   const { options, events, onError } = assembly;
   const { identity, epoch, network, verifier } = host;
@@ -43,7 +35,6 @@ export function openFeeds<Custom>(
     allowed: (author) => allowed?.has(author) !== false && !isExcluded(author),
     // `maxNodes` includes this node, and `maxAuthors` does not.
     limits: { maxAuthors: options.registry.maxNodes - 1 },
-    holds: held && ((author, name) => held.holds(author, name)),
     makeRoom,
     verify: verifier && ((claim) => verifier.verify(claim)),
     onListenerError: onError,
@@ -77,43 +68,6 @@ function dropHistoryInTime<Custom>({ clock, lifecycle }: Assembly<Custom>, store
   });
 }
 
-interface FindParts<Custom> {
-  readonly held: HeldPart;
-  readonly store: FeedStore;
-  readonly replication: Replication;
-  readonly registry: ClusterRegistry<Custom>;
-}
-
-/** Sets up the search for agents whose feeds this node does not replicate. */
-export function findOthers<Custom>(
-  { clock, lifecycle }: Assembly<Custom>,
-  host: Host,
-  parts: FindParts<Custom>,
-): Finds {
-  const { held, replication, registry } = parts;
-  const finds = new Finds({
-    self: host.identity.id,
-    network: host.network,
-    clock,
-    registry: registry as Registry<unknown>,
-    sources: () => replication.sources(),
-    hold: async (node, source, signal) => {
-      const first = { epoch: 1, seq: 1 };
-      // Wait briefly for the member: one that has just joined appears soon, and a fabricated one never does.
-      using soon = new Deadline(clock, strangerMs);
-      await replication.waitFor(node, 'members', first, soon.signal);
-      held.ask(node, source);
-      await replication.waitFor(node, 'registry', first, signal);
-      await registry.caughtUp(node, signal);
-    },
-  });
-  lifecycle.add('finds', () => finds.stop());
-  parts.store.on('head', ({ author, store }) => {
-    if (author === host.identity.id && store === 'registry') finds.onRegistered();
-  });
-  return finds;
-}
-
 /** Warns when `maxNodes` is exceeded. The surplus node warns too, because it reaches its own limit. */
 function warnWhenFull<Custom>({ options, clock, events }: Assembly<Custom>, store: FeedStore): void {
   let toldAt = Number.NEGATIVE_INFINITY;
@@ -131,14 +85,11 @@ export function registryHeads<Custom>(
   store: FeedStore,
   replication: Replication,
   registry: ClusterRegistry<Custom>,
-  held: HeldPart | undefined,
 ): RegistryHeads {
   return {
     flush: () => replication.flushNow('registry'),
     head: () => store.head(store.self, 'registry'),
     reached(node, head, signal) {
-      // The host of an unlisted agent is called without its feed.
-      if (held?.holds(node, 'registry') === false) return undefined;
       if (replication.has(node, 'registry', head)) return registry.caughtUp(node, signal);
       return replication.waitFor(node, 'registry', head, signal).then(() => registry.caughtUp(node, signal));
     },

@@ -5,7 +5,6 @@ import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
 import type { Network } from '../../p2p/network.ts';
 import { formerMembers } from '../../protocols/membership/entries.ts';
-import { zoneOnlyRole } from '../../protocols/membership/membership.ts';
 import { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
 import type { SeekerOptions } from '../../protocols/membership/seeker.ts';
 import type { Replication } from '../../protocols/replication/replication.ts';
@@ -40,7 +39,7 @@ export function makeMembership<Custom>(
         name: options.name ?? defaultNodeName(network.self, options.dataDir),
         zone: options.zone,
         ...(options.home && { home: options.home }),
-        roles: options.replicate === 'zone' ? [...options.roles, zoneOnlyRole] : options.roles,
+        roles: options.roles,
         capacity: options.capacity,
         version,
         ...(commit && { commit }),
@@ -59,10 +58,7 @@ export function makeMembership<Custom>(
       onMisbehaviour: (peer, reason) => onMisbehaviour(peer, `membership: ${reason}`),
     },
   );
-  membership.on('change', (change) => {
-    replication.onMemberChange();
-    events.emit('member', change);
-  });
+  membership.on('change', (change) => events.emit('member', change));
   membership.on('joinFailed', ({ address, error, final }) => {
     events.emit('joinFailed', { address, error });
     // `final` is set only before the first join, so no peer can make a member leave its mesh.

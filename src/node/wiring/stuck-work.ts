@@ -29,9 +29,7 @@ export const stuckWorkService = defineService({
 });
 
 export const agentFactsIn = (entries: SharedEntries, home: string): AgentFacts => ({
-  // A node that replicates only its zone does not see the hosts in others.
   isHosted: (kind) =>
-    !entries.knowsAll(entries.self) ||
     entries
       .of(kindKey(kind))
       .values()

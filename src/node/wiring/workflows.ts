@@ -158,7 +158,7 @@ export const standInsService = defineService({
   start({ options }, { homes, workflows }: Needs<'homes' | 'workflows'>) {
     const standIns = new StandInReconciler(homes, workflows);
     // Any node may have to end the stand-in of a home that is gone.
-    if (options.mode !== 'local' && options.replicate !== 'zone')
+    if (options.mode !== 'local')
       homes.whenUsed(() => {
         defineStandIn(homes, workflows);
         standIns.start();

@@ -22,8 +22,8 @@ import {
 
 export interface HandshakePort {
   send(frame: HelloFrame): void;
-  /** Returns why the peer is not allowed, if it is not. */
-  denial(): string | undefined;
+  /** Returns why the peer is not allowed, if it is not. `epoch` is that of its hello, once that has arrived. */
+  denial(epoch?: number): string | undefined;
   /** The proof expected from a peer that has this node's network key. Default: this node has no key. */
   readonly proof?: Uint8Array | undefined;
   /** The proofs under further keys that this node accepts during a rotation. */
@@ -184,7 +184,7 @@ export class Handshake {
       mine: this.#mine,
       theirs,
       proof: this.#expected(theirs.proof),
-      denial: this.#port.denial(),
+      denial: this.#port.denial(theirs.epoch),
       sibling,
     });
   }

@@ -6,7 +6,7 @@ import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { type Clock, realClock, realRng } from '../../base/runtime/clock.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
-import { denialOf } from '../handshake/denial.ts';
+import { denialOf, TurnedAway } from '../handshake/denial.ts';
 import { Bans } from '../limits/reputation.ts';
 import type {
   Channel,
@@ -51,6 +51,7 @@ export class Libp2pNetwork implements Network {
   readonly #sessions: Sessions;
   readonly #dialer: Dialer;
   readonly #bans: Bans;
+  readonly #turnedAway = new TurnedAway();
   readonly #excluded = new Set<NodeId>();
   readonly #gate: InboundGate;
   readonly #gossip: Gossip;
@@ -245,6 +246,11 @@ export class Libp2pNetwork implements Network {
     for (const session of this.#sessions.ofPeer(peer)) session.abort(`banned: ${reason}`);
   }
 
+  turnAway(peer: NodeId, epoch: number, detail: string): void {
+    this.#turnedAway.add(peer, epoch, detail);
+    for (const session of this.#sessions.ofPeer(peer)) session.abort(detail);
+  }
+
   exclude(peer: NodeId): void {
     this.#excluded.add(peer);
     for (const session of this.#sessions.ofPeer(peer)) session.abort('it is excluded');
@@ -284,10 +290,10 @@ export class Libp2pNetwork implements Network {
   }
 
   /** Returns why a peer may not be connected; undefined when it may. */
-  #denial(peer: NodeId): string | undefined {
+  #denial(peer: NodeId, epoch?: number): string | undefined {
     if (this.#state !== 'started') return 'this node is stopping';
     if (!isNodeId(peer)) return 'its identity is not an Ed25519 key';
-    return denialOf(peer, this.#excluded, this.#bans, this.#options.allow);
+    return denialOf(peer, this.#excluded, this.#bans, this.#options.allow) ?? this.#turnedAway.detailFor(peer, epoch);
   }
 
   // Channels.
@@ -358,7 +364,7 @@ export class Libp2pNetwork implements Network {
       keys: () => this.#keys,
       maxPeers: this.#options.maxConnections ?? maxConnections,
       isUsed: (session) => this.#streams.isUsed(session) || this.#connections.isUsed(session),
-      denial: (peer) => this.#denial(peer),
+      denial: (peer, epoch) => this.#denial(peer, epoch),
       reportError: (error, where) => this.#reportError(error, where),
       onAdmitted: (session, first) => {
         this.#dialer.onReached(session.connection.remoteAddr, session.peer);

@@ -46,7 +46,7 @@ export interface PeerSessionPort {
   readonly mine: Hello;
   /** As in `Network.setKeys`. Empty if this node has no key. */
   keys(): readonly string[];
-  denial(peer: NodeId): string | undefined;
+  denial(peer: NodeId, epoch?: number): string | undefined;
   readonly self: NodeId;
   /** Returns the rate limit for streams that the peer opens. */
   openings(peer: NodeId): Allowance;
@@ -263,7 +263,7 @@ export class PeerSession {
       isKeyProved: proved !== undefined,
       isInbound: !this.outbound,
       send: (frame) => this.#send(frame),
-      denial: () => this.#port.denial(this.peer),
+      denial: (epoch) => this.#port.denial(this.peer, epoch),
       sibling: () => {
         const found = this.#port.sibling(this);
         this.#sibling = found?.session;

@@ -7,7 +7,7 @@ import type { Clock, Rng } from '../../base/runtime/clock.ts';
 import { seededRng } from '../../base/runtime/clock.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../base/runtime/waiting.ts';
-import { denialOf } from '../handshake/denial.ts';
+import { denialOf, TurnedAway } from '../handshake/denial.ts';
 import { type Hello, refusalError, wireVersions } from '../handshake/hello.ts';
 import { Bans } from '../limits/reputation.ts';
 import type {
@@ -76,6 +76,7 @@ export class SimulatedNetwork implements Network {
   /** Connections of links. They share only the faults of this machine. */
   readonly #links = new Set<Endpoint>();
   readonly #bans: Bans;
+  readonly #turnedAway = new TurnedAway();
   readonly #excluded = new Set<NodeId>();
   readonly #flood: Flood;
   #keys: readonly string[];
@@ -205,7 +206,7 @@ export class SimulatedNetwork implements Network {
     this.#endpoints.add(endpoint);
     let sibling: Endpoint | undefined;
     endpoint.handshake = handshakeOf(endpoint, this.#hello, {
-      denial: () => this.#denial(endpoint.peer),
+      denial: (epoch) => this.#denial(endpoint.peer, epoch),
       sibling: () => {
         sibling = this.#liveEndpoint(endpoint.peer);
         const instance = sibling?.instance;
@@ -248,9 +249,9 @@ export class SimulatedNetwork implements Network {
     return (await within(this.clock, probeTimeoutMs, pong.promise)) === true;
   }
 
-  #denial(peer: NodeId): string | undefined {
+  #denial(peer: NodeId, epoch?: number): string | undefined {
     if (!this.listening) return 'this node is stopping';
-    return denialOf(peer, this.#excluded, this.#bans, this.#options.allow);
+    return denialOf(peer, this.#excluded, this.#bans, this.#options.allow) ?? this.#turnedAway.detailFor(peer, epoch);
   }
 
   #refused(peer: NodeId | undefined, reason: string): void {
@@ -280,6 +281,11 @@ export class SimulatedNetwork implements Network {
   exclude(peer: NodeId): void {
     this.#excluded.add(peer);
     for (const endpoint of [...this.#endpoints]) if (endpoint.peer === peer) this.#reset(endpoint);
+  }
+
+  turnAway(peer: NodeId, epoch: number, detail: string): void {
+    this.#turnedAway.add(peer, epoch, detail);
+    for (const endpoint of this.#endpointsOf(peer)) this.#closeConnection(endpoint);
   }
 
   setKeys(keys: readonly string[], holders?: ReadonlySet<NodeId>): void {

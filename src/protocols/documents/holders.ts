@@ -128,7 +128,6 @@ export class Holders {
   }
 
   #introduce(): void {
-    this.#entries.holdAll();
     this.#entries.set(entryKeys.holder, this.prefixes);
   }
 

@@ -146,7 +146,6 @@ export class MeshDocuments implements Documents {
   async list(): Promise<readonly DocumentInfo[]> {
     if (this.#hasStopped) throw stopped();
     const holders = this.#holders;
-    this.#parts.entries.holdAll();
     const infoOf = (name: string): DocumentInfo => {
       const stamp = holders.stampOf(name);
       const { open, stored } = holders.others(name);

@@ -47,9 +47,6 @@ export interface MemberInfo {
   readonly startedAt: number;
 }
 
-/** The role of a node that replicates only its zone (`replicate: 'zone'`). Other nodes do not ask it for other data. */
-export const zoneOnlyRole = 'zone-only';
-
 export interface Member extends MemberInfo {
   readonly id: NodeId;
   readonly state: MemberState;
@@ -135,4 +132,4 @@ export function isGone(membership: Membership, id: NodeId): boolean {
 export const tracesMs = 24 * 3_600_000;
 
 /** Reports whether a member replicates the whole mesh. An unknown member is assumed to. */
-export const holdsAll = (member: Member | undefined): boolean => member?.roles.includes(zoneOnlyRole) !== true;
+export const holdsAll = (member: Member | undefined): boolean => member?.roles.includes('zone-only') !== true;

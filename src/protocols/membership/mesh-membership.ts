@@ -21,7 +21,7 @@ import { Healer } from './healer.ts';
 import { Joiner } from './joiner.ts';
 import { Links } from './links.ts';
 import type { Accusation, Checkup, Member, Membership } from './membership.ts';
-import { gossipPeers, relayPeers, searchChance } from './needed-peers.ts';
+import { relayPeers, searchChance } from './needed-peers.ts';
 import type { MeshMembershipDependencies, MeshMembershipEvents, MeshMembershipOptions } from './options.ts';
 import { type Announcement, firstIncarnation, OwnMember } from './own-member.ts';
 import { Seeker } from './seeker.ts';
@@ -397,9 +397,8 @@ export class MeshMembership implements Membership {
   #maintain(): void {
     this.#noticeMove();
     const observers = this.#view.rings.observersOf(this.self);
-    const gossiping = gossipPeers(this.#view, this.self);
     // Observers normally dial this node. It dials them too, in case it cannot be reached from outside.
-    for (const id of [...observers, ...gossiping]) if (!this.#links.has(id)) void this.#dialer.dial(id);
+    for (const id of observers) if (!this.#links.has(id)) void this.#dialer.dial(id);
     this.#dialer.seekShortcuts();
     this.#seeker.search(maintenanceMs);
     this.#accuser.prune();
@@ -410,7 +409,6 @@ export class MeshMembership implements Membership {
       ...this.#watchList.wanted,
       ...this.#driver.detector.watched(),
       ...relayPeers(this.#view, this.self, this.#network.peers()),
-      ...gossiping,
       ...(this.#options.neededPeers?.() ?? []),
     ]);
     const now = this.#clock.now();

@@ -34,7 +34,7 @@ import type { Receipts } from './receipts.ts';
 import { type AgentRef, createRef, type SendCheck } from './ref.ts';
 import { type AgentLocator, type LinkRoutes, type Located, Router } from './router.ts';
 import type { SendQueues } from './send-queues.ts';
-import { type AgentFinder, callAll, castAll, ofZoneOnly } from './to-all.ts';
+import { type AgentFinder, callAll, castAll } from './to-all.ts';
 
 /** Finds out whether an id is that of a sleeping agent, although this node has heard of no host of its kind. */
 export interface UnheardKinds {
@@ -48,11 +48,6 @@ export interface LocalMessagingOptions extends Runtime {
   readonly self: NodeId;
   readonly registry: AgentLocator;
   readonly handlers: LocalHandlers;
-  /**
-   * Fetches the records of matching agents from other nodes into a partial registry. Returns undefined if the registry
-   * already has a match. Omit this if the registry is complete.
-   */
-  readonly seek?: ((target: AgentId | Criteria) => Promise<void> | undefined) | undefined;
   /** Overrides for the default limits. */
   readonly limits?: Partial<MessagingLimits>;
   readonly telemetry?: Telemetry | undefined;
@@ -86,8 +81,11 @@ export class LocalMessaging implements Messaging {
   protected readonly clock: Clock;
   protected readonly onError: (error: unknown, where: string) => void;
   protected readonly router: Router;
-  /** See `LocalMessagingOptions.seek`. While it is set, every message has extra overhead. */
-  seek: LocalMessagingOptions['seek'];
+  /**
+   * Set while the registry may be incomplete, which gives every message extra overhead. Resolves when it is complete, and
+   * returns undefined if it has a match already.
+   */
+  seek: ((target: AgentId | Criteria) => Promise<void> | undefined) | undefined;
   readonly #telemetry: Telemetry | undefined;
   readonly #finder: AgentFinder;
   readonly managed: ManagedAgents;
@@ -102,8 +100,7 @@ export class LocalMessaging implements Messaging {
     this.onError = options.onError;
     const { telemetry } = options;
     this.#telemetry = telemetry;
-    this.seek = options.seek;
-    this.#finder = options.seek === undefined ? options.registry : ofZoneOnly(options.registry);
+    this.#finder = options.registry;
     this.dispatcher = new Dispatcher({
       handlers: options.handlers,
       limits: this.limits,
@@ -413,7 +410,7 @@ export class LocalMessaging implements Messaging {
     const routing = this.router.links?.whenRouted(target);
     if (routing !== undefined) return routing.then(() => (this.#needsLookup(target) ? this.#seek(target) : undefined));
     const seek = (): Promise<void> | undefined => (this.sendQueues.takes(target) ? undefined : this.seek?.(target));
-    const learning = this.sendQueues.waker?.learn?.(target) ?? this.unheard?.learnInRun(target);
+    const learning = this.unheard?.learnInRun(target);
     return learning?.then(seek) ?? seek();
   }
 

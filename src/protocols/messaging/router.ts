@@ -175,7 +175,6 @@ export class Router {
 
   /** Wakes the agent if it is asleep. Rejects as a call to it would. */
   async wake(agent: AgentId, options: CastOptions): Promise<void> {
-    await this.sendQueues.waker?.learn?.(agent);
     if (!this.sendQueues.takes(agent)) return;
     const now = this.#clock.now();
     const deadlineAt = now + this.timeoutFor(agent, options);

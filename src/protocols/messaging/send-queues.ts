@@ -62,8 +62,6 @@ export interface KnownSleepers {
 
 export interface Waker {
   readonly known: KnownSleepers;
-  /** Asks other nodes for the answer to `mayWake`, if this one has a partial registry and needs to. Never rejects. */
-  learn?(agent: AgentId): Promise<void> | undefined;
   /** Returns an error if too many searches are waiting already for that of a new call to be in time. */
   refusalOf?(outgoing: Outgoing): QuorateError | undefined;
   /** Wakes the agent if necessary. Resolves with undefined once it is not wanted. Rejects with `AGENT_FAILED`. */

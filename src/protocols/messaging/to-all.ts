@@ -1,7 +1,7 @@
 /** Sends one message to many agents, as a call or a cast to each, with bounded concurrency. */
 
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
-import { QuorateError } from '../../base/errors.ts';
+import type { QuorateError } from '../../base/errors.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
@@ -16,29 +16,6 @@ const defaultConcurrency = 100;
 export interface AgentFinder {
   query(criteria: Criteria, options?: Pick<QueryOptions, 'scope'>): readonly { readonly id: AgentId }[];
   resolve(criteria: Criteria, options?: ResolveOptions): { readonly id: AgentId } | undefined;
-}
-
-/**
- * Wraps the registry of a node that replicates only its zone. Mesh-wide queries throw, because they would silently miss
- * agents.
- */
-export function ofZoneOnly(registry: AgentFinder): AgentFinder {
-  const check = (scope: QueryOptions['scope']): void => {
-    if (scope === 'zone' || scope === 'node') return;
-    const message =
-      "This node knows only the agents of its zone (replicate: 'zone'), so it cannot send to every matching agent in the mesh. Name the agents by their ids, ask for resolve: { scope: 'zone' }, or send from a node with replicate: 'all'.";
-    throw new QuorateError('NOT_PERMITTED', message, { scope });
-  };
-  return {
-    query(criteria, options) {
-      check(options?.scope);
-      return registry.query(criteria, options);
-    },
-    resolve(criteria, options) {
-      check(options?.scope);
-      return registry.resolve(criteria, options);
-    },
-  };
 }
 
 type Target = readonly AgentId[] | Criteria;

@@ -46,7 +46,7 @@ export interface ClusterRegistryDependencies<Custom = Record<string, Value>> ext
   readonly clock: Clock;
   /** Sends pending feed entries. Called when the registry stops, so that its last writes reach the other nodes. */
   readonly flush: () => Promise<void> | void;
-  /** Fetches the records of matching agents from other nodes. Returns undefined if no lookup is needed. */
+  /** Resolves when this node has joined its mesh, or failed to. Returns undefined if there is no need to wait. */
   readonly seek?: ((target: AgentId | Criteria) => Promise<void> | undefined) | undefined;
   /**
    * Called when a node's claim is postponed because its timestamp is too far ahead. Not called while other claims are

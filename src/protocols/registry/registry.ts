@@ -183,9 +183,8 @@ export interface Registry<Custom = Record<string, Value>> {
    */
   resolve(target: AgentId | Criteria, options?: ResolveOptions<Custom>): AgentRecord<Custom> | undefined;
   /**
-   * Works like `resolve`, but a node with `replicate: 'zone'` asks other nodes if it has no matching record. The result
-   * is cached for `lookup` until newer results replace it. Also rejects with `NOT_DELIVERED` if no other node can be
-   * asked.
+   * Works like `resolve`. A hybrid node starts before it has joined its mesh, so without a match this first waits until
+   * it has joined, or has found that nobody answers.
    */
   find(target: AgentId | Criteria, options?: ResolveOptions<Custom>): Promise<AgentRecord<Custom> | undefined>;
   /**

@@ -54,8 +54,6 @@ export interface ExchangesParts {
   /** Default: `servedBytesPerSecond` and `servedBytesBurst`. */
   readonly servedBytes?: { readonly perSecond: number; readonly burst: number } | undefined;
   readonly counters: ReplicationCounters;
-  /** Returns whether the neighbour holds all feeds. Only such neighbours are chosen when any neighbour will do. */
-  readonly holdsAll: (peer: NodeId) => boolean;
   readonly broadcast: (envelope: Uint8Array) => void;
 }
 
@@ -94,30 +92,20 @@ export class Exchanges {
   }
 
   requestAll(except?: NodeId): void {
-    for (const peer of this.#peers()) if (peer !== except) this.request(peer, 'urgent');
+    for (const peer of this.#parts.network.peers()) if (peer !== except) this.request(peer, 'urgent');
   }
 
   /** Requests an exchange with the author, which certainly has its own feeds, or else with a random neighbour. */
   askFor(author: NodeId): void {
     const { network, rng } = this.#parts;
-    const peers = this.#peers();
+    const peers = network.peers();
     const peer = network.isConnected(author) ? author : peers[rng.below(Math.max(1, peers.length))];
     if (peer !== undefined) this.request(peer, 'urgent');
   }
 
-  #peers(): NodeId[] {
-    const { network, holdsAll } = this.#parts;
-    return network.peers().filter(holdsAll);
-  }
-
   /** Returns whether the neighbour may request feeds now, and counts the request if so. */
-  allows(peer: NodeId): boolean {
+  #allows(peer: NodeId): boolean {
     return this.#bytesFor.of(peer).left > 0 && this.#exchangesFor.of(peer).allows();
-  }
-
-  /** Charges the neighbour for bytes that were sent to it or received from it. */
-  charge(peer: NodeId, length: number): void {
-    this.#bytesFor.of(peer).take(length);
   }
 
   /** Resolves when an exchange with the neighbour has succeeded. Rejects if its connection is lost. */
@@ -141,7 +129,7 @@ export class Exchanges {
   async stop(reason: QuorateError): Promise<void> {
     this.#stopping = true;
     this.#scheduler.stop();
-    const peers = this.#peers().slice(0, finalSyncPeers);
+    const peers = this.#parts.network.peers().slice(0, finalSyncPeers);
     const confirmed = peers.map((peer) => this.#exchangeWith(peer));
     if (confirmed.length > 0) await within(this.#parts.clock, finalSyncMs, Promise.all(confirmed));
     for (const { reject } of this.#awaited.values()) reject(reason);
@@ -174,7 +162,7 @@ export class Exchanges {
   async #serve(channel: Channel): Promise<void> {
     const { counters, log } = this.#parts;
     const { peer } = channel;
-    if (this.#stopping || !this.allows(peer)) {
+    if (this.#stopping || !this.#allows(peer)) {
       counters.exchangesRefused += 1;
       channel.abort(new Error('Too many exchanges.'));
       return;
@@ -195,13 +183,13 @@ export class Exchanges {
       await new Exchange(channel, role, {
         store,
         clock,
-        onCost: (length) => this.charge(channel.peer, length),
+        onCost: (length) => this.#bytesFor.of(channel.peer).take(length),
         onReceived: (received, envelope) => {
           if (received.outcome === 'applied' && fresh.length <= maxRelayed) fresh.push(envelope);
         },
       }).run();
     } catch (error) {
-      if (error instanceof SyncViolation) this.violated(channel.peer, error.message);
+      if (error instanceof SyncViolation) this.#violated(channel.peer, error.message);
       throw error;
     } finally {
       this.#channels.delete(channel);
@@ -221,7 +209,7 @@ export class Exchanges {
     else if (role === 'responder') for (const envelope of fresh) broadcast(envelope);
   }
 
-  violated(peer: NodeId, reason: string): void {
+  #violated(peer: NodeId, reason: string): void {
     const { network, counters, log } = this.#parts;
     counters.violations += 1;
     log('warn', 'A peer violated the replication protocol. It is banned if this continues.', { peer, reason });

@@ -10,8 +10,6 @@
  *
  * Envelopes that are too large to broadcast spread from neighbour to neighbour through exchanges.
  *
- * A node that holds only part of the feeds uses only repair. Its `Sources` send it that part and broadcast its writes.
- *
  * Call `new Replication` before `network.start` (it sets a handler and a topic) and `start` after it.
  */
 
@@ -25,20 +23,12 @@ import { Allowances } from '../../p2p/limits/allowance.ts';
 import type { Verdict } from '../../p2p/network.ts';
 import { Exchanges, type ExchangesParts, type ReplicationCounters } from './exchanges.ts';
 import { HeldEnvelopes } from './held-envelopes.ts';
-import type { HeldPart } from './held-part.ts';
-import { Intake } from './intake.ts';
 import { PeerDigests } from './peer-digests.ts';
 import { Publisher } from './publisher.ts';
-import { type SourceChoice, Sources } from './sources.ts';
-import { Subscriptions } from './subscriptions.ts';
 import { Waiters } from './waiters.ts';
 
-export interface ReplicationParts extends Omit<ExchangesParts, 'counters' | 'broadcast' | 'holdsAll'> {
+export interface ReplicationParts extends Omit<ExchangesParts, 'counters' | 'broadcast'> {
   readonly meshName: string;
-  /** Returns whether a neighbour is known to hold the feeds of all nodes. Default: every neighbour does. */
-  readonly holdsAll?: (peer: NodeId) => boolean;
-  /** Which feeds this node holds, and how it chooses their sources. Absent if it holds all feeds. */
-  readonly part?: { readonly held: HeldPart; readonly choice: SourceChoice } | undefined;
 }
 
 /** How far behind this node may be, and why. */
@@ -79,8 +69,6 @@ export class Replication {
   readonly #publisher: Publisher;
   readonly #exchanges: Exchanges;
   readonly #digests: PeerDigests;
-  readonly #subscriptions: Subscriptions;
-  readonly #sources: Sources | undefined;
   readonly #held = new HeldEnvelopes();
   readonly #waiters = new Waiters();
   readonly #unreadableFrom: Allowances;
@@ -93,7 +81,7 @@ export class Replication {
   #stopped: Promise<void> | undefined;
 
   constructor(parts: ReplicationParts) {
-    const { store, network, clock, rng, part, holdsAll = () => true } = parts;
+    const { store, network, clock, rng } = parts;
     this.#parts = parts;
     this.topic = `/quorate/${parts.meshName}/feeds/1`;
     this.#unreadableFrom = new Allowances(clock, unreadablePerSecond, unreadableBurst);
@@ -101,35 +89,11 @@ export class Replication {
     this.#exchanges = new Exchanges({
       ...parts,
       counters: this.counters,
-      // A node that holds a part has sources to ask.
-      holdsAll: (peer) => part === undefined && holdsAll(peer),
       broadcast: (envelope) => void this.#send(envelope),
     });
     const onDiffers = (peer: NodeId): void => this.#exchanges.request(peer, 'relaxed');
     this.#digests = new PeerDigests(clock, rng, store.rootDigest(), onDiffers);
-    const intake = new Intake(store, clock);
-    const shared = {
-      store,
-      network,
-      onViolation: (peer: NodeId, why: string) => this.#exchanges.violated(peer, why),
-      onError: (error: unknown, peer: NodeId) => parts.log('warn', 'A subscription to feeds failed.', { peer, error }),
-    };
-    this.#subscriptions = new Subscriptions({
-      ...shared,
-      allows: (peer) => this.#exchanges.allows(peer),
-      onCost: (peer, length) => this.#exchanges.charge(peer, length),
-      take: async (bytes, from) => {
-        const verdict = await this.#take(intake, bytes, from);
-        if (verdict === 'accept') void this.#send(bytes);
-        return verdict !== 'reject';
-      },
-    });
-    if (part === undefined) {
-      network.subscribe(this.topic, store.limits.maxDeltaBytes, (data, from) => this.#validate(data, from));
-    } else {
-      const take = async (bytes: Uint8Array, from: NodeId) => (await this.#take(intake, bytes, from)) !== 'reject';
-      this.#sources = new Sources({ ...shared, clock, part: part.held, choice: part.choice, take });
-    }
+    network.subscribe(this.topic, store.limits.maxDeltaBytes, (data, from) => this.#validate(data, from));
     this.#unsubscribe = [
       store.on('head', ({ author, store: name, epoch, seq }) => this.#onHead(author, name, { epoch, seq })),
       // A local write enters the digest only when it is flushed, which emits `head`.
@@ -137,7 +101,7 @@ export class Replication {
       store.on('quarantined', ({ proof }) => this.#onQuarantined(proof)),
       // Only the dialling side starts an exchange, so that a new connection costs just one.
       network.on('peer:connected', ({ peer, outbound }) => {
-        if (outbound && part === undefined && holdsAll(peer)) this.#exchanges.request(peer, 'urgent');
+        if (outbound) this.#exchanges.request(peer, 'urgent');
       }),
       network.on('peer:disconnected', ({ peer }) => {
         this.#exchanges.forget(peer);
@@ -150,22 +114,6 @@ export class Replication {
   start(): void {
     this.#publisher.start();
     this.#exchanges.requestAll();
-    this.#sources?.start();
-  }
-
-  /** Returns the peers that must stay connected, because they or this node hold only part of the feeds. */
-  neededPeers(): NodeId[] {
-    return [...this.#subscriptions.peers(), ...(this.#sources?.peers() ?? [])];
-  }
-
-  /** Returns the nodes that send this node its part of the feeds. */
-  sources(): readonly NodeId[] {
-    return this.#sources?.peers() ?? [];
-  }
-
-  /** Re-evaluates the sources. Call it when a member has changed, since that may affect whether it can be a source. */
-  onMemberChange(): void {
-    this.#sources?.reconcile();
   }
 
   /** Signs and sends the pending writes synchronously, so that `head` covers them. Cheap if there are none. */
@@ -191,9 +139,7 @@ export class Replication {
 
   /** Handles the digest from a neighbour's probe ack. */
   onPeerDigest(peer: NodeId, digest: Uint8Array): void {
-    const { network, part, holdsAll } = this.#parts;
-    // Digests never match if either node holds only part of the feeds. Such a node is updated by its sources.
-    if (part !== undefined || holdsAll?.(peer) === false) return;
+    const { network } = this.#parts;
     if (this.#stopped === undefined && network.isConnected(peer)) this.#digests.heard(peer, digest);
   }
 
@@ -202,14 +148,12 @@ export class Replication {
    * for writes made in the meantime. Rejects if the connection is lost.
    */
   exchanged(peer: NodeId): Promise<void> {
-    return this.#sources?.caughtUp(peer) ?? this.#exchanges.completed(peer);
+    return this.#exchanges.completed(peer);
   }
 
-  /** Returns whether the local replica of a feed has reached `position`. Always true for a feed that is not held. */
+  /** Returns whether the local replica of a feed has reached `position`. */
   has(author: NodeId, store: StoreName, position: Position): boolean {
-    const { part, store: feeds } = this.#parts;
-    if (part !== undefined && author !== feeds.self && !part.held.holds(author, store)) return true;
-    const head = feeds.head(author, store);
+    const head = this.#parts.store.head(author, store);
     return head !== undefined && !isBefore(head, position);
   }
 
@@ -224,7 +168,7 @@ export class Replication {
     if (this.has(author, store, position)) return;
     let timer: Timer | undefined;
     const ask = (): void => {
-      if (this.#sources === undefined) this.#exchanges.askFor(author);
+      this.#exchanges.askFor(author);
       timer = this.#parts.clock.after(waitRetryMs, ask);
     };
     timer = this.#parts.clock.after(broadcastWaitMs, ask);
@@ -241,7 +185,7 @@ export class Replication {
       held: this.#held.count,
       exchanges: this.#exchanges.running,
       waiting: this.#waiters.count,
-      differingPeers: this.#sources?.behind ?? this.#digests.behind,
+      differingPeers: this.#digests.behind,
     };
   }
 
@@ -256,8 +200,6 @@ export class Replication {
     this.#publisher.stop();
     this.#digests.stop();
     this.#gapTimer?.cancel();
-    await this.#sources?.stop();
-    this.#subscriptions.stop();
     await this.#exchanges.stop(stopped());
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
     this.#waiters.rejectAll(stopped());
@@ -265,10 +207,6 @@ export class Replication {
 
   async #send(bytes: Uint8Array): Promise<void> {
     const { network, store, log } = this.#parts;
-    if (this.#sources !== undefined) {
-      this.#sources.send(bytes);
-      return;
-    }
     if (bytes.length > store.limits.maxDeltaBytes) {
       this.#exchanges.requestAll();
       return;
@@ -280,13 +218,6 @@ export class Replication {
       // Anti-entropy delivers it to all nodes later.
       log('debug', 'A broadcast failed; anti-entropy will repair it.', { error: messageOf(error) });
     }
-  }
-
-  /** Processes an envelope from one of this node's sources or subscribers. */
-  async #take(intake: Intake, bytes: Uint8Array, from: NodeId): Promise<Verdict> {
-    const received = await intake.take(bytes);
-    if (received.outcome === 'gap') this.#onGap(received, bytes, from);
-    return received.verdict;
   }
 
   #validate(data: Uint8Array, from: NodeId): Verdict {

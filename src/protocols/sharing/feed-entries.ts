@@ -15,7 +15,6 @@ export interface FeedEntriesOptions extends Pick<Runtime, 'clock' | 'onError'> {
   readonly feeds: Feeds;
   readonly membership: Membership;
   /** Called when the entries of all nodes are needed. Omit it if this node already replicates them all. */
-  readonly onHoldAll?: ((store: StoreName) => void) | undefined;
 }
 
 export class FeedEntries extends ViewedEntries implements SharedEntries {
@@ -25,15 +24,13 @@ export class FeedEntries extends ViewedEntries implements SharedEntries {
   readonly #membership: Membership;
   readonly #nodes: Emitter<{ change: undefined }>;
   readonly #living: LiveNodeFeeds;
-  readonly #onHoldAll: FeedEntriesOptions['onHoldAll'];
   readonly #unsubscribe: () => void;
   #admits: Screen | undefined;
 
-  constructor({ store, feeds, membership, clock, onHoldAll, onError }: FeedEntriesOptions) {
+  constructor({ store, feeds, membership, clock, onError }: FeedEntriesOptions) {
     super(onError);
     this.self = feeds.self;
     this.#store = store;
-    this.#onHoldAll = onHoldAll;
     this.#feeds = feeds;
     this.#membership = membership;
     this.#nodes = new Emitter((error) => onError(error, 'listener of the live nodes'));
@@ -84,10 +81,6 @@ export class FeedEntries extends ViewedEntries implements SharedEntries {
 
   override get roomBytes(): number {
     return this.#feeds.roomBytes(this.#store);
-  }
-
-  override holdAll(): void {
-    this.#onHoldAll?.(this.#store);
   }
 
   override screen(admits: Screen): void {

@@ -56,8 +56,6 @@ export interface SharedEntries {
   /** Subscribes to changes of one key. Returns a function that unsubscribes. */
   onKey(key: string, listener: EntriesListener): () => void;
   onAnyKey(listener: EntriesListener): () => void;
-  /** Starts replicating the entries of all nodes, if this node holds only those of its zone. They arrive shortly. */
-  holdAll(): void;
   /** Hides the entries that `admits` refuses, from now on. Call it again when its answers may have changed. */
   screen(admits: Screen): void;
   /** Returns the live (alive or suspect) nodes, including this one. */
@@ -105,8 +103,6 @@ export abstract class ViewedEntries extends EntriesView {
   }
 
   dropHistory(): void {}
-
-  holdAll(): void {}
 
   screen(_admits: Screen): void {}
 

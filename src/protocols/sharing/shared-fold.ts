@@ -71,7 +71,6 @@ export class SharedFold<Entry, Folded> {
     this.#writes = new Allowance(clock, writesPerSecond, writesAtOnce);
     this.#writing = new Alarm(clock, () => this.tryWrite(this.#waiting));
     if (scope === 'node') return;
-    if (scope === 'cluster') entries.holdAll();
     this.#parseNew();
     this.#unsubscribe.push(entries.onKey(key, () => this.#readSoon()));
     if (silent !== undefined) this.#unsubscribe.push(entries.onNodes(() => this.touch()));

@@ -59,15 +59,9 @@ export class OwnDefinition<T> {
 
   /**
    * Returns the live nodes that have this definition or another version of it, including this node unless it is in
-   * conflict. For a cluster-wide variable, nodes that replicate only their zone are omitted if there are others.
+   * conflict.
    */
   definers(): readonly NodeId[] {
-    const all = this.#definers();
-    const knowing = all.filter((node) => this.#tools.entries.knowsAll(node));
-    return this.#definition.scope === 'cluster' && knowing.length > 0 ? knowing : all;
-  }
-
-  #definers(): readonly NodeId[] {
     const { version, digest } = this.#definition;
     const others = this.#claims().filter((claim) => claim.version !== version || claim.digest === digest);
     const nodes = others.map(({ node }) => node);

@@ -265,8 +265,8 @@ describe('documents in a mesh', () => {
     expect((await Promise.all(names.map((name) => b.documents.open(name)))).map(textOf)).toEqual(names);
   });
 
-  it('finds the holders in other zones from a device that replicates only its own', async () => {
-    await using mesh = await simulateMesh({ nodes: [{}, {}, { mode: 'hybrid', zone: 'shop', replicate: 'zone' }] });
+  it('finds the holders in other zones from a hybrid device', async () => {
+    await using mesh = await simulateMesh({ nodes: [{}, {}, { mode: 'hybrid', zone: 'shop' }] });
     const [office, , till] = mesh.nodes;
     const here = await office.documents.open('plan');
     append(here, 'Ship');

@@ -1,13 +1,11 @@
 /** Nodes that replicate in a simulated world. */
 
 import { createIdentity, type Identity } from '../../../src/base/identity/identity.ts';
-import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { FeedStore } from '../../../src/crdt/feeds/feed-store.ts';
 import type { FeedLimits } from '../../../src/crdt/feeds/limits.ts';
 import type { SimulatedNetwork } from '../../../src/p2p/simulated/network.ts';
 import { SimulatedWorld, type SimulatedWorldOptions } from '../../../src/p2p/simulated/world.ts';
-import { HeldPart } from '../../../src/protocols/replication/held-part.ts';
 import { Replication, type ReplicationParts } from '../../../src/protocols/replication/replication.ts';
 import { viewOf } from '../../crdt/feeds/feed-harness.ts';
 
@@ -15,22 +13,18 @@ export interface SimNode {
   readonly store: FeedStore;
   readonly network: SimulatedNetwork;
   readonly replication: Replication;
-  readonly held: HeldPart | undefined;
 }
 
 export interface NodeSetup {
   readonly epoch?: number;
   readonly limits?: Partial<FeedLimits>;
   readonly servedBytes?: ReplicationParts['servedBytes'];
-  /** The zone that it says it is in; it holds only what is of this zone. */
-  readonly onlyZone?: string;
 }
 
 export class ReplicationWorld {
   readonly world: SimulatedWorld;
   readonly nodes: SimNode[] = [];
   readonly warnings: string[] = [];
-  readonly #partial = new Set<NodeId>();
 
   constructor(options: SimulatedWorldOptions) {
     this.world = new SimulatedWorld(options);
@@ -43,20 +37,16 @@ export class ReplicationWorld {
   async node(n: number, setup: NodeSetup = {}): Promise<SimNode> {
     const identity = this.identity(n);
     const network = this.world.network(identity);
-    const { onlyZone } = setup;
     const fail = (error: unknown): never => {
       throw error;
     };
-    const held = onlyZone === undefined ? undefined : new HeldPart(onlyZone, 2, fail);
     const store = new FeedStore({
-      holds: held && ((author, name) => held.holds(author, name)),
       mesh: 'sim',
       identity,
       epoch: setup.epoch ?? 1,
       ...(setup.limits === undefined ? {} : { limits: setup.limits }),
       onListenerError: fail,
     });
-    held?.follow(store);
     const replication = new Replication({
       meshName: 'sim',
       store,
@@ -67,22 +57,10 @@ export class ReplicationWorld {
         if (level === 'warn') this.warnings.push(`${message} ${JSON.stringify(data)}`);
       },
       servedBytes: setup.servedBytes,
-      holdsAll: (peer) => !this.#partial.has(peer),
-      part: held && {
-        held,
-        choice: {
-          count: 2,
-          holdsAll: (peer) => !this.#partial.has(peer),
-          isDoubted: () => false,
-          rttMs: () => undefined,
-          connect: async () => false,
-        },
-      },
     });
-    if (held !== undefined) this.#partial.add(store.self);
     await network.start();
     replication.start();
-    const node = { store, network, replication, held };
+    const node = { store, network, replication };
     this.nodes.push(node);
     return node;
   }

@@ -178,7 +178,7 @@ describe('an outsider', () => {
   it.each([
     ['without a home', {}],
     ['of another home', { home: 'us' }],
-    ['that holds only its zone', { mode: 'hybrid', zone: 'shop', replicate: 'zone' }],
+    ['that is a hybrid member', { mode: 'hybrid', zone: 'shop' }],
   ] as const)('%s gets events, certificates and large values', async (_, options) => {
     await using all = await start([{}, eu, eu, eu, options]);
     const [, member, , , outsider] = all.nodes;

@@ -188,8 +188,8 @@ describe('an agent with a home', () => {
     expect(await us.agents.get(till, 'us/1').sold()).toBe(1);
   });
 
-  it('is reached from a node that replicates only its zone', async () => {
-    await using all = await regions({ mode: 'hybrid', zone: 'van', replicate: 'zone' });
+  it('is reached from a hybrid member', async () => {
+    await using all = await regions({ mode: 'hybrid', zone: 'van' });
     const van = all.sim.nodes[5] as Mesh;
     // The hosts then have feeds, for which a reply must not wait.
     for (const host of all.eu()) await host.registry.register(host.id, () => undefined);

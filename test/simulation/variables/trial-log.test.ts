@@ -30,8 +30,7 @@ async function learnt(mesh: Mesh, name?: string): Promise<[string, number]> {
 
 describe('an offline site', () => {
   it.each([
-    ['holds all feeds', site('shop')],
-    ['holds the feeds of its zone', { ...site('shop'), replicate: 'zone' } as const],
+    ['is a hybrid member', site('shop')],
     ['is a home', { ...quiet, home: 'eu' }],
   ])('that %s keeps all trials across two kills, and its 2,000 count after it rejoins', async (_, options) => {
     await using sim = await simulate([quiet, options]);

@@ -80,7 +80,6 @@ it.each<[string, object]>([
   ['home', { link, home: 'shop-8' }],
   ['mesh', { link, mode: 'cluster' }],
   ['mirrorAccess', { link, mirrorAccess: true }],
-  ['replicate', { link, replicate: 'zone' }],
   ['coordination.validators', { link, coordination: { validators: ['self'] } }],
   ['acceptLinks', { link, mode: 'cluster', mesh: 'acme', acceptLinks: ['127.0.0.1:0'] }],
   ['acceptLinks', { acceptLinks: ['127.0.0.1:0'] }],

@@ -30,7 +30,7 @@ function kindsIn({ conditions }: Order): string[] {
 export async function checkKinds(context: Context, kinds = kindsIn(context.order)): Promise<void> {
   const { agents, homes, hosts, order } = context;
   const isAtSites = (kind: string): boolean => order.sites !== undefined && homes.linksOf(kind).length > 0;
-  const hostless = kinds.filter((kind) => hosts?.of(kind).length === 0 && !isAtSites(kind));
+  const hostless = kinds.filter((kind) => hosts.of(kind).length === 0 && !isAtSites(kind));
   if (hostless.length === 0) return;
   const known = (await agents.kinds()).map(({ kind }) => kind);
   const kind = hostless.find((one) => !known.includes(one));
@@ -60,7 +60,7 @@ const call: Verb<SelectedAgent> = {
     await checkKinds(context);
     for (const kind of kindsIn(context.order)) {
       // Only the hosts say which actions are open to clients.
-      if (subject !== undefined && context.hosts?.of(kind).length === 0) throw unhosted(kind);
+      if (subject !== undefined && context.hosts.of(kind).length === 0) throw unhosted(kind);
       const actions = context.definitions.actions(`${kind}/key`);
       if (actions === undefined || actions.includes(action)) continue;
       const text = `The kind '${kind}' has no action '${action}'${didYouMean(action, actions)}. Nothing was called.`;
@@ -69,7 +69,7 @@ const call: Verb<SelectedAgent> = {
   },
   async plan({ id, kind, node }, { agents, hosts, definitions, workflows, order, scope }) {
     const { action = '' } = order;
-    if (node === undefined && hosts?.of(kind ?? '').length === 0) throw unhosted(kind);
+    if (node === undefined && hosts.of(kind ?? '').length === 0) throw unhosted(kind);
     const lacksAction = definitions.actions(id)?.includes(action) === false;
     if (lacksAction || agents.messagingFor(id)?.mayBeDurable !== true) return skipped('it has no such action');
     if (scope?.mayCall(id, action) === false)

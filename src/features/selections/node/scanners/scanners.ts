@@ -2,7 +2,6 @@
 
 import type { Where } from '../../../../base/selection/conditions.ts';
 import type { Needs } from '../../../../node/service-parts.ts';
-import { refuse } from '../../../../node/wiring/zone-only.ts';
 import { widestOf } from '../../../../work/homes/homes.ts';
 import { Changes } from '../changes.ts';
 import { HaltedRuns } from '../halted-runs.ts';
@@ -21,12 +20,10 @@ export function scannersOf({ homes, workflows, agents, operationsLog, survey }: 
     workflows: (extent: Extent, where: Where) =>
       selectRuns({ ...extent, ...shared, readerAt: (home) => workflows.at(home).reader }, where),
     agents: (extent: Extent, where: Where) =>
-      'search' in agents
-        ? selectAgents(
-            { ...extent, ...shared, search: agents.search, kinds: agents.sleepingKinds, hosted: agents.hostedKinds },
-            where,
-          )
-        : refuse('select')(),
+      selectAgents(
+        { ...extent, ...shared, search: agents.search, kinds: agents.sleepingKinds, hosted: agents.hostedKinds },
+        where,
+      ),
     tasks: (extent: Extent, where: Where) => selectTasks({ ...extent, ...shared }, where),
     schedules: (extent: Extent, where: Where) => selectSchedules({ ...extent, ...shared }, where),
   };

@@ -4,10 +4,9 @@ import * as v from 'valibot';
 import { homesInWords } from '../../../../base/absent-homes.ts';
 import { checkCall, oneOf, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { defensiveCopy } from '../../../../base/encoding/payload-copy.ts';
-import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
+import { QuorateError } from '../../../../base/errors.ts';
 import { pause } from '../../../../base/runtime/clock.ts';
 import { wire } from '../../../../base/served-calls.ts';
-import { NonRetryableError } from '../../../../base/thrown.ts';
 import { type Criteria, compileCriteria } from '../../../../crdt/registry/criteria.ts';
 import { type FindOptions, type FoundAgent, type FoundAgents, maxFound } from '../../../../crdt/registry/search.ts';
 import type { FlowServices } from '../../flow-services.ts';
@@ -97,15 +96,10 @@ async function pageOf(
     const peers = new Set(page && homes.linksOf());
     const home = page?.absent?.find((name) => peers.has(name));
     const isAway = home !== undefined && (await find(criteria, { ...options, home })).absent !== undefined;
-    if (page === undefined || !isAway) page = await find(criteria, options).catch(finalIfForbidden);
+    if (page === undefined || !isAway) page = await find(criteria, options);
     const { absent } = page;
     if (absent === undefined || isPartial) return page;
     const text = `The validators of ${homesInWords(absent)} do not answer. To search without them, pass partial: true, or narrow the criteria.`;
     inRun.getStore()?.step?.holdUp(new QuorateError('NO_QUORUM', text, { absent, reason: heldUp }));
   }
-}
-
-/** A node that holds only its zone can never search. */
-function finalIfForbidden(error: unknown): never {
-  throw isQuorateError(error, 'NOT_PERMITTED') ? new NonRetryableError(error.message, { cause: error }) : error;
 }
