@@ -240,7 +240,7 @@ export type ErrorCode =
    * - `unreachable`: The agent's node became unreachable.
    * - `cancelled`: You cancelled the call, and the handler was notified.
    * - `agent-gone`: The agent was unregistered while the handler was running.
-   * - `moved`: The agent has moved, and its previous node does not answer. Only `mesh.outbox` reports this.
+   * - `moved`: The agent has moved, and its previous node does not answer.
    * - `stopped`: A node stopped while the handler was running.
    * - `reply-lost`: The handler finished, but its reply could not be sent.
    * - `stalled`: Nobody read the streamed reply for 120 s.
@@ -429,8 +429,7 @@ export type ErrorCode =
    * - `unknown`: The validators have no record of it.
    *
    * A client gets `node-lost` if the node that held its lease is gone. The writer of a durable stream gets `replaced`,
-   * `interrupted` or `deleted`. An outbox entry gets `taken-over` if another node of the zone has sent it, and
-   * `cancelled` if it was either cancelled or sent that way.
+   * `interrupted` or `deleted`.
    *
    * What to do: Stop the work that it protected, and acquire it again before you continue.
    * Data: `name`, `token` and `reason`.

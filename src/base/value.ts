@@ -32,7 +32,7 @@ export type Value =
   | { readonly [key: string]: Value };
 
 /**
- * Levels of nesting in a value, of which saves, the outbox and schedules use a few. A deeper value is refused with
+ * Levels of nesting in a value, of which saves and schedules use a few. A deeper value is refused with
  * `UNSUPPORTED_VALUE`.
  * @limit Values
  */

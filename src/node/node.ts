@@ -41,7 +41,6 @@ import type { Registry } from '../protocols/registry/registry.ts';
 import { Suspects } from '../protocols/store/client/suspects.ts';
 import type { Variables } from '../protocols/variables/variables.ts';
 import type { OperationsLog } from '../work/operations-log/operations-log.ts';
-import type { Outbox } from '../work/outbox/outbox.ts';
 import type { Schedules } from '../work/schedules/schedules.ts';
 import type { Streams } from '../work/streams/streams.ts';
 import type { Workflows } from '../work/workflows/workflows.ts';
@@ -255,10 +254,6 @@ export class Node<Custom> {
 
   get streams(): Streams {
     return this.#running.streams;
-  }
-
-  get outbox(): Outbox {
-    return this.#running.outbox;
   }
 
   get documents(): Documents {

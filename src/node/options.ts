@@ -331,8 +331,7 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
      */
     readonly mailboxSize?: number;
     /**
-     * The largest encoded message, reply or stream item between nodes. To save memory, lower it on all nodes. A cast
-     * through the outbox can have 8 KiB less.
+     * The largest encoded message, reply or stream item between nodes. To save memory, lower it on all nodes.
      * @defaultValue 64 MiB
      */
     readonly maxMessageBytes?: number;

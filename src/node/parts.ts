@@ -34,7 +34,6 @@ import type { Suspects } from '../protocols/store/client/suspects.ts';
 import type { Variables } from '../protocols/variables/variables.ts';
 import type { DiskRoom } from '../storage/disk-room.ts';
 import type { OperationsLog } from '../work/operations-log/operations-log.ts';
-import type { Outbox, Undelivered } from '../work/outbox/outbox.ts';
 import type { Schedules } from '../work/schedules/schedules.ts';
 import type { Streams } from '../work/streams/streams.ts';
 import type { Workflows } from '../work/workflows/workflows.ts';
@@ -70,8 +69,6 @@ export interface MeshEvents {
   alert: Alert;
   /** An agent failed too often, so the mesh no longer restarts it. Emitted on the node where it ran. */
   agentFailed: FailedAgent;
-  /** An item in the `outbox` was rejected, or could not be delivered in time. */
-  undelivered: Undelivered;
   /** A health finding of this node started, changed or ended. Emitted only after `health()` has been called. */
   health: { readonly finding: Finding; readonly ended: boolean };
   /** Another node defines one of this node's variables differently, and its definition prevails. */
@@ -100,7 +97,6 @@ const eventNames = Object.keys({
   breaker: true,
   alert: true,
   agentFailed: true,
-  undelivered: true,
   health: true,
   definitionConflict: true,
   replaced: true,
@@ -171,7 +167,6 @@ export interface MeshParts<Custom> extends PlatformReport {
     sites(): readonly Reporting[] | undefined;
     crewReadings(): CrewReadings | undefined;
   };
-  readonly outbox: Outbox;
   readonly documents: Documents;
   readonly variables: Variables;
   readonly infrastructure: Infrastructure;

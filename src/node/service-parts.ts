@@ -14,6 +14,8 @@ import type { Survey } from '../base/reporting/activity.ts';
 import type { Finding } from '../base/reporting/finding.ts';
 import type { HybridClock } from '../base/runtime/hlc.ts';
 import type { FeatureAgents, FeatureWorkflows } from '../features/api.ts';
+import type { OutboxLinks } from '../migrate/outbox/delivery.ts';
+import type { SharedReceipts } from '../migrate/outbox/receipts.ts';
 import type { MeshDocuments } from '../protocols/documents/mesh-documents.ts';
 import type { MeshInfrastructure } from '../protocols/infrastructure/mesh-infrastructure.ts';
 import type { LocalMessaging } from '../protocols/messaging/local.ts';
@@ -24,8 +26,6 @@ import type { MeshVariables } from '../protocols/variables/mesh-variables.ts';
 import type { VariableMirror } from '../protocols/variables/mirror.ts';
 import type { Home } from '../work/homes/homes.ts';
 import type { OperationsLog } from '../work/operations-log/operations-log.ts';
-import type { MeshOutbox } from '../work/outbox/mesh-outbox.ts';
-import type { SharedReceipts } from '../work/outbox/shared-receipts.ts';
 import type { HomeStreams } from '../work/streams/home-streams.ts';
 import type { Deadlocks } from '../work/workflows/deadlocks/deadlocks.ts';
 import type { FlowServices } from '../work/workflows/flow-services.ts';
@@ -55,6 +55,8 @@ export interface Parts {
   /** As `Platform.settled`. On a disk that ends with its container, it also waits until the validator can archive. */
   readonly settled: Platform<unknown>['settled'];
   readonly receipts: SharedReceipts;
+  /** For the entries that an earlier release has left unsent. `links` is set once the node has some. */
+  readonly outbox: { links: OutboxLinks | undefined; readonly mayHaveEntries: boolean };
   readonly policies: Policies;
   readonly updateLog: OrderedDocuments;
   readonly documents: MeshDocuments;
@@ -82,7 +84,6 @@ export interface Parts {
   /** Services add theirs when they start. */
   readonly agentPlugins: AgentPlugin[];
   readonly definitions: Definitions;
-  readonly outbox: MeshOutbox;
   readonly channels: { of(home: Home): HomeChannels };
   readonly subjects: Omit<SubjectParts, 'clock'>;
   readonly access: Access;

@@ -15,7 +15,7 @@ import { announcementsService, infrastructureService } from './wiring/infrastruc
 import { joiningService } from './wiring/joining.ts';
 import { messagingService, waitingCallsService } from './wiring/messaging.ts';
 import { operationsLogService } from './wiring/operations-log.ts';
-import { outboxDeliveryService, outboxService, receiptsService } from './wiring/outbox.ts';
+import { outboxDrainService, receiptsService } from './wiring/outbox.ts';
 import { policiesService } from './wiring/ownership.ts';
 import { entriesService, keptFeedsService, registryService } from './wiring/registry.ts';
 import { reportsService } from './wiring/reports.ts';
@@ -51,7 +51,6 @@ const list = [
   foldingService,
   // Stops before messaging, so that agents can move to other nodes while calls still work.
   agentsService,
-  outboxService,
   // All that restores its state from `platform.former` must have done so by now.
   keptFeedsService,
   ...featureServices.beforeWorkers,
@@ -62,7 +61,7 @@ const list = [
   homeDirectoryService,
   stuckWorkService,
   capsService,
-  outboxDeliveryService,
+  outboxDrainService,
   // Stops while the agents still run, so calls that have arrived are stored.
   waitingCallsService,
   accessService,

@@ -44,6 +44,9 @@ export interface Finding {
    *
    * `stranded` names data with unsent work that no process has opened since a name or setting changed. The node stays ready.
    *
+   * `outbox` counts the messages and tasks that an earlier release has left unsent, until they are delivered. The node
+   * stays ready.
+   *
    * `failures` names runs that have failed on this node in the last five minutes, apart from routine refusals. `retries`
    * names a step that has been failing for a minute. Validators have `backlog` while a queue of runs or tasks keeps
    * growing, and `tasks` for five minutes after many tasks of a queue have failed.

@@ -1,13 +1,18 @@
-/** The services of the outbox. Its receipts are needed early, and it delivers only once the agents run. */
+/** Delivers and receives what the outboxes of earlier releases still hold (`migrate/outbox`). */
 
 import { reportUnless } from '../../base/catching.ts';
+import { QuorateError, stopped } from '../../base/errors.ts';
+import { delay } from '../../base/runtime/clock.ts';
+import type { DrainParts, OutboxDrain } from '../../migrate/outbox/drain.ts';
+import { SharedReceipts } from '../../migrate/outbox/receipts.ts';
+import { deleteNotes, restoreNotes, unsentIn } from '../../migrate/outbox/stored.ts';
 import { listQueues } from '../../protocols/coordination/primitives/tasks/lists.ts';
-import { MeshOutbox, type OutboxParts } from '../../work/outbox/mesh-outbox.ts';
-import { OrphanedOutboxes } from '../../work/outbox/orphaned-outboxes.ts';
-import { ownerOfOutbox } from '../../work/outbox/outbox-store.ts';
-import { SharedReceipts } from '../../work/outbox/shared-receipts.ts';
 import { defineService } from '../service.ts';
-import type { Needs } from '../service-parts.ts';
+import type { Needs, Parts } from '../service-parts.ts';
+
+/** How often the zone's outboxes are counted, and how soon again until that has succeeded once. Milliseconds. */
+const lookMs = 60_000;
+const retryMs = 1_000;
 
 export const receiptsService = defineService({
   name: 'receipts',
@@ -16,48 +21,50 @@ export const receiptsService = defineService({
     // The health checks report a full disk, and a store that is down.
     const report = reportUnless(onError, 'writing receipts', 'DATA_DIR_UNUSABLE', 'ARCHIVE_UNAVAILABLE', 'STOPPED');
     const flush = (): void => void settled().catch(report);
-    return { receipts: new SharedReceipts({ entries, former: platform.former, flush, onError }) };
+    const outbox: Parts['outbox'] = { links: undefined, mayHaveEntries: restoreNotes(entries, platform.former) };
+    return { receipts: new SharedReceipts({ entries, former: platform.former, flush, onError }), outbox };
   },
 });
 
-export const outboxService = defineService({
+type Needed = Needs<'outbox' | 'coordination' | 'registry' | 'messaging' | 'entries' | 'settled'>;
+
+export const outboxDrainService = defineService({
   name: 'outbox',
-  start({ events }, parts: Needs<'platform' | 'coordination' | 'registry' | 'messaging' | 'entries' | 'settled'>) {
-    const { platform, coordination, registry, messaging, entries, settled } = parts;
-    const outboxParts: OutboxParts = {
-      coordination: coordination.coordination,
-      store: coordination.store,
-      registry: registry.forSenders,
-      messaging,
-      maxMessageBytes: messaging.limits.maxMessageBytes,
-      entries,
-      former: platform.former,
-      settled,
-      onUndelivered: (lost) => events.emit('undelivered', lost),
+  logsAs: 'outbox',
+  start({ options, clock, lifecycle, onError }, { outbox, registry, messaging, entries, settled, ...needed }: Needed) {
+    const { coordination, store } = needed.coordination;
+    const stopping = new AbortController();
+    const { signal } = stopping;
+    const shared = { outbox, messaging, entries, settled, coordination, store, signal };
+    const parts: DrainParts = { ...shared, registry: registry.forSenders, logger: options.logger };
+    const isHybrid = options.mode === 'hybrid';
+    let drain: OutboxDrain | undefined;
+    // A hybrid node keeps looking, because a device of its zone may still run 0.6.0, and then be lost.
+    const look = async (): Promise<void> => {
+      const report = reportUnless(onError, 'looking for outboxes', QuorateError);
+      for (let pauseMs = retryMs; !signal.aborted; await delay(clock, pauseMs, signal)) {
+        const queues = await coordination.queues({ scope: 'zone', signal }).catch(report);
+        if (queues === undefined || signal.aborted) continue;
+        pauseMs = lookMs;
+        const unsent = unsentIn(queues);
+        if (unsent.size > 0) drain ??= new (await import('../../migrate/outbox/drain.ts')).OutboxDrain(parts);
+        else deleteNotes(entries);
+        drain?.update(unsent);
+        if (unsent.size === 0 && !isHybrid) return;
+      }
     };
-    return { outbox: new MeshOutbox(outboxParts), outboxParts };
+    if (isHybrid || outbox.mayHaveEntries) look().catch(reportUnless(onError, 'looking for outboxes', 'STOPPED'));
+    lifecycle.add('outbox', async () => {
+      await drain?.finish();
+      stopping.abort(stopped());
+    });
+    return { outboxFindings: () => drain?.findings() ?? [] };
   },
+  findings: ({ outboxFindings }) => outboxFindings(),
   unsent: {
     async inGroup({ client }) {
-      const outboxes = (await listQueues(client, '')).filter(({ queue }) => ownerOfOutbox(queue) !== undefined);
-      return { noun: 'message', count: outboxes.reduce((sum, { tasks }) => sum + tasks.ready, 0) };
+      const counts = unsentIn(await listQueues(client, '')).values();
+      return { noun: 'message', count: counts.reduce((sum, count) => sum + count, 0) };
     },
-  },
-});
-
-export const outboxDeliveryService = defineService({
-  name: 'delivery of the outbox',
-  start({ options, lifecycle }, { outbox, outboxParts }: Needs<'outbox'> & { readonly outboxParts: OutboxParts }) {
-    lifecycle.add('outbox', () => outbox.stop());
-    // The outbox may hold items left by an earlier process.
-    if (options.mode === 'hybrid' || outbox.isContinued) outbox.start();
-    if (options.mode === 'hybrid') {
-      const left = new OrphanedOutboxes({
-        ...outboxParts,
-        make: (owner) => new MeshOutbox({ ...outboxParts, owner, former: [], across: () => outbox.links }),
-      });
-      outbox.others = () => left.all();
-      lifecycle.add('outboxes of others', () => left.stop());
-    }
   },
 });

@@ -130,6 +130,3 @@ export function isGone(membership: Membership, id: NodeId): boolean {
 
 /** How long a node keeps the last traces of a departed member, in milliseconds. One that returns later is like a new one. */
 export const tracesMs = 24 * 3_600_000;
-
-/** Reports whether a member replicates the whole mesh. An unknown member is assumed to. */
-export const holdsAll = (member: Member | undefined): boolean => member?.roles.includes('zone-only') !== true;

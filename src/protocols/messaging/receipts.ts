@@ -1,6 +1,6 @@
 /**
- * Deduplication of outbox messages (`mesh.outbox`), which their sender repeats until they are answered, without a time
- * limit. The idempotency key of such a message is called its ticket.
+ * Deduplication of messages from an outbox (`migrate/outbox`), which their sender repeats until they are answered,
+ * without a time limit. The idempotency key of such a message is called its ticket.
  *
  * A node sends these messages to an agent one at a time, in the order of their numbers. So the receiver needs to store
  * only the last one, because all earlier ones of that epoch have ended.

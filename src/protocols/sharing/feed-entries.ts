@@ -5,7 +5,7 @@ import { Emitter } from '../../base/runtime/emitter.ts';
 import type { Runtime } from '../../base/runtime/runtime.ts';
 import type { Value } from '../../base/value.ts';
 import type { Feeds, StoreName } from '../../crdt/feeds/feeds.ts';
-import { holdsAll, isGone, type Membership } from '../membership/membership.ts';
+import { isGone, type Membership } from '../membership/membership.ts';
 import { isLive, LiveNodeFeeds } from './live-node-feeds.ts';
 import type { Liveness, Screen, SharedEntries } from './shared-entries.ts';
 import { ViewedEntries } from './shared-entries.ts';
@@ -86,10 +86,6 @@ export class FeedEntries extends ViewedEntries implements SharedEntries {
   override screen(admits: Screen): void {
     this.#admits = admits;
     this.#living.review((author, key, value) => admits(author, key, value) !== this.has(author, key));
-  }
-
-  override knowsAll(node: NodeId): boolean {
-    return holdsAll(this.#membership.get(node));
   }
 
   nodes(): readonly NodeId[] {

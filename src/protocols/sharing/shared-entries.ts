@@ -66,8 +66,6 @@ export interface SharedEntries {
   nameOf(node: NodeId): string;
   zoneOf(node: NodeId): string | undefined;
   livenessOf(node: NodeId): Liveness;
-  /** Reports whether the node replicates the entries of all nodes, not just those of its zone. */
-  knowsAll(node: NodeId): boolean;
   /** The number of malformed entries received since the start. */
   readonly malformed: number;
   countMalformed(): void;
@@ -105,10 +103,6 @@ export abstract class ViewedEntries extends EntriesView {
   dropHistory(): void {}
 
   screen(_admits: Screen): void {}
-
-  knowsAll(_node: NodeId): boolean {
-    return true;
-  }
 
   onKey(key: string, listener: EntriesListener): () => void {
     return this.#changes.on(key, listener);

@@ -1,10 +1,10 @@
 /** What nodes ask of the hosts of sleeping agents. These are calls to an agent that the registry does not list. */
 
 import * as v from 'valibot';
-import { numberFrom, text } from '../../../base/checks/arguments.ts';
+import { text } from '../../../base/checks/arguments.ts';
 import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
 import { agentIdProblem } from '../../../crdt/registry/record.ts';
-import { maxKeyBytes, maxTimeoutMs, maxTraceBytes } from '../../../protocols/messaging/limits.ts';
+import { maxKeyBytes, maxTraceBytes } from '../../../protocols/messaging/limits.ts';
 import { chain, dependent } from '../../../work/workflows/journal/rows/message.ts';
 
 export const hostId = 'quorate\thost';
@@ -13,8 +13,6 @@ export const hostId = 'quorate\thost';
 export const firstClaim = 2 ** 45;
 /** Other claims are timestamps, which are far higher. */
 export const isClaimOfWake = (claimedAt: number): boolean => claimedAt <= firstClaim;
-/** How long a node looks for an agent before it answers the node that has asked. Milliseconds. */
-export const findMs = 1_000;
 
 const claim = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const id = v.custom<string>((given) => agentIdProblem(given) === undefined);
@@ -90,28 +88,6 @@ export type SleepOptions = Omit<v.InferOutput<typeof sleepRequest>, 'id'>;
 export const awakeRequest = v.object({ kind: v.string(), prefix: v.string(), withIds: v.boolean() });
 export const awakeAnswer = v.object({ count: claim, ids: v.array(id) });
 
-// For nodes that replicate only their zone.
-
-const spot = v.object({ node, claim: v.optional(claim) });
-export const kindRequest = v.object({ kind: v.string() });
-/** A kind without `idleMs` is answered with undefined. */
-export const kindAnswer = v.object({
-  timeoutMs: v.optional(numberFrom(1, maxTimeoutMs)),
-  mayBeDurable: v.optional(v.boolean()),
-  actions: v.optional(v.array(v.string())),
-  retryQueries: v.optional(v.array(v.string())),
-});
-export const findRequest = v.object({ id, refused: v.optional(spot), keepsEntry: v.optional(v.boolean()) });
-export const findAnswer = v.object({
-  spot: v.optional(spot),
-  unlisted: v.optional(entry),
-  why: v.optional(v.string()),
-  /** The agent's home, if that cannot be reached. */
-  cutOff: v.optional(v.string()),
-});
-
-export type FindRequest = v.InferOutput<typeof findRequest>;
-export type FindAnswer = v.InferOutput<typeof findAnswer>;
 export type CallCopy = v.InferOutput<typeof callCopy>;
 export type WakeReply = v.InferOutput<typeof wakeReply>;
 export type WakeRequest = v.InferOutput<typeof wakeRequest>;

@@ -1,5 +1,4 @@
 /** Validates and encodes new tasks, and splits them into commands. */
-import { hash } from 'node:crypto';
 import * as v from 'valibot';
 import { checkCall, invalid, numberFrom, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { compileCriteria } from '../../../../crdt/registry/criteria.ts';
@@ -79,15 +78,6 @@ export function newTaskCommand(store: Store, task: NewTask<unknown>): NewTaskCom
     // The encoding is canonical, so that tasks with equal criteria share one ready list.
     ...(task.for !== undefined && { for: encodedWithin(maxCriteriaBytes, 'Criteria of a task', task.for) }),
   };
-}
-
-/** Encodes a task that an outbox has kept. Whichever node sends the message `origin`, it is one addition. */
-export function keptTaskCommand(store: Store, task: NewTask<unknown>, origin: string): NewTaskCommand {
-  // A stored outbox may hold any number, and what was accepted must be sent.
-  const notBefore =
-    typeof task.notBefore === 'number' ? new Date(Math.max(0, Math.ceil(task.notBefore))) : task.notBefore;
-  const command = newTaskCommand(store, { ...task, notBefore });
-  return { ...command, addId: hash('sha256', origin, 'buffer').readUIntBE(0, 6) };
 }
 
 /**

@@ -4,6 +4,7 @@ import { QuorateError } from '../../../src/base/errors.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../src/base/value.ts';
+import { maxReceiptBytes, maxSenderBytes, SharedReceipts } from '../../../src/migrate/outbox/receipts.ts';
 import {
   compareNumbers,
   type MessageNumber,
@@ -14,7 +15,6 @@ import {
 import { LocalEntries } from '../../../src/protocols/sharing/local-entries.ts';
 import type { Liveness } from '../../../src/protocols/sharing/shared-entries.ts';
 import { DeliveryNotes } from '../../../src/work/outbox/delivery-notes.ts';
-import { maxReceiptBytes, maxSenderBytes, SharedReceipts } from '../../../src/work/outbox/shared-receipts.ts';
 
 const [self, other, till] = ['office', 'other', 'till'] as [NodeId, NodeId, NodeId];
 const rethrow = (error: unknown): void => {

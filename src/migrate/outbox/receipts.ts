@@ -1,5 +1,8 @@
 /**
- * Delivery receipts, stored in the shared entries. For each sender and agent, a receipt holds the number of the last
+ * The receiver's side of an outbox, for `drain.ts` and for running nodes of 0.6.0. Both repeat a message until it is
+ * answered, so its receiver keeps receipts in the shared entries.
+ *
+ * For each sender and agent, a receipt holds the number of the last
  * message that ended on this node, and its error if it failed.
  *
  * Receipts are on disk, so they survive a restart. When an agent has moved, its new host reads the receipts of the
@@ -25,12 +28,11 @@ import {
 } from '../../protocols/messaging/receipts.ts';
 import { type EntryKey, entryKeys } from '../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import { formerEntries } from './delivery-notes.ts';
+import { formerEntries } from './stored.ts';
 
 /**
  * A node's receipts for outbox messages, one for each pair of sender and agent: about 2,000 for one sender, and 8,000
  * in all. Beyond it, the largest sender loses its oldest receipt, and that message can run again.
- * @limit Calls
  */
 export const maxReceiptBytes = 1024 * 1024; // A quarter of the node's quota, so that senders cannot exhaust that.
 /** Maximum size of one sender's receipts, in bytes: enough for about 2,000 agents. */
