@@ -1,11 +1,10 @@
 /**
- * Measures a device at the edge of a mesh of 100 nodes: its work while offline, its time to catch up, and its cost
- * with and without `replicate: 'zone'`.
+ * Measures a device at the edge of a mesh of 100 nodes: its work while offline, its time to catch up, and its cost.
  *
  *   npm run bench -- edge [--json] -- --nodes 100 --agents 1000
  *
- * Each process hosts ten nodes. Three more processes host one device each. The first device starts offline, because
- * nothing listens yet on the port through which it joins. The second replicates only its zone, the third everything.
+ * Each process hosts ten nodes. Two more processes host one device each. The first device starts offline, because
+ * nothing listens yet on the port through which it joins. The second is online, and has its cost measured.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -21,8 +20,7 @@ const nodesPerProcess = 10;
 /** How many agents change per second while traffic is measured. */
 const changesPerSecond = 20;
 const measuredMs = 20_000;
-const devices = 3;
-const queued = 100;
+const devices = 2;
 const registered = 200;
 
 const { json, nodes, agents } = benchArguments({ nodes: 100, agents: 1_000 });
@@ -62,7 +60,6 @@ const perNode = Math.floor(agents / nodes);
 const hosts = Array.from({ length: Math.ceil((nodes - devices) / nodesPerProcess) }, () => new Host());
 const office = hosts[0] as Host;
 const first = await office.ask('start', { options: { mode: 'cluster' }, index: 0, count: perNode });
-await office.ask('office');
 /** The last node of each process. Any member can be the bootstrap node, and a single one would be a bottleneck. */
 const last = new Map<Host, string>([[office, first]]);
 const others = Array.from({ length: nodes - devices - 1 }, (_, index) => index + 1);
@@ -78,22 +75,20 @@ say(`${nodes - devices} nodes run`);
 await Promise.all(hosts.map((host) => host.ask('converged', { members: nodes - devices, known: [] })));
 say(`${nodes - devices} nodes know each other`);
 
-const device = async (zone: string, replicate: 'zone' | 'all', address: string): Promise<Host> => {
+const device = async (zone: string, address: string): Promise<Host> => {
   const host = new Host();
   const bootstrap = [address];
-  const options = { mode: 'hybrid', zone, replicate, bootstrap, dataDir: join(folder, zone) } as const;
+  const options = { mode: 'hybrid', zone, bootstrap, dataDir: join(folder, zone) } as const;
   await host.ask('start', { options, index: nodes + children.length, count: perNode });
   return host;
 };
-const light = await device('light', 'zone', first);
-const full = await device('full', 'all', first);
+const full = await device('full', first);
 
 // The device is offline.
 const port = await freePort();
-const shop = await device('shop', 'zone', `/ip4/127.0.0.1/tcp/${port}`);
+const shop = await device('shop', `/ip4/127.0.0.1/tcp/${port}`);
 const offlineRegisterUs = await shop.ask('registerAll', { count: registered });
-const kept = await shop.ask('queue', { count: queued });
-say(`without a link: an agent is registered in ${offlineRegisterUs?.toFixed(0)} µs, and ${kept} messages wait`);
+say(`without a link: an agent is registered in ${offlineRegisterUs?.toFixed(0)} µs`);
 
 // The device comes online.
 const [, , , , target] = first.split('/');
@@ -109,29 +104,21 @@ const convergedAt = await Promise.all([
   ...[full, ...hosts].map((host) => host.ask('converged', { members: nodes, known })),
 ]);
 const reconnectToConvergedMs = Math.max(...convergedAt) - linkedAt;
-const appliedOnce = await office.ask('applied', { count: queued });
-say(
-  `with a link: all nodes converged after ${reconnectToConvergedMs.toFixed(0)} ms; ${appliedOnce} messages arrived once`,
-);
+say(`with a link: all nodes converged after ${reconnectToConvergedMs.toFixed(0)} ms`);
 
-// Measure the cost of the devices while other agents change.
+// Measure the cost of a device while other agents change.
 await delay(30_000); // Lets the connections settle.
-const measured = [light, full];
-const before = await Promise.all(measured.map((host) => host.ask('usage')));
+const before = await full.ask('usage');
 for (let round = 0; round < (measuredMs / 1_000) * changesPerSecond; round++) {
   await hosts[round % hosts.length]?.ask('change', { round });
   await delay(1_000 / changesPerSecond);
 }
-const after = await Promise.all(measured.map((host) => host.ask('usage')));
-const [lightBytesPerSec, fullBytesPerSec] = after.map(
-  ({ bytes, at }, index) => ((bytes - (before[index]?.bytes ?? 0)) / (at - (before[index]?.at ?? 0))) * 1_000,
-) as [number, number];
-const [lightRssMB, fullRssMB] = after.map(({ rss }) => rss / 1e6) as [number, number];
-say(
-  `${changesPerSecond} agents change a second: ${lightBytesPerSec.toFixed(0)} B/s, and ${fullBytesPerSec.toFixed(0)} B/s for a device that keeps everything`,
-);
+const after = await full.ask('usage');
+const fullBytesPerSec = ((after.bytes - before.bytes) / (after.at - before.at)) * 1_000;
+const fullRssMB = after.rss / 1e6;
+say(`${changesPerSecond} agents change a second: ${fullBytesPerSec.toFixed(0)} B/s`);
 
-await Promise.all([...hosts, shop, ...measured].map((host) => host.ask('stop')));
+await Promise.all([...hosts, shop, full].map((host) => host.ask('stop')));
 report(
   'edge',
   {
@@ -139,11 +126,7 @@ report(
     agents,
     offlineRegisterUs,
     reconnectToConvergedMs,
-    queued: kept,
-    appliedOnce,
-    lightRssMB,
     fullRssMB,
-    lightBytesPerSec,
     fullBytesPerSec,
   },
   json,

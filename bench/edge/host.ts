@@ -5,8 +5,6 @@ import { quantile } from '../harness.ts';
 
 const meshes: Mesh[] = [];
 const agents: Registration[] = [];
-/** The messages that the agent `office` has received, and how often. */
-const heard = new Map<number, number>();
 
 /** Milliseconds on CLOCK_MONOTONIC, which all processes of a machine share. */
 const machineNow = (): number => Number(process.hrtime.bigint()) / 1e6;
@@ -29,9 +27,6 @@ const commands = {
     }
     return mesh.status().addresses[0] as string;
   },
-  async office() {
-    await node().registry.register('office', (number: number) => void heard.set(number, (heard.get(number) ?? 0) + 1));
-  },
   /** Registers agents while offline. Resolves with the median duration, in microseconds. */
   async registerAll({ count }: { count: number }) {
     const took: number[] = [];
@@ -42,21 +37,12 @@ const commands = {
     }
     return quantile(took, 0.5);
   },
-  async queue({ count }: { count: number }) {
-    for (let number = 0; number < count; number++) await node().outbox.cast('office', number);
-    return (await Array.fromAsync(node().outbox.list())).filter(({ state }) => state === 'kept').length;
-  },
   /** Resolves when all nodes of this process see the given number of members and the given agents. */
   converged({ members, known }: { members: number; known: readonly string[] }) {
     const isSo = ({ membership, registry }: Mesh): boolean =>
       known.every((id) => registry.lookup(id) !== undefined) &&
       membership.members().filter(({ state }) => state === 'alive').length === members;
     return until(() => meshes.every(isSo));
-  },
-  async applied({ count }: { count: number }) {
-    await until(() => heard.size === count);
-    await delay(2_000); // A duplicate would arrive within this time.
-    return [...heard.values()].filter((times) => times === 1).length;
   },
   /** Changes one agent of this process. */
   async change({ round }: { round: number }) {

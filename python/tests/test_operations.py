@@ -17,7 +17,7 @@ from quorate._line import Line
 
 LEFT_OUT = {
     "They run the mesh, which the command does.": """
-        status outbox members members/end homes/close homes/open homes/forget homes/unset
+        status members members/end homes/close homes/open homes/forget homes/unset
         channels/list channels/acknowledge channels/discard links/invite links/list links/grant links/key
         links/doctor
         links/define-grant links/grants links/delete-grant

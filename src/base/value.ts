@@ -57,9 +57,6 @@ export type AgentId = string;
 
 export const maxAgentIdBytes = 256;
 
-/** The latest time that a `Date` can hold, in milliseconds since 1970. */
-export const latestDate = 8.64e15;
-
 const anyReplicaSuffix = '@*';
 
 /** Returns the id that stands for any replica of a kind. No record has this id. */

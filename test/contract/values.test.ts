@@ -81,7 +81,6 @@ async function pathsIn(mode: keyof typeof modes) {
       return here.call('agent', 0, options);
     },
     stream: async () => (await Array.fromAsync(here.stream('agent', 0, { method: 'items' })))[0],
-    outbox: () => noted(() => here.outbox.cast('agent', given, { method: 'note' })),
     step: () => noted(() => run('step')),
     'run input': () => noted(() => run('input', given)),
     'child input': () => noted(() => run('parent')),

@@ -169,38 +169,6 @@ describe('one identity in two processes', () => {
     expect(restarted.health().findings.map(({ check }) => check)).not.toContain('identity');
   });
 
-  it('an older copy whose clock is behind gets the entries of its outbox back, and none passes for applied', async () => {
-    const [dataDir, copy] = await copies();
-    const office = await node({ dataDir: await directory(), coordination: { validators: ['self'] } });
-    const sales: unknown[] = [];
-    await office.registry.register('books', (sale: unknown) => void sales.push(sale));
-    const sell = async (disk: string, sale: string) => {
-      const till = await beside([office], { dataDir: disk });
-      const returned: unknown[] = [];
-      till.on('undelivered', ({ value }) => returned.push(value));
-      const outcomes: string[] = [];
-      for (const kept of [
-        await till.outbox.cast('books', sale),
-        await till.outbox.addTask('orders', { key: sale, input: 1 }),
-      ]) {
-        outcomes.push(await kept.applied().then(() => 'applied', String));
-      }
-      await till.stop();
-      return { outcomes, returned };
-    };
-    const applied = { outcomes: ['applied', 'applied'], returned: [] };
-    await nextEpoch(dataDir, { wallNow: () => Date.now() + 86_400_000 });
-    expect(await sell(dataDir, 'first')).toEqual(applied);
-    expect(await sell(copy, 'second')).toEqual({
-      outcomes: Array(2).fill(expect.stringContaining('older copy')),
-      returned: expect.arrayContaining(['second', { key: 'second', input: 1 }]),
-    });
-    expect(sales).toEqual(['first']);
-    expect(await sell(copy, 'second')).toEqual(applied);
-    expect(sales).toEqual(['first', 'second']);
-    expect(await office.coordination.tasks('orders').get('second')).toBeDefined();
-  });
-
   it('the later one also stops when a third node stands between them', async () => {
     const [dataDir, copy] = await copies();
     const third = await node();

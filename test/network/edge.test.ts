@@ -1,6 +1,5 @@
 /** A real cut between hosts with addresses of their own: the edge goes on alone, and is whole again when the link is back. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -36,7 +35,6 @@ interface Edge {
 type StartOptions = MeshOptions & {
   readonly hasOffice?: boolean;
   readonly hasMirror?: boolean;
-  readonly isSlow?: boolean;
 };
 
 async function onHosts(count: number, run: (edge: Edge) => Promise<void>): Promise<void> {
@@ -80,42 +78,13 @@ it.skipIf(reason !== undefined)(
       const all = [office, other, edge];
       for (const child of all) await until(async () => (await ask(child)).agents === 1);
       await hosts.cut([2], [0, 1]);
-      await Promise.all([
-        ask(office, { change: 5_000 }),
-        ask(other, { change: 5_000 }),
-        ask(edge, { change: 500, post: 100 }),
-      ]);
+      await Promise.all([ask(office, { change: 5_000 }), ask(other, { change: 5_000 }), ask(edge, { change: 500 })]);
       await until(async () => (await ask(office)).agents === 101);
-      expect(await ask(edge)).toMatchObject({ agents: expect.any(Number), kept: 100 });
       await hosts.mend([2], [0, 1]);
       await until(async () =>
         (await Promise.all(all.map((child) => ask(child)))).every(({ agents }) => agents === 106),
       );
-      await until(async () => (await ask(edge)).kept === 0);
-      expect((await ask(office)).heard).toEqual(Array.from({ length: 100 }, (_, number) => number));
-    }),
-);
-
-it.skipIf(reason !== undefined)(
-  'a message whose answer was lost is applied once, also when both nodes start again',
-  () =>
-    onHosts(2, async ({ hosts, children, start }) => {
-      const office = { mode: 'cluster', coordination: { validators: ['self'] }, hasOffice: true } as const;
-      const bootstrap = [await start(0, { ...office, isSlow: true })];
-      await start(1, { mode: 'hybrid', zone: 'shop', bootstrap });
-      const [receiver, device] = children as [ChildProcess, ChildProcess];
-      await ask(device, { post: 3 });
-      await until(async () => (await ask(receiver)).heard.length === 1);
-      await hosts.cut([1], [0]);
-      device.kill('SIGKILL');
-      await ask(receiver, { release: true });
-      receiver.send({ stop: true });
-      await once(receiver, 'exit');
-      await start(0, office);
-      await start(1, { mode: 'hybrid', zone: 'shop', bootstrap });
-      await hosts.mend([1], [0]);
-      await until(async () => (await ask(children[1] as ChildProcess)).kept === 0);
-      expect((await ask(children[0] as ChildProcess)).heard).toEqual([1, 2]);
+      expect(await ask(edge, { call: true })).toMatchObject({ isAnswered: true });
     }),
 );
 
@@ -126,8 +95,8 @@ it.skipIf(reason !== undefined)('two nodes behind firewalls find out that they n
     await start(1, { mode: 'cluster', bootstrap, hasOffice: true });
     await start(2, { mode: 'hybrid', zone: 'shop', bootstrap });
     const [hub, office, device] = children as [ChildProcess, ChildProcess, ChildProcess];
-    await ask(device, { post: 1 });
-    await until(async () => (await ask(office)).heard.length === 1);
+    await until(async () => (await ask(device)).agents === 1);
+    await until(async () => (await ask(device, { call: true })).isAnswered);
     const reports = await Promise.all([hub, office].map((child) => ask(child)));
     expect(reports.map(({ addresses }) => addresses.some((one) => one.includes('p2p-circuit')))).toEqual([false, true]);
   }),

@@ -253,7 +253,9 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
     const first = await pages.page(browser);
     await join(first, server, { mode: 'hybrid', bootstrap });
     const sold = await first.evaluate(async () => {
-      await mesh.outbox.cast('office', { sold: 3 });
+      // An entry as the outbox of 0.6.0 has stored it.
+      const input = { kind: 'cast', to: 'office', value: { sold: 3 }, until: 8.64e15, keepMs: 1_000 };
+      await mesh.coordination.tasks(`outbox/${mesh.id}`, { scope: 'zone' }).add({ key: '1.1.x', input });
       return mesh.coordination.counter('sold', { scope: 'zone' }).add(3);
     });
     expect(sold).toBe(3);

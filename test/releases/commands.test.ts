@@ -31,7 +31,7 @@ const script = [
   ...['variables set heat 2', 'variables list', 'variables get heat', 'variables explain heat'],
   ...['variables coordinate heat 3', 'variables withdraw heat', 'breakers', 'breakers trip fuse'],
   ...['breakers reset fuse', 'limits', 'monitors'],
-  ...['agents capabilities=none', 'call nobody 1', 'lock show held', 'lock list', 'claims', 'counter c', 'outbox'],
+  ...['agents capabilities=none', 'call nobody 1', 'lock show held', 'lock list', 'claims', 'counter c'],
   ...['workflows', 'map set m k 1', 'map get m k', 'map list m --after a', 'tasks add q 1', 'tasks', 'storage'],
   ...['schedules', 'streams', 'agents saved', 'tasks add later 1 --key k', 'tasks get later k', 'tasks pause later'],
   ...['tasks groups later', 'tasks resume later', 'tasks cancel later k', 'tasks delete later k'],

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { defineStateMachine, Mesh } from '../../src/index.ts';
+import { outboxOf } from './outbox-work.ts';
 
 export const hourMs = 3_600_000;
 export const longWait = { timeoutMs: 120_000 };
@@ -218,7 +219,7 @@ async function checkValue({ mesh }: Node, bytes?: number): Promise<void> {
 /** For a hybrid node that reaches no other. */
 async function fillZone({ mesh }: Node) {
   await mesh.coordination.counter('parts', { scope: 'zone' }).add(5, longWait);
-  const { key } = await mesh.outbox.cast('office', odd, { keepMs: hourMs });
+  const { key } = await outboxOf(mesh).cast('office', odd, { keepMs: hourMs });
   return { node: mesh.id, key };
 }
 
@@ -228,7 +229,9 @@ async function checkZone({ mesh }: Node, { node, key }: Awaited<ReturnType<typeo
   assert.equal(mesh.id, node);
   assert.equal(await mesh.coordination.counter('parts', { scope: 'zone' }).get(longWait), 5);
   assert.deepEqual(
-    (await Array.fromAsync(mesh.outbox.list())).map((entry) => entry.key),
+    (await Array.fromAsync(mesh.coordination.tasks(`outbox/${node}`, { scope: 'zone' }).list())).map(
+      (entry) => entry.key,
+    ),
     [key],
   );
   const { promise, resolve } = Promise.withResolvers<unknown>();

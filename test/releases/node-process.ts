@@ -8,6 +8,7 @@ import { linkSteps } from './link-work.ts';
 import { mailSteps } from './mail-work.ts';
 import { callSteps } from './open-calls.ts';
 import { operatedSteps } from './operated-work.ts';
+import { outboxSteps } from './outbox-work.ts';
 import { parkedSteps } from './parked-work.ts';
 import { shopSteps } from './shop-work.ts';
 import { slowDown } from './slow-clock.ts';
@@ -27,6 +28,7 @@ const steps = {
   ...brakeSteps,
   ...operatedSteps,
   ...parkedSteps,
+  ...outboxSteps,
 };
 export type Steps = typeof steps;
 

@@ -274,6 +274,43 @@ const parked: Stored = {
   },
 };
 
+const startOffice = (setup: Setup, address: string) => start(setup, { ...ownDirectory(setup), listen: [address] });
+function startTill(setup: Setup, address: string, options: object = {}): RemoteNode {
+  const folder = join(setup.folder, 'till');
+  const member = { mode: 'hybrid', zone: 'shop', dataDir: join(folder, 'data'), bootstrap: [address] };
+  return start({ ...setup, folder }, { ...member, ...options });
+}
+
+/** Both nodes have unsent entries, of which one has arrived without an answer. The till has held only its zone. */
+const withOutboxes: Stored = {
+  release: 'f4040973',
+  async write(setup) {
+    const address = await freeAddress();
+    await using office = startOffice(setup, address);
+    await office.call('openDesk', true);
+    await office.call('prepareOffice');
+    await using till = startTill(setup, address, { replicate: 'zone' });
+    const taken = await till.call('sendUnanswered');
+    await till.kill();
+    await office.call('answerAtDesk');
+    await office.stop();
+    await using offline = startTill(setup, address, { replicate: 'zone' });
+    await offline.call('keepOffline', taken);
+  },
+  async read(setup) {
+    const address = await freeAddress();
+    await using till = startTill(setup, address);
+    assert.equal(await till.call('outboxFinding', true), '6 entries of an outbox have not been delivered yet');
+    await using office = startOffice(setup, address);
+    await office.call('openDesk', false);
+    await till.call('outboxFinding', false);
+    await till.call('checkDelivered');
+    assert.equal(await office.call('audit'), 'report');
+    await till.call('seesAuditor');
+    assert.doesNotMatch(till.logged + office.logged, /undelivered/);
+  },
+};
+
 /** A lone validator that its release has restored, so the log has the command `restored`. */
 const restoredAlone: Stored = {
   release: 'da49738e',
@@ -392,4 +429,5 @@ export const stored: Readonly<Record<string, Stored>> = {
   'f4040973-site': siteWithBacklog('f4040973', (hub) => hub.call('inviteKiosk')),
   'f4040973-operated': { ...operated, release: 'f4040973' },
   'f4040973-parked': parked,
+  'f4040973-outbox': withOutboxes,
 };

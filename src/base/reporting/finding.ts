@@ -35,8 +35,8 @@ export interface Finding {
    * At a hub, `enrolment` counts the devices that wait for approval, and `restore` lasts until a restore is confirmed.
    * `link` says why a site has no link. A hub has `clones` for a day after it has refused a copy of a site's disk, and
    * `links` while no node accepts links. It has no finding for being off. What its sites have last reported is in
-   * `site runs`, `site failures`, `site channels`, `site storage`, `site mirrors`, `site copies` and `site health`. All
-   * these nodes stay ready.
+   * `site runs`, `site failures`, `site channels`, `site storage`, `site mirrors`, `site copies` and `site health`.
+   * `site versions` names those that are too old to link. All these nodes stay ready.
    *
    * At a site, `crew` says that it is in none, or cannot find its neighbours or store its roster. `crew messages` says that
    * messages wait for a site that is banned or has left. At a hub, `crews` names members that cannot take part. A

@@ -14,7 +14,6 @@ import {
 } from '../../../src/protocols/messaging/receipts.ts';
 import { LocalEntries } from '../../../src/protocols/sharing/local-entries.ts';
 import type { Liveness } from '../../../src/protocols/sharing/shared-entries.ts';
-import { DeliveryNotes } from '../../../src/work/outbox/delivery-notes.ts';
 
 const [self, other, till] = ['office', 'other', 'till'] as [NodeId, NodeId, NodeId];
 const rethrow = (error: unknown): void => {
@@ -131,18 +130,6 @@ test('a message can be sent for a node, and for nothing else', () => {
   const { id } = createIdentity();
   expect(readTicket(`outbox 1.1 of ${id}`)).toEqual({ number: [1, 1], owner: id, former: [] });
   expect(readTicket('outbox 1.1 of a1')).toBeUndefined();
-});
-
-test('a node whose entries are full still takes messages into its outbox', async () => {
-  const entries = new Seen();
-  entries.set = () => {
-    throw new QuorateError('LIMIT_EXCEEDED', 'full');
-  };
-  const notes = new DeliveryNotes(entries, [], async () => undefined);
-  notes.expect('agent a', [1, 1]);
-  notes.ended('agent a', [1, 1]);
-  expect(notes.hasEnded('agent a', [1, 1])).toBe(false);
-  await expect(notes.sending('agent a', [1, 1], other)).rejects.toThrow('full');
 });
 
 test('a receipt keeps the cause of a failure', () => {

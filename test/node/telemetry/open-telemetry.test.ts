@@ -113,14 +113,3 @@ it('tells nothing with `telemetry: false`, and hands on what the caller says', a
   expect(await look(mesh, given)).toEqual(given);
   expect(spans()).toEqual([]);
 });
-
-it('does not put a message of the outbox into the trace of the one before it', async () => {
-  await using mesh = await createMesh();
-  const send = () => trace.getTracer('shop').startActiveSpan('sale', () => mesh.outbox.cast('office', 1));
-  await send();
-  const last = await send();
-  const traces = new Set<unknown>();
-  await mesh.registry.register('office', () => void traces.add(trace.getActiveSpan()?.spanContext().traceId));
-  await last.applied();
-  expect(traces.size).toBe(2);
-});

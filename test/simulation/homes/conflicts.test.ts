@@ -78,12 +78,9 @@ it('names the stream that is in the way', async () => {
   const first = shop.agents.get(inZones, 'shop/1');
   await expect(first.sell()).rejects.toMatchObject(conflict(/the stream 'till\/news'/));
   expect(findingOf(office)?.advice).toMatch(/the stream 'till\/news'/);
-  // An outbox keeps its message meanwhile.
-  await shop.outbox.cast(first.id, undefined, { method: 'sell' });
-  await sim.advance(10_000);
   await office.streams.get('till/news').delete();
   await sim.advance(90_000);
-  expect([await first.sell(), findingOf(shop), findingOf(office)]).toEqual([3, undefined, undefined]);
+  expect([await first.sell(), findingOf(shop), findingOf(office)]).toEqual([2, undefined, undefined]);
 });
 
 it.each([

@@ -167,12 +167,3 @@ it('a handle says at once that a zone is no home', async () => {
     code: 'INVALID_ARGUMENT',
   });
 });
-
-it('the outbox of a shop delivers to an agent of another home', async () => {
-  await using all = await twoHomes('byKey', tillOf('byKey'));
-  await all.cutOff(all.east);
-  await all.east.outbox.cast('till/west/1', 'tea', { method: 'sell' });
-  all.sim.heal();
-  await all.sim.advance(60_000);
-  expect((await all.office.agents.inspect('till/west/1'))?.state).toEqual({ sold: 1 });
-});

@@ -125,7 +125,7 @@ describe('an agent with a home', () => {
     await expect(one.sold()).rejects.toMatchObject({ data: { reason: 'rate-limited' } });
   });
 
-  it('is found for a team, and gets the messages of an outbox once', async () => {
+  it('is found for a team, and gets the casts of a hybrid member once', async () => {
     await using all = await regions({ mode: 'hybrid', zone: 'shop' });
     const { sim, us } = all;
     const one = us.agents.get(till, 'eu/1');
@@ -135,7 +135,7 @@ describe('an agent with a home', () => {
     });
     expect(await team.members()).toEqual({ seller: [one.id] });
     for (const _ of [1, 2]) {
-      await sim.nodes[5]?.outbox.cast(one.id, undefined, { method: 'sell' });
+      await sim.nodes[5]?.cast(one.id, undefined, { method: 'sell' });
       await sim.advance(15_000);
     }
     expect(await one.sold()).toBe(3);
