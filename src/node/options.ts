@@ -22,6 +22,7 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    * - `cluster`: A member of a mesh of one or more processes.
    * - `hybrid`: A member that also works offline, such as a robot, a shop or a laptop. It starts immediately and
    *   coordinates its own home (`scope: 'home'`) locally. It joins the other members whenever they are reachable.
+   *   See docs/guide/members.md.
    *
    * In `hybrid` mode, everything in `mesh.coordination` takes `scope: 'home'`, except claims and state machines. A
    * strong id that begins with `zone/<zone>/` is decided in that zone. While the node is offline, `agents.team` waits
