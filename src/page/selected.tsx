@@ -9,7 +9,7 @@ import { useAnswer } from './polling.ts';
 
 const itemsPerPage = 50;
 
-/** Where to search. Only the last reaches linked sites, and a mesh that has not finished its upgrade. */
+/** Where to search. Only the last reaches linked sites. */
 const scopes = {
   Runs: { list: 'workflows select', count: 'workflows count' },
   Agents: { list: 'agents select', count: 'agents count' },

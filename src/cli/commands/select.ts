@@ -1,6 +1,6 @@
 /**
  * The commands that list runs, agents, tasks and schedules. A line that their own operations can answer goes to those, which
- * also work during an upgrade, and search linked sites. Every other line is a selection.
+ * also search linked sites. Every other line is a selection.
  */
 
 import * as v from 'valibot';

@@ -1,5 +1,3 @@
-/** Reads the parts of the overview that are about the application: its activity, failures, pauses and operators. */
-import { ignoring } from '../../base/catching.ts';
 import { takeFirst } from '../../base/collections/take-first.ts';
 import { surveyOf } from '../../base/reporting/activity.ts';
 import type { Mesh } from '../../node/mesh.ts';
@@ -32,17 +30,15 @@ export class ApplicationReader {
     const mesh = this.#mesh;
     const absence = new Absence(mesh);
     const options = { timeoutMs, signal, onAbsent: absence.onAbsent };
-    // A mesh that has not finished its upgrade stores none of this.
-    const ifStored = <T>(reading: Promise<T>): Promise<T | undefined> =>
-      absence.or('', reading.catch(ignoring('WRONG_VERSION')), undefined);
+    const unlessAbsent = <T>(reading: Promise<T>): Promise<T | undefined> => absence.or('', reading, undefined);
     const [{ kinds, errors, silent }, pauses = [], operations = []] = await Promise.all([
       surveyOf(mesh).activity(signal),
-      ifStored(takeFirst(mesh.agents.allPaused(options), maxPauses)),
-      ifStored(takeFirst(mesh.operationsLog.list(options), maxOperations)),
+      unlessAbsent(takeFirst(mesh.agents.allPaused(options), maxPauses)),
+      unlessAbsent(takeFirst(mesh.operationsLog.list(options), maxOperations)),
     ]);
     const signs = { errors, runs, operations, absent: absence.names };
-    const failures = await ifStored(this.#failures.read(signs, options));
-    const failedTasks = await ifStored(this.#failures.readTasks(queues, signs, options));
+    const failures = await unlessAbsent(this.#failures.read(signs, options));
+    const failedTasks = await unlessAbsent(this.#failures.readTasks(queues, signs, options));
     return {
       activity: { kinds, silent },
       failures,

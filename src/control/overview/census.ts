@@ -47,7 +47,7 @@ export class CensusTaker {
     const absence = new Absence(this.#mesh);
     const options = { timeoutMs, signal, onAbsent: absence.onAbsent };
     const reading = Promise.all([readAsking(this.#mesh, options), countHalted(this.#mesh, options)]);
-    const found = await absence.or('', reading.catch(ignoring('WRONG_VERSION')), undefined);
+    const found = await absence.or('', reading, undefined);
     const census = found && { ...found[0], ...found[1] };
     // The wait for an absent home was no work.
     const restMs = absence.names.length > 0 ? 0 : restFactor * (performance.now() - began);

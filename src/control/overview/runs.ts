@@ -55,7 +55,7 @@ const isShown = ({ id, workflow, state, delay }: Status): boolean =>
 export const queuedBehind = ({ delay }: Status): string | undefined =>
   delay?.kind === 'queued' ? delay.run : undefined;
 
-/** Returns why a run makes no progress, unless its `waitsFor` says that. A node of 0.2.0 has no `delay`. */
+/** Returns why a run makes no progress, unless its `waitsFor` says that. */
 export const delayOf = ({ delay, reason }: Status): string | undefined =>
   ['approval', 'event'].includes(delay?.kind ?? '') ? undefined : (delay?.message ?? reason);
 

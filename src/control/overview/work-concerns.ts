@@ -77,7 +77,7 @@ function ofStuck(all: readonly RunRow[], total: number | undefined): Concern {
   };
 }
 
-/** Reports the failures among the newest runs. It needs no count, so it also works before an upgrade has finished. */
+/** Reports the failures among the newest runs. It needs no count, which an absent home may prevent. */
 export function* ofFailedRuns(
   { runs, schedules }: Pick<Overview, 'runs' | 'schedules'>,
   now: number,
@@ -150,7 +150,7 @@ function ofFailedTasks(queue: string, groups: readonly FailedTasks[]): Concern {
   };
 }
 
-/** Needs no count, so it also works before an upgrade has finished. */
+/** Needs no count, which an absent home may prevent. */
 function* ofFailed({ queue, tasks, shown }: QueueRow): Generator<Concern> {
   const failed = shown.filter(({ state }) => state === 'failed');
   const [first] = failed;

@@ -32,6 +32,7 @@ export async function withoutErased<Line extends ExportLine>(
   line: Line,
   options?: OrderingOptions,
 ): Promise<Line | undefined> {
+  // A group that was given up keeps the format in which it was left.
   if (!mayBeOfUser(line) || !(await client.supports(transferRules.imports, options))) return line;
   const { subject, at } = line;
   const alarms = (line.type === 'agent' && line.alarms) || [];

@@ -54,10 +54,7 @@ export class GroupHalts {
       return;
     }
     if (replica === undefined || replica.executed !== this.#readAt) {
-      // A group that has yet to finish its upgrade cannot answer.
-      const paces = await this.#readPaces().catch(ignoring('WRONG_VERSION'));
-      if (paces === undefined) this.#forget();
-      this.paces = paces ?? [];
+      this.paces = await this.#readPaces();
       this.#queues.look(this.paces, store.clock.now());
       await this.#readTicks();
       this.#readAt = replica?.executed;

@@ -4,12 +4,10 @@ import * as v from 'valibot';
 import { parseReply, unwrap } from '../../protocols/store/store.ts';
 import { isCleanup } from '../../work/workflows/journal/commands.ts';
 import { namesSchema } from '../../work/workflows/journal/replies.ts';
-import { journalRules } from '../../work/workflows/journal/rules.ts';
 import type { Inventory } from './inventory.ts';
 
 export async function* cleanupsOf(inventory: Inventory): AsyncGenerator<string, void> {
   const { parts, home, options } = inventory;
-  if (!(await home.store.client.supports(journalRules.cleanups, options))) return;
   const { reader } = parts.workflows.at(home);
   for await (const { names } of inventory.pages({ kind: 'journal.names' }, namesSchema)) {
     for (const workflow of names.filter(isCleanup))

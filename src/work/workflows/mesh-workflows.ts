@@ -28,7 +28,6 @@ import { RunReader } from './handles/run-reader.ts';
 import { states } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 import { dependentField } from './journal/retention.ts';
-import { journalRules } from './journal/rules.ts';
 import { standInWorkflow } from './journal/stand-in-commands.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import type { Child } from './run/children.ts';
@@ -153,10 +152,6 @@ export class MeshWorkflows implements Omit<Workflows, keyof FeatureWorkflows> {
     // A parent keeps its children, and a stand-in that is gone is replaced (`stand-in-reconciler.ts`).
     const isKeyed = !isGenerated && parent === undefined && workflow !== standInWorkflow;
     const dependent = isKeyed ? currentDependent() : undefined;
-    const hasChain =
-      chain !== undefined &&
-      (client.isKnownToSupport(journalRules.chains) ||
-        (await client.retry((attempt) => client.supports(journalRules.chains, attempt), waiting)));
     // The run must get the version that this process has just defined.
     const { announcing } = this.worker;
     if (announcing !== undefined)
@@ -171,7 +166,7 @@ export class MeshWorkflows implements Omit<Workflows, keyof FeatureWorkflows> {
       ...(parent === undefined ? startFields(subject) : subjectField(subject)),
       ...(isGenerated && { generated: true }),
       ...(dependent !== undefined && dependentField(this.#store, dependent)),
-      ...(hasChain && { chain }),
+      ...(chain !== undefined && { chain }),
       ...(isUndoable && { undoable: true }),
       ...(keys && { keys }),
       ...(onAnswer !== undefined && { claim: true }),

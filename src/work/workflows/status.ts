@@ -66,8 +66,8 @@ export interface WorkflowStatus {
  * What an open run waits for. Of several waits, this is the one that most needs a person.
  *
  * @remarks
- * Sleeps, retries, limits and children show once all validators run this release. Only the latest 256 children count,
- * and no sleep or retry that 32 results have followed. A step that waits for a slot of `concurrency` does not show.
+ * Only the latest 256 children count, and no sleep or retry that 32 results have followed. A step that
+ * waits for a slot of `concurrency` does not show.
  */
 export interface RunDelay {
   /**

@@ -125,7 +125,7 @@ export interface WorkflowOptions {
    * run is done. In TypeScript, a step also waits for them before it starts, signals, approves or cancels a run.
    *
    * A step still waits for its own result to be stored if it has `undo`, fails, returns more than 32 KiB, or ends while
-   * another call is open. So do the first 33 steps after a crash, and all steps until every validator supports this.
+   * another call is open. So do the first 33 steps after a crash.
    */
   readonly optimistic?: boolean;
   /**

@@ -146,18 +146,3 @@ it('names an item that cannot be read, and goes on', async () => {
     expect(report.groups[1]?.examples).toEqual([bad]);
   }
 });
-
-it('refuses a change that a validator of an earlier format could not take over', async () => {
-  const { mesh, startRuns } = await openScene();
-  await startRuns(1);
-  using _ = vi.spyOn(CommandClient.prototype, 'supports').mockImplementation(async (rule) => rule < 11);
-  const { tasks, schedules, workflows } = mesh;
-  for (const change of [
-    () => tasks.select('all').cancel(),
-    () => schedules.select('all').pause(),
-    () => workflows.select('all').approve(true),
-    () => workflows.select('input=null').cancel(),
-  ])
-    await expect(change()).rejects.toMatchObject({ code: 'WRONG_VERSION', data: { reason: 'not-upgraded' } });
-  expect(await workflows.select('all').cancel()).toMatchObject({ done: 1 });
-});

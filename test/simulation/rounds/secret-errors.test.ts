@@ -1,10 +1,8 @@
 /** A partner's error stays with that partner and the asker. `test/client/rounds.test.ts` has the people in a round. */
 
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { verifyRound } from '../../../src/certificates.ts';
-import { roundRules } from '../../../src/features/rounds/validator/rules.ts';
 import { defineAgent, plurality } from '../../../src/index.ts';
-import { CommandClient } from '../../../src/protocols/store/client/client.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
 const withheld = 'Its error is shown only to the asker.';
@@ -88,18 +86,4 @@ it.each(['quote', 'freight'])('is not in the record of an allocation, if the %s 
   const file = await bolt.rounds.export(round.id);
   expect(contentOf(file)).not.toContain('floor price');
   expect(JSON.stringify(verify(file).decisions)).toMatch(/'carrier\/acme' (has failed|declined it\.)/);
-});
-
-it('keeps a rival waiting until all validators can leave it out', async () => {
-  const { hub, bolt, ask, verify } = await market();
-  const { id } = await ask(true);
-  const { supports } = CommandClient.prototype;
-  using _ = vi.spyOn(CommandClient.prototype, 'supports').mockImplementation(async function (
-    this: CommandClient,
-    ...given
-  ) {
-    return given[0] !== roundRules.withheldErrors && supports.apply(this, given);
-  });
-  await expect(bolt.rounds.export(id)).rejects.toMatchObject({ code: 'WRONG_VERSION' });
-  expect(verify(await hub.rounds.export(id)).answers[0]).toMatchObject({ cause: 'floor price of acme' });
 });

@@ -14,7 +14,6 @@ import { needsOfMessage } from '../../messages/flow/grants.ts';
 import { keepForClient } from '../../rounds/flow/served.ts';
 import { areLenient } from '../../rounds/rules/options.ts';
 import { asWritten } from '../../rounds/validator/opening.ts';
-import { roundRules } from '../../rounds/validator/rules.ts';
 import type { Allocation } from '../api/allocation.ts';
 import { bidSchema } from '../planning/bids.ts';
 import { Ledger, type Reply, type Win } from '../planning/ledger.ts';
@@ -69,8 +68,7 @@ async function allocate<Lot>(run: FlowRun, tender: Tender<Lot>): Promise<Allocat
   const asked = flow.ask(name, { participants: bidders, question: lots, schema, deadlineMs, sealed });
   const round = await asked;
   // Any bidder may still get a unit that another declines, so none must expire before the decision.
-  if (run.store.client.isKnownToSupport(roundRules.heldRounds))
-    run.piggyback(asWritten({ kind: 'round', act: 'holds', id: round.id }));
+  run.piggyback(asWritten({ kind: 'round', act: 'holds', id: round.id }));
   const bids = round.answers.map((answer) => ({
     agent: answer.agent as AgentId,
     bid: answer.state === 'answered' ? answer.value : undefined,

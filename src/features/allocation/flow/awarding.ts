@@ -2,13 +2,12 @@
  * Plans the open units, offers them to their winners, and plans again what comes back. Each winner has its own queue,
  * so a slow one holds up no other.
  *
- * 0.4.0 planned again only when all winners had answered. An allocation makes the same calls as that release until it
- * has first gathered declines, so either release can continue it up to there.
+ * Runs that 0.4.0 began planned again only when all winners had answered. So that they replay, an allocation makes the
+ * same calls until it has first gathered declines.
  */
 
 import type { FlowRun } from '../../../work/workflows/flow/flow-run.ts';
 import type { OpenCall } from '../../../work/workflows/flow/open-call.ts';
-import { messageRules } from '../../messages/channels/rules.ts';
 import { batchSize, type Ledger, type Reply, type Win } from '../planning/ledger.ts';
 import type { Plan } from '../planning/plan.ts';
 
@@ -57,8 +56,7 @@ export class Awarding {
     if (!this.#needsPlan) {
       if (isIdle) this.#end.resolve(this.#unproven);
     } else if (isIdle) this.#start(this.#plan());
-    else if (this.#ledger.isRolling || this.#run.mayInsert(this.#calls.gathering, messageRules.recalls))
-      this.#start(this.#gather());
+    else if (this.#ledger.isRolling || this.#run.mayInsert(this.#calls.gathering)) this.#start(this.#gather());
   }
 
   #start(work: Promise<void>): void {

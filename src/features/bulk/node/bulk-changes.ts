@@ -5,10 +5,9 @@ import { reportUnless } from '../../../base/catching.ts';
 import { checkCall, functionOf, numberFrom } from '../../../base/checks/arguments.ts';
 import { attributionOptions } from '../../../base/checks/attribution.ts';
 import { copyPayload } from '../../../base/encoding/payload-copy.ts';
-import { QuorateError } from '../../../base/errors.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { pause } from '../../../base/runtime/clock.ts';
-import { type Condition, conditionsOf, valuesOf } from '../../../base/selection/conditions.ts';
+import { conditionsOf } from '../../../base/selection/conditions.ts';
 import { isUnderWay } from '../../../base/under-way.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import {
@@ -26,9 +25,8 @@ import { widestOf } from '../../../work/homes/homes.ts';
 import type { MeshFlow } from '../../../work/workflows/mesh-flow.ts';
 import { inRun } from '../../../work/workflows/run/tenure.ts';
 import { mayNameSites } from '../../selections/node/sites.ts';
-import type { BulkOptions, BulkReport, BulkVerb } from '../api/changes.ts';
+import type { BulkOptions, BulkReport } from '../api/changes.ts';
 import { bulkWorkflow } from '../validator/part.ts';
-import { bulkRules } from '../validator/rules.ts';
 import { changeForHub } from './change-for-hub.ts';
 import type { BulkRequest } from './methods.ts';
 import { changePauses, namedTargetsOf } from './named-pauses.ts';
@@ -50,8 +48,6 @@ const maxOrderBytes = 256 * 1024;
 /** The workflow stays served for this long without a run, so that a change stays here when it continues as new. Milliseconds. */
 const lingerMs = 5_000;
 const pollMs = 250;
-/** The fields that came with `bulkRules.allSorts`. */
-const newFields = ['input', 'change', 'halted', 'approval', 'question', 'askedAt'];
 
 const commonOptions = {
   ...attributionOptions,
@@ -81,7 +77,6 @@ export class NodeBulkChanges {
     const { order: asked, isDry, wait, onProgress, signal } = this.#checkRequest(request);
     const { source, narrow } = verbs[asked.verb];
     const conditions = [...asked.conditions, ...(narrow?.(asked.conditions, this.#store.clock.wallNow()) ?? [])];
-    if (!isDry) await this.#requireFormat(asked.verb, conditions, signal);
     const hub = mayNameSites(conditions, source.vocabulary) ? await this.#parts.loadSites({ signal }) : undefined;
     const { own, sites }: Reach = (await hub?.reachOf(source.vocabulary, conditions, { signal })) ?? {
       own: conditions,
@@ -141,17 +136,6 @@ export class NodeBulkChanges {
     return dryRun(context, signal, (progress) => onProgress?.(reportOf(order, 'planned', progress)));
   }
 
-  /** Any validator may take a change over, so all must know its verb and its terms. */
-  async #requireFormat(verb: BulkVerb, conditions: readonly Condition[], signal?: AbortSignal): Promise<void> {
-    const isNew =
-      /^(tasks|schedules) /.test(verb) ||
-      conditions.some(([[field = '']]) => newFields.includes(field)) ||
-      valuesOf(conditions, 'workflow')?.includes(bulkWorkflow);
-    if (!isNew || (await this.#store.client.supports(bulkRules.allSorts, { signal }))) return;
-    const text = `The validators cannot make this change yet (${verb}): it needs every validator to run this release. Nothing was changed. Upgrade and start the remaining validators; 'quorate doctor' names them.`;
-    throw new QuorateError('WRONG_VERSION', text, { reason: 'not-upgraded' });
-  }
-
   progress(id: string, options?: OrderingOptions): Promise<BulkReport> {
     return readReport(this.#parts.workflows.get(id), options);
   }
@@ -161,7 +145,7 @@ export class NodeBulkChanges {
     const id = idOf(order);
     const input = encodeInput('A bulk change', { order, progress });
     // This node serves first, because it may be among the `hosts` of a kind where the validators are not.
-    if (await client.supports(bulkRules.bulkChanges, { signal })) this.serve();
+    this.serve();
     const fields = { id, workflow: bulkWorkflow, input, generated: true, bulk: true, ...subjectField(order.subject) };
     unwrap(await client.repeat({ kind: 'journal.start', ...fields }, { signal }));
     return id;

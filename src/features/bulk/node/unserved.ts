@@ -4,7 +4,6 @@ import { reportUnless } from '../../../base/catching.ts';
 import { type Following, isExpected } from '../../../protocols/store/store.ts';
 import type { Home } from '../../../work/homes/homes.ts';
 import { bulkTopic } from '../validator/part.ts';
-import { bulkRules } from '../validator/rules.ts';
 import { readBulkFacts } from './facts.ts';
 
 /** The validator also reads its own state this often, in case it has missed the event on `bulkTopic`. */
@@ -21,7 +20,6 @@ export function watchUnserved({ store, coordination, onRoleChange }: Home, serve
     const options = { signal, consistency: 'local' } as const;
     const executed = coordination.status().replica?.executed;
     if (executed !== undefined && executed === idleAt) return;
-    if (!(await client.supports(bulkRules.bulkChanges, options))) return;
     if ((await readBulkFacts(client, undefined, options)).isUnserved) await serve();
     else idleAt = executed;
   };

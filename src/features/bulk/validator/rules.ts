@@ -4,6 +4,4 @@ import { defineRules } from '../../../protocols/store/declare.ts';
 export const bulkRules = defineRules({
   /** The workflow of bulk changes is reserved, and a run of it that nobody serves is announced. */
   bulkChanges: 10,
-  /** Each validator can take over a change of tasks, schedules or approvals, and knows the terms `input` and `change`. */
-  allSorts: 11,
 });

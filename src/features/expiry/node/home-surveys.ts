@@ -14,7 +14,6 @@ import { every } from '../../../base/runtime/clock.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
 import { isExpected } from '../../../protocols/store/store.ts';
 import type { Home, Homes } from '../../../work/homes/homes.ts';
-import { expiryRules } from '../validator/rules.ts';
 import { tickMsOf } from '../validator/uptime.ts';
 import { namedIn } from './named-agents.ts';
 import { keepsIn, releaseKeeps, storeKeeps } from './survey.ts';
@@ -80,8 +79,7 @@ export class HomeSurveys {
   async #keepInOtherHomes(of: string): Promise<void> {
     const { homes, queries } = this.#parts;
     const { name: home, store } = this.#own;
-    if (homes.all(of).every(({ name }) => name === home) || !(await store.client.supports(expiryRules.awaitedAgents)))
-      return;
+    if (homes.all(of).every(({ name }) => name === home)) return;
     const places: (readonly [Home, string])[] = [];
     for (const id of await namedIn(store, queries, of)) {
       // A shortened id may not tell its home.
@@ -90,17 +88,14 @@ export class HomeSurveys {
         if (one !== undefined && one.link === undefined && one.name !== home) places.push([one, id]);
     }
     for (const [other, own] of Map.groupBy(places, ([one]) => one)) {
-      this.#start(['keep', of, other.name], async () => {
-        if (await other.store.client.supports(expiryRules.awaitedAgents))
-          await storeKeeps(other.store, { of, home, ids: own.map(([, id]) => id) });
-      });
+      const ids = own.map(([, id]) => id);
+      this.#start(['keep', of, other.name], () => storeKeeps(other.store, { of, home, ids }));
     }
   }
 
   async #releaseInOwnHome(of: string): Promise<void> {
     const { name, store } = this.#own;
     if (!this.#parts.homes.all(of).some((one) => one.name === name)) return;
-    if (!(await store.client.supports(expiryRules.awaitedAgents))) return;
     for (const [home, keeps] of Map.groupBy(await keepsIn(store, of), ([, by]) => by)) {
       if (home === name) continue;
       this.#start(['release', of, home], async () => {

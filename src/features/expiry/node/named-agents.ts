@@ -4,7 +4,6 @@ import { agentInIds } from '../../../base/access/owned-ids.ts';
 import { namedPage } from '../../../protocols/coordination/primitives/named.ts';
 import type { ReadOptions } from '../../../protocols/store/options.ts';
 import { parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
-import { expiryRules } from '../validator/rules.ts';
 
 /** `queries` are the `namedBy` of the kinds of wait. */
 export async function namedIn({ client }: Store, queries: readonly string[], kind: string): Promise<Set<string>> {
@@ -24,7 +23,6 @@ export async function isNamedIn(
   agent: string,
   options?: ReadOptions,
 ): Promise<boolean> {
-  if (!(await client.supports(expiryRules.awaitedAgents, options))) return false;
   const find = async (kind: string, prefix: string): Promise<boolean> => {
     const answer = await client.query({ kind, prefix }, options);
     // The list is still being built after an upgrade.

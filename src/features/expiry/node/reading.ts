@@ -6,7 +6,6 @@ import type { KindCounter } from '../../../agents/shared/states/home-records.ts'
 import { whole } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
-import { expiryRules } from '../validator/rules.ts';
 import { maxUptimePerTick } from '../validator/uptime.ts';
 import { isNamedIn } from './named-agents.ts';
 
@@ -23,12 +22,7 @@ export async function expiryOf(
   options: OrderingOptions,
 ): Promise<Pick<AgentDetails, 'expiresAt' | 'keptBy'>> {
   const { client, clock } = store;
-  if (!(await client.supports(expiryRules.idleExpiry, options))) return {};
-  const query = {
-    kind: 'expiry.agent',
-    id,
-    ...(client.isKnownToSupport(expiryRules.awaitedAgents) && { awaitedKeys: true }),
-  };
+  const query = { kind: 'expiry.agent', id, awaitedKeys: true };
   const forecast = parseReply(forecastSchema, unwrap(await client.query(query, options)));
   if (forecast === undefined || 'keptBy' in forecast) return { ...forecast };
   const { afterMs, tickedOn, leftMs } = forecast;
@@ -41,7 +35,6 @@ export async function expiryOf(
 export const expiredCounter: KindCounter = {
   field: 'expired',
   async count({ client }, kind, options) {
-    if (!(await client.supports(expiryRules.idleExpiry, options))) return 0;
     return parseReply(whole(), unwrap(await client.query({ kind: 'expiry.count', of: kind }, options)));
   },
 };

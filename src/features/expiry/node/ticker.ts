@@ -9,7 +9,6 @@ import { whole } from '../../../protocols/store/declare.ts';
 import { isExpected, parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
 import { shortestExpiryMs } from '../../../work/expiring-kinds.ts';
 import { type NextTick, nextTickSchema } from '../validator/commands.ts';
-import { expiryRules } from '../validator/rules.ts';
 import { tickMsOf } from '../validator/uptime.ts';
 import { surveyOwnHome } from './survey.ts';
 
@@ -78,12 +77,6 @@ export class ExpiryTicker implements KindJob {
 
   async #send(): Promise<NextTick> {
     const { store, kind, hosts, isServing } = this.#parts;
-    if (!(await store.client.supports(expiryRules.idleExpiry))) {
-      store.warn?.(
-        `Agents of the kind '${kind}' do not expire yet, because deleteAfterIdleMs needs the newest format. Finish the upgrade: 'quorate doctor' says what is left.`,
-      );
-      return 'never';
-    }
     if (indexerAmong(hosts())?.node !== store.self || !isServing()) return 'never';
     const surveyed = (await this.#survey()) && { hasSurveyed: true };
     if (this.#phase === 'stopped') return 'never';
@@ -101,7 +94,7 @@ export class ExpiryTicker implements KindJob {
   async #survey(): Promise<boolean> {
     const { store, kind, hosts, queries } = this.#parts;
     const afterMs = periodAmong(hosts());
-    if (afterMs === undefined || !(await store.client.supports(expiryRules.awaitedAgents))) return false;
+    if (afterMs === undefined) return false;
     if (store.clock.now() - this.#surveyedAt < Math.min(tickMsOf(afterMs), maxSurveyAgeMs)) return true;
     await surveyOwnHome(store, queries, kind);
     this.#surveyedAt = store.clock.now();

@@ -14,7 +14,6 @@ import {
 } from './commands.ts';
 import { loader } from './loading.ts';
 import type { PreloaderParts } from './preloader.ts';
-import { messageRules } from './rules.ts';
 
 const optionalStep = v.optional(sealingStep);
 const optionalState = v.optional(channelState);
@@ -28,7 +27,6 @@ const maxSeries = 4;
 export async function seal(parts: Parts, channel: ChannelKey, courier: Courier, isConnected: boolean): Promise<void> {
   const { store, signal } = parts;
   const { client } = store;
-  if (!(await client.supports(messageRules.crews, { signal }))) return;
   for (let series = 0; series <= maxSeries;) {
     const known = await courier.read(signal);
     const query = { kind: 'channels.sealing', channel, maxBytes: courier.batchBytes, isConnected, ...known };

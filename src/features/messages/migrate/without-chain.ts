@@ -1,4 +1,4 @@
-/** Homes in format 9, and the deploy check of 0.4.0, refuse a message that names its chain, or is a reading. */
+/** `channels.delayed` answers with messages as format 9 has them. That stays, as validators of two releases must agree. */
 
 import type { Value } from '../../../base/value.ts';
 

@@ -2,7 +2,6 @@
 import * as v from 'valibot';
 import type { AgentPlugin } from '../../../agents/durable/plugins.ts';
 import { parseReply, unwrap } from '../../../protocols/store/store.ts';
-import { messageRules } from '../channels/rules.ts';
 
 const delayedSchema = v.object({
   messages: v.array(
@@ -13,7 +12,6 @@ const delayedSchema = v.object({
 
 export const showDelayed: AgentPlugin = {
   async detailsOf({ client }, agent, options) {
-    if (!(await client.supports(messageRules.delayIndex, options))) return {};
     const answer = await client.query({ kind: 'channels.delayedOf', agent }, options);
     const delayed = parseReply(delayedSchema, unwrap(answer));
     return delayed.messages.length === 0 ? {} : { delayed };

@@ -49,9 +49,7 @@ export async function changePause(
   ]);
   const notes: string[] = [];
   if (absent.length > 0)
-    notes.push(
-      `Not confirmed by ${homesInWords(absent)}. A home goes on as before until it reaches the root and has finished its upgrade.`,
-    );
+    notes.push(`Not confirmed by ${homesInWords(absent)}. A home goes on as before until it reaches the root.`);
   if (sort !== 'agent' && homes.linksOf(kind).some((peer) => homes.isLinked(peer)))
     notes.push(`Linked sites go on as before. To reach them, select ${sort}=${target} site=true.`);
   return { hasChanged, absent, notes };
@@ -60,8 +58,10 @@ export async function changePause(
 /** Resolves with the names of the homes that have not confirmed. */
 async function copyTo(homes: readonly Home[], pause: StoredPause, options: OrderingOptions): Promise<string[]> {
   const within = { ...options, timeoutMs: options.timeoutMs ?? confirmMs };
-  const copied = await Promise.all(
-    homes.map(({ store }) => copyPause(store, pause, within).catch(ignoring(isQuorateError))),
-  );
+  const confirms = async ({ store }: Home): Promise<boolean> => {
+    await copyPause(store, pause, within);
+    return true;
+  };
+  const copied = await Promise.all(homes.map((home) => confirms(home).catch(ignoring(isQuorateError))));
   return homes.filter((_, index) => !copied[index]).map(({ name }) => name);
 }

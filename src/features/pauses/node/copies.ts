@@ -8,20 +8,17 @@ import { reportUnless } from '../../../base/catching.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { isExpected, type Store, unwrap } from '../../../protocols/store/store.ts';
 import type { Home, Homes } from '../../../work/homes/homes.ts';
-import { pausesTopic, type StoredPause, sortOf } from '../validator/commands.ts';
-import { ruleOf } from '../validator/rules.ts';
+import { pausesTopic, type StoredPause } from '../validator/commands.ts';
 import { pausesIn } from './reading.ts';
 
-/** Pauses are also compared this often, because events can be lost, and a group's upgrade sends none. Milliseconds. */
+/** Pauses are also compared this often, because events can be lost. Milliseconds. */
 const compareMs = 60_000;
 const copiedSorts = ['kind', 'workflow'] as const;
 
-/** Repeats another group's pause or unpause in this one. Resolves with false if its format has no such pauses. */
-export async function copyPause({ client }: Store, pause: StoredPause, options: OrderingOptions): Promise<boolean> {
+/** Repeats another group's pause or unpause in this one. */
+export async function copyPause({ client }: Store, pause: StoredPause, options: OrderingOptions): Promise<void> {
   const { isPaused, ...fields } = pause;
-  if (!(await client.supports(ruleOf(sortOf(pause)), options))) return false;
   unwrap(await client.repeat({ kind: isPaused ? 'journal.pause' : 'journal.unpause', ...fields }, options));
-  return true;
 }
 
 export function syncPausesWithRoot(homes: Homes, home: Home): { stop(): void } {

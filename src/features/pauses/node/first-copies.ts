@@ -10,7 +10,6 @@ import { within } from '../../../base/runtime/waiting.ts';
 import { hasQuorum } from '../../../protocols/store/status.ts';
 import { isExpected } from '../../../protocols/store/store.ts';
 import type { Home, Homes } from '../../../work/homes/homes.ts';
-import { pauseRules } from '../validator/rules.ts';
 import { copyPause } from './copies.ts';
 import { pausesIn } from './reading.ts';
 
@@ -45,7 +44,7 @@ export class FirstCopies {
 
   /** Waits until the home answers before it reads the root, so as not to miss a pause made while the home was founded. */
   async #copyOnceFounded(kind: string, { store }: Home): Promise<void> {
-    if (!(await store.client.supports(pauseRules.pauses))) return;
+    await store.client.ready();
     const copy = async (): Promise<void> => {
       for await (const pause of pausesIn(this.#homes.root.store, { of: 'kind', prefix: kind }))
         if (pause.target === kind && pause.isPaused) await copyPause(store, pause, {});

@@ -1,13 +1,11 @@
 /** Reads the pauses that one group has stored. */
 
 import type * as v from 'valibot';
-import { primitiveRules } from '../../../protocols/coordination/primitives/rules.ts';
 import { pausesPage } from '../../../protocols/coordination/primitives/tasks/commands.ts';
 import type { ReadOptions } from '../../../protocols/store/options.ts';
 import { parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
 import type { Pause } from '../api/pauses.ts';
 import { pauseOfSchema, pausesSchema, type Sort, type StoredPause, sortOf } from '../validator/commands.ts';
-import { pauseRules, ruleOf } from '../validator/rules.ts';
 
 /** Yields pauses in the order of their targets. A kind or workflow keeps its row after its pause, so check `isPaused`. */
 export async function* pausesIn(
@@ -15,7 +13,6 @@ export async function* pausesIn(
   wanted: { readonly of: Sort; readonly prefix?: string },
   options?: ReadOptions,
 ): AsyncGenerator<StoredPause, void> {
-  if (!(await client.supports(ruleOf(wanted.of), options))) return;
   const query = { kind: 'journal.pauses', ...wanted };
   for await (const { pauses } of client.pages(query, pausesSchema, ({ next }) => next, options)) yield* pauses;
 }
@@ -33,7 +30,7 @@ export async function* pausedIn(store: Store, sort: Pause['sort'], options?: Rea
   const { client } = store;
   if (sort !== 'queue') {
     for await (const pause of pausesIn(store, { of: sort }, options)) if (pause.isPaused) yield toPause(pause);
-  } else if (await client.supports(primitiveRules.queuePauses, options)) {
+  } else {
     for await (const { pauses } of client.pages({ kind: 'tasks.pauses' }, pausesPage, ({ next }) => next, options))
       yield* pauses.map(({ queue, by, reason, since }) => ({ sort, name: queue, by, reason, since }));
   }
@@ -45,6 +42,5 @@ export async function readPause(
   wanted: { readonly of: 'agent' | 'run'; readonly id: string },
   options?: ReadOptions,
 ): Promise<v.InferOutput<typeof pauseOfSchema>> {
-  if (!(await client.supports(pauseRules.pauses, options))) return { isAlone: true };
   return parseReply(pauseOfSchema, unwrap(await client.query({ kind: 'journal.pauseOf', ...wanted }, options)));
 }

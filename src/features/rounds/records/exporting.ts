@@ -8,7 +8,6 @@ import type { Homes } from '../../../work/homes/homes.ts';
 import { proofOf } from '../../../work/homes/proving.ts';
 import { decoded } from '../../../work/workflows/failures.ts';
 import type { ParticipantView, RoundView } from '../validator/replies.ts';
-import { roundRules } from '../validator/rules.ts';
 import { chainOf, roundStatementSchema, withoutErrors } from '../validator/statement.ts';
 import { type FileValue, fileFormat, fileValueOf } from './file-format.ts';
 import { readDecisions, readParticipants } from './reading.ts';
@@ -42,7 +41,7 @@ export async function exportRound(
 
   const isSecret = (one: ParticipantView): boolean => isWithheldFrom(reader, siteOf(one, homes));
   const failed = participants.flatMap((one, index) => (one.state === 'failed' && isSecret(one) ? index : []));
-  const withheld = failed.length > 0 && (await canWithhold(client, id, reader, within)) ? failed : undefined;
+  const withheld = failed.length > 0 ? failed : undefined;
   const seats = withoutErrors(participants, withheld ?? []);
   const decisions = await beforeFirstQuote(client, recorded, participants.filter(isSecret), within);
 
@@ -73,19 +72,6 @@ export async function exportRound(
 function siteOf({ agent, key }: ParticipantView, homes: Homes): string | undefined {
   if (agent === undefined) return undefined;
   return key === undefined ? homes.linkOf(agent) : agent.split('/')[1];
-}
-
-/** Until the upgrade has finished, validators sign only the whole round. The asker may have that, and a guest must wait. */
-async function canWithhold(
-  client: CommandClient,
-  id: string,
-  reader: Reader,
-  within: OrderingOptions,
-): Promise<boolean> {
-  if (await client.supports(roundRules.withheldErrors, within)) return true;
-  if (!reader.isGuest) return false;
-  const text = `Another participant of the round '${id}' has failed, and some validators run a release that cannot leave its error out of the file. Export it again when they are upgraded.`;
-  throw new QuorateError('WRONG_VERSION', text, { id });
 }
 
 /** A statement covers the first decisions, so a file ends before one that quotes a secret error. */

@@ -32,7 +32,7 @@ const importArguments = v.object({
  * Each agent is replaced whole, between two of its actions. See docs/operations/export.md.
  *
  * A line that cannot be imported does not stop the others, so check `failed`. Rejects with `INVALID_ARGUMENT` if there
- * are no lines, with `WRONG_VERSION` during an upgrade, and with `NO_QUORUM`. It is safe to repeat.
+ * are no lines, and with `NO_QUORUM`. It is safe to repeat.
  *
  * @example
  * const { failed, problems } = await importData(mesh, lines, { reason: 'deleted by mistake' });

@@ -13,7 +13,6 @@ import { zoneIn } from '../../../work/homes/names.ts';
 import { withoutErased } from '../erased.ts';
 import { type ExportParts, exportPartsOf } from '../export/service.ts';
 import { type Place, type Present, presentSchema } from '../validator/import-commands.ts';
-import { transferRules } from '../validator/rules.ts';
 import { type DataLine, nameOf } from './grouping.ts';
 
 export async function look({ client }: Store, place: Place, options: OrderingOptions): Promise<Present> {
@@ -36,7 +35,7 @@ export class Destination {
   /** Rejects if no line could be imported, so that this is not said of each. */
   async requireReady(options: OrderingOptions): Promise<void> {
     await this.#parts.homes.whenRouted(options);
-    await requireImports(widestOf(this.#parts.homes), options);
+    await widestOf(this.#parts.homes).store.client.ready(options);
   }
 
   withoutErased(line: DataLine, options: OrderingOptions): Promise<DataLine | undefined> {
@@ -57,7 +56,6 @@ export class Destination {
     }
     const home = isOfAgent ? await homes[question](name, options) : this.#homeOfScope(name);
     if (home.link !== undefined) throw acrossLink(home.link);
-    await requireImports(home, options);
     return home.store;
   }
 
@@ -89,10 +87,4 @@ export class Destination {
     this.#held ??= this.#mesh.documents.list().then((all) => new Set(all.map(({ name }) => name)));
     return (await this.#held).has(line.name);
   }
-}
-
-async function requireImports({ store }: Home, options: OrderingOptions): Promise<void> {
-  if (await store.client.supports(transferRules.imports, options)) return;
-  const message = "Some validators run a release without imports. Finish the upgrade: 'quorate doctor' names them.";
-  throw new QuorateError('WRONG_VERSION', message);
 }

@@ -2,11 +2,9 @@
 import * as v from 'valibot';
 import type { AgentPlugin } from '../../../agents/durable/plugins.ts';
 import { parseReply, unwrap } from '../../../protocols/store/store.ts';
-import { transferRules } from '../validator/rules.ts';
 
 export const showImportedAt: AgentPlugin = {
   async detailsOf({ client }, name, options) {
-    if (!(await client.supports(transferRules.imports, options))) return {};
     const answer = await client.query({ kind: 'imports.look', place: { type: 'agent', name } }, options);
     const { imported } = parseReply(v.object({ imported: v.optional(v.tuple([v.number()])) }), unwrap(answer));
     return imported === undefined ? {} : { importedAt: imported[0] };

@@ -3,7 +3,7 @@
  * that it is. If events were lost, a new cache is filled while the former one still serves.
  */
 import * as v from 'valibot';
-import { ignoring, reportUnless } from '../../../base/catching.ts';
+import { reportUnless } from '../../../base/catching.ts';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import { steadyNow } from '../../../base/runtime/clock.ts';
 import type { Runtime } from '../../../base/runtime/runtime.ts';
@@ -116,7 +116,6 @@ export class CachedLedger extends Ledger {
   }
 
   protected override async afterWrite(): Promise<void> {
-    await super.afterWrite();
     if (this.#unsubscribe !== undefined) await this.confirm();
     this.#sweeper.onWrite();
   }
@@ -185,11 +184,11 @@ export class CachedLedger extends Ledger {
     }
   }
 
-  /** Resolves with false if the ledger is too large. A group that cannot say so is read until the cache is full. */
+  /** Resolves with false if the ledger is too large. */
   async #listIfSmall(cache: LedgerCache): Promise<boolean> {
     const prefixes = keyedPrefixes.map((prefix) => this.prefix + prefix);
     const query = { kind: 'ledger.exceeds', prefixes, most: this.#sizes.listed };
-    if (await this.ask(query, v.boolean(), fromQuorum).catch(ignoring('WRONG_VERSION'))) return false;
+    if (await this.ask(query, v.boolean(), fromQuorum)) return false;
     await Promise.all(keyedPrefixes.map((prefix) => this.#list(cache, prefix, () => cache.takesListing)));
     return cache.takesListing;
   }

@@ -2,7 +2,6 @@
 
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
-import { sharedRun } from '../../../base/runtime/shared-run.ts';
 import type { StrongMap } from '../../../protocols/coordination/primitives/atoms/atoms.ts';
 import {
   accessMap,
@@ -14,7 +13,6 @@ import { integer } from '../../../protocols/store/declare.ts';
 import type { ReadOptions } from '../../../protocols/store/options.ts';
 import { type CommandClient, parseReply, type Sent, unwrap } from '../../../protocols/store/store.ts';
 import type { Home } from '../../../work/homes/homes.ts';
-import { workRules } from '../../../work/rules.ts';
 import type { Reading } from './cache.ts';
 import { type Entry, entryIn, isSameEntry, keyPrefix, retires } from './entries.ts';
 
@@ -24,14 +22,10 @@ export type Position = v.InferOutput<typeof positionSchema>;
 
 const changedSchema = v.object({ keys: v.array(v.string()), next: v.optional(integer) });
 
-/** This key is written after every change. Nodes of 0.4.0 confirm their copies by it. */
-const head = '~';
-
 export class Ledger {
   readonly map: StrongMap<unknown>;
   protected readonly client: CommandClient;
   protected readonly prefix: string;
-  readonly #moveHead = sharedRun(() => this.map.set(this.prefix + head, null));
 
   /** `prefix` sets this ledger's keys apart from the others in the map. `read` and `update` do not use `client`. */
   constructor({ coordination, store }: Home, prefix = '', client = store.client) {
@@ -47,12 +41,7 @@ export class Ledger {
   /** Reads up to `keysPerQuery` keys. The result has their order. */
   async readMany(keys: readonly string[], options?: ReadOptions): Promise<Reading[]> {
     const stored = keys.map((key) => this.prefix + key);
-    const read = async (query: Sent, asked: string[]): Promise<Reading[]> =>
-      this.#readingsIn(await this.ask(query, pageSchema, options), asked);
-    if (this.client.isKnownToSupport(workRules.ledgerQueries))
-      return read({ kind: 'ledger.get', keys: stored }, stored);
-    const singly = stored.map((key) => read({ kind: 'map.page', name: accessMap, prefix: key, limit: 1 }, [key]));
-    return (await Promise.all(singly)).flat();
+    return this.#readingsIn(await this.ask({ kind: 'ledger.get', keys: stored }, pageSchema, options), stored);
   }
 
   async *pages(prefix: string, options?: ReadOptions): AsyncGenerator<Reading[], void> {
@@ -69,9 +58,8 @@ export class Ledger {
     return new Map((await Array.fromAsync(this.pages(prefix))).flat().map(({ key, entry }) => [key, entry]));
   }
 
-  /** Returns a position for `changedAfter`, or undefined while the group's format has none. It costs a command. */
-  async position(): Promise<Position | undefined> {
-    if (!(await this.client.supports(workRules.ledgerQueries))) return undefined;
+  /** Returns a position for `changedAfter`. It costs a command. */
+  async position(): Promise<Position> {
     return parseReply(positionSchema, unwrap(await this.client.repeat({ kind: 'ledger.index' })));
   }
 
@@ -102,7 +90,7 @@ export class Ledger {
       if (entry === undefined) return false;
       isStored = (await this.map.compareAndSet(this.prefix + key, seen?.version ?? 0, entry)).ok;
     }
-    await this.afterWrite();
+    await this.afterWrite?.();
     return true;
   }
 
@@ -112,16 +100,14 @@ export class Ledger {
     for (let hasChanged = false; ; hasChanged = true) {
       const seen = await this.map.get(stored);
       const entry = await source.read(key);
-      if (isSameEntry(entry, entryIn(seen?.value))) return hasChanged ? this.afterWrite() : undefined;
+      if (isSameEntry(entry, entryIn(seen?.value))) return hasChanged ? this.afterWrite?.() : undefined;
       const ifVersion = seen?.version ?? 0;
       if (entry === undefined) await this.map.delete(stored, { ifVersion }).catch(ignoring('CONFLICT'));
       else await this.map.compareAndSet(stored, ifVersion, entry);
     }
   }
 
-  protected async afterWrite(): Promise<void> {
-    await this.#moveHead();
-  }
+  protected afterWrite?(): Promise<void>;
 
   protected async ask<S extends v.GenericSchema>(
     query: Sent,

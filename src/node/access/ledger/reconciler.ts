@@ -32,7 +32,7 @@ const eventsPerPass = 500;
 /** Further keys are left to a pass. */
 const maxPendingKeys = 2_000;
 
-const leadsTo = ([id, version]: Position, now: Position | undefined): boolean => id === now?.[0] && version <= now[1];
+const leadsTo = ([id, version]: Position, now: Position): boolean => id === now[0] && version <= now[1];
 
 export class Reconciler {
   readonly #root: CachedLedger;
@@ -76,7 +76,7 @@ export class Reconciler {
     this.#hasMissed = false;
     this.#events = 0;
     try {
-      await this.#pass(hasMissed);
+      await this.#pass();
       return true;
     } catch (error) {
       this.#hasMissed ||= hasMissed;
@@ -99,14 +99,12 @@ export class Reconciler {
     }
   }
 
-  async #pass(hasMissed: boolean): Promise<void> {
+  async #pass(): Promise<void> {
     const { name, clock } = this.#parts;
     const { map } = this.#here;
     const bookmarkKey = `bookmark/${name}`;
     const mark = (await map.get(bookmarkKey))?.value;
     const [inRoot, here] = await Promise.all([this.#root.position(), this.#here.position()]);
-    const canMark = inRoot !== undefined && here !== undefined;
-    if (!canMark && !hasMissed) return;
     const now = clock.wallNow();
     const isValid =
       v.is(bookmarkSchema, mark) && mark.until > now && leadsTo(mark.inRoot, inRoot) && leadsTo(mark.here, here);
@@ -124,7 +122,7 @@ export class Reconciler {
         await this.#settlePending();
       }
     }
-    if (canMark && isMoved) await map.set(bookmarkKey, { until: now + bookmarkMs, inRoot, here });
+    if (isMoved) await map.set(bookmarkKey, { until: now + bookmarkMs, inRoot, here });
   }
 
   async #settle(all: readonly string[], read: typeof cachedOrStored): Promise<void> {

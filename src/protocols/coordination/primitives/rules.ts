@@ -14,8 +14,6 @@ export const primitiveRules = defineRules({
   gone: 9,
   /** The validators also look for the deleted participants of a barrier with `onLost: 'wait'`, to tell health. */
   patientBarriers: 10,
-  /** A strict rate grants requests whole and takes tokens back, and a strict total counts lapsed reservations. */
-  exactLimits: 11,
   /** A task keeps its worker's longest silence, so that health knows what is usual in its queue. */
   quietTasks: 11,
   /** The pause of a queue says who made it, why and when, and paused queues are listed. */

@@ -45,8 +45,7 @@ export class KeptDurables {
       {
         differences: () => this.#differences(),
         exchange: (name) => this.#exchange(name),
-        // Validators refuse the questions until all of them are upgraded.
-        isAway: (error) => isOneOf(error, ...unavailable, 'WRONG_VERSION'),
+        isAway: (error) => isOneOf(error, ...unavailable),
       },
       parts,
     );

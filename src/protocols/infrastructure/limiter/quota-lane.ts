@@ -55,7 +55,7 @@ export class QuotaLane extends Lane {
   /** The size of the first waiting request, or else of the latest one. */
   #nextTokens = 0;
   /** What the validators' bucket last held. */
-  #level: { readonly tokens: number; readonly at: number; readonly isExact: boolean } | undefined;
+  #level: { readonly tokens: number; readonly at: number } | undefined;
 
   override wait(options: WaitOptions): Promise<void> {
     if (this.parts.tools.quotas === undefined) return Promise.reject(noValidators());
@@ -146,9 +146,9 @@ export class QuotaLane extends Lane {
     return this.#level.at + Math.ceil(((tokens - this.#level.tokens) * 1_000) / this.parts.config.rate);
   }
 
-  /** Lets the next request ask the validators. An inexact level stays, because there a refusal empties the bucket. */
+  /** Lets the next request ask the validators. */
   #forgetOldLevel(now: number): void {
-    if (this.#level?.isExact && now - this.#level.at >= trustedMs) this.#level = undefined;
+    if (this.#level !== undefined && now - this.#level.at >= trustedMs) this.#level = undefined;
   }
 
   /** Sends a draw if tokens are needed or unused. Only one is in flight. */
@@ -240,10 +240,8 @@ export class QuotaLane extends Lane {
     const isLate = tokens > 0 && until <= now;
     this.#held.forget(request);
     if (tokens > 0) this.#held.add({ number: request.number, tokens, surcharge, from: now, until });
-    if (level !== undefined) {
-      const comesBack = isLate && level.isExact ? granted : 0;
-      this.#level = { tokens: level.tokens + comesBack, at: now, isExact: level.isExact };
-    }
+    // The tokens of a late answer go back with the next draw.
+    this.#level = { tokens: level + (isLate ? granted : 0), at: now };
     this.#outcome = isLate ? 'late' : 'answered';
     // A request that is far too large must not delay a smaller one.
     const refused = granted === 0 ? (request.wants[0] ?? 0) - surcharge : 0;

@@ -115,8 +115,7 @@ export class SharedShare {
     this.#budget.allows();
     const { allowed } = this.#core.look(this.#view(this.#demand));
     const said = { share: Number(allowed.toPrecision(6)), demand: this.#demand };
-    // Without `b`, a node of 0.5.0 would keep an equal part of every key for this one.
-    if (this.#others.tryWrite({ ...encodeLimitEntry(said), b: true })) {
+    if (this.#others.tryWrite(encodeLimitEntry(said))) {
       this.#published = said;
       // Raise only after publishing: a node never uses more than it has claimed.
       this.#core.raise(said.share);

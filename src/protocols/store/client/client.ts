@@ -263,7 +263,15 @@ export class CommandClient {
     return true;
   }
 
-  /** Returns true if all validators have the rule. Until they do, each call costs a read. Rejects like `query`. */
+  /** Resolves once the group has answered in `clientFormat`, at once if it has done so before. Rejects like `query`. */
+  async ready(options?: ReadOptions): Promise<void> {
+    if (this.#mustWait({ kind: 'storage.ready' })) await this.#waitForFormat('query', options);
+  }
+
+  /**
+   * Returns true if all validators have the rule. Until they do, each call costs a read. Rejects like `query`. A running
+   * group has all rules up to `clientFormat`, so only a reader of stored states asks for those.
+   */
   async supports(rule: Rule, options?: ReadOptions): Promise<boolean> {
     const within = this.#mustWait({ kind: 'storage.ready' }) ? await this.#waitForFormat('query', options) : options;
     return this.hasFormat(rule, within);

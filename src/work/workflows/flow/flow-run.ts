@@ -1,7 +1,6 @@
 /** All that a verb sees of its run. */
 
 import type { AgentId, Value } from '../../../base/value.ts';
-import type { Rule } from '../../../protocols/store/declare.ts';
 import type { ChildOptions } from '../calls.ts';
 import type { Written } from '../journal/commands.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
@@ -35,10 +34,10 @@ export interface FlowRun {
   /** Makes a call whose outcome `begin` writes or sends itself. An abort of `signal` fails it. */
   record(name: string, begin: (call: OpenCall) => void, signal?: AbortSignal): Promise<void>;
   /**
-   * Returns whether a verb may now make a call that its last release did not make. It may if the journal has that call
-   * next, or has no further call and all validators have the rule. The call must store an entry when it begins.
+   * Returns whether a verb may now make a call that stored runs may lack. It may if the journal has that call
+   * next, or has no further call. The call must store an entry when it begins.
    */
-  mayInsert(name: string, rule: Rule): boolean;
+  mayInsert(name: string): boolean;
   /** Stores an entry that belongs to no call, with the next command that the run sends anyway. */
   piggyback(entry: Written): void;
   /** Lets a verb add to the entry that ends the run well. If `complete` rejects, the run fails. */

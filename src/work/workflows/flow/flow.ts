@@ -6,7 +6,6 @@ import { forwarded } from '../../../base/forwarding.ts';
 import { sharedGetter } from '../../../base/runtime/shared-getter.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
-import type { Rule } from '../../../protocols/store/declare.ts';
 import { kindAbove } from '../../host-lists.ts';
 import type { ChildOptions, Flow } from '../calls.ts';
 import { calledInStep, replaysForever } from '../failures.ts';
@@ -160,9 +159,9 @@ class ExecutedRun implements CoreRun, Caller {
     return promise;
   }
 
-  mayInsert(name: string, rule: Rule): boolean {
+  mayInsert(name: string): boolean {
     const { ahead, made } = this.execution.state.calls;
-    return ahead.size > 0 ? ahead.get(made)?.name === name : this.store.client.isKnownToSupport(rule);
+    return ahead.size === 0 || ahead.get(made)?.name === name;
   }
 
   piggyback(entry: Written): void {

@@ -1,7 +1,6 @@
 /** Deletes the ended runs of one home, and reports what that means for messages and idempotency keys. */
 
 import type { CleanupOptions, CleanupReport, RunTally } from '../../../base/cleanup.ts';
-import { workRules } from '../../rules.ts';
 import { accepted } from '../journal/refusals.ts';
 import type { Head } from '../journal/replies.ts';
 import type { HandleParts } from './run-handle.ts';
@@ -23,9 +22,8 @@ export async function cleanUp(
 ): Promise<void> {
   const { workflow, keepKeys, includeOwed, ...waiting } = options;
   const { client } = store;
-  const knowsUses = await client.supports(workRules.debts, waiting);
   const cleanOne = async (head: Head): Promise<void> => {
-    const use = knowsUses ? head.keptFor : possibleUseOf(head);
+    const use = head.keptFor;
     const stays = isProtected(use, { keepKeys, includeOwed });
     if (stays && use === 'debt') add(report.spared, head);
     else if (stays) report.kept += 1;
@@ -40,12 +38,6 @@ export async function cleanUp(
     }
   };
   for await (const heads of reader.pages({ workflow, open: false }, waiting)) await Promise.all(heads.map(cleanOne));
-}
-
-/** Validators of 0.4.0 do not say what a run is kept for, so this assumes the most that may be true. */
-function possibleUseOf({ state, caller, topic, rerunAs }: Head): Head['keptFor'] {
-  if ((caller ?? topic) === undefined) return 'key';
-  return state === 'failed' && rerunAs === undefined ? 'debt' : undefined;
 }
 
 function add(tallies: RunTally[], { id, workflow }: Head): void {

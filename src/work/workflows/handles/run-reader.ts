@@ -6,7 +6,6 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Thrown } from '../../../base/thrown.ts';
 import type { OrderingOptions, ReadOptions } from '../../../protocols/store/options.ts';
 import { type ErrorMessages, parseReply } from '../../../protocols/store/store.ts';
-import { workRules } from '../../rules.ts';
 import { decoded, failureIn } from '../failures.ts';
 import { accepted } from '../journal/refusals.ts';
 import {
@@ -19,7 +18,6 @@ import {
   questionSchema,
 } from '../journal/replies.ts';
 import { parseLabel } from '../journal/rows/waits.ts';
-import { journalRules } from '../journal/rules.ts';
 import type { Delay, WaitKind } from '../wait-kind.ts';
 import type { ListRunsOptions, WorkflowStatus, WorkflowWait } from '../workflows.ts';
 import { DelayReader, type ReaderStore } from './delay-reader.ts';
@@ -41,6 +39,9 @@ const maxWarnings = 100;
 /** A page passes over up to 500 runs, so these reach beyond the answers of the largest round. */
 const maxSkippingPages = 25;
 
+/** The optional parts of a run's head, which every status needs. */
+const details = { details: true, links: true, uses: true } as const;
+
 export class RunReader {
   readonly kinds: readonly WaitKind[];
   readonly #store: ReaderStore;
@@ -54,15 +55,9 @@ export class RunReader {
   }
 
   async find(id: string, options: OrderingOptions | undefined): Promise<Found> {
-    const query = { kind: 'journal.get', id, ...(await this.#details(options)) };
+    const query = { kind: 'journal.get', id, ...details };
     const answer = await this.#store.client.query(query, options);
     return parseReply(foundSchema, accepted(answer, messages));
-  }
-
-  async #details(options: ReadOptions | undefined): Promise<Partial<Record<'details' | 'links' | 'uses', true>>> {
-    const { client } = this.#store;
-    const hasUses = client.isKnownToSupport(workRules.debts) || (await client.supports(workRules.debts, options));
-    return { details: true, links: true, ...(hasUses && { uses: true }) };
   }
 
   async statusOf(found: Found, largeValues: boolean, options: OrderingOptions | undefined): Promise<WorkflowStatus> {
@@ -74,10 +69,9 @@ export class RunReader {
   /** Yields the heads of the matching runs, newest first. */
   async *pages(wanted: ListRunsOptions, options: ReadOptions): AsyncGenerator<readonly Head[], void> {
     const { workflow, agent, subject, seenBy, skipsAnswers, open, owed, state } = wanted;
-    const hasErrors = wanted.withFailures && (await this.#store.client.supports(journalRules.failureIndex, options));
     const query = {
       kind: 'journal.list',
-      ...(hasErrors && { errors: true }),
+      ...(wanted.withFailures && { errors: true }),
       ...(workflow !== undefined && { workflow }),
       ...(agent !== undefined && { agent }),
       ...(subject !== undefined && { subject }),
@@ -85,7 +79,7 @@ export class RunReader {
       ...(skipsAnswers && { skipsAnswers }),
       ...(open !== undefined && { open }),
       ...(owed !== undefined && { owed }),
-      ...(await this.#details(options)),
+      ...details,
       state,
     };
     for await (const { runs } of this.#store.client.pages(query, listSchema, ({ next }) => next, options)) yield runs;
@@ -119,21 +113,19 @@ export class RunReader {
 
   async owedMessages(state: 'failed' | 'cancelled', options: ReadOptions): Promise<FailedMessages> {
     const { client } = this.#store;
-    if (state === 'cancelled' && !(await client.supports(workRules.debts, options))) return undefined;
     const query = { kind: 'journal.failedMessages', ...(state === 'cancelled' && { cancelled: true }) };
     return parseReply(failedMessagesSchema, accepted(await client.query(query, options)));
   }
 
   async *defined(options: OrderingOptions): AsyncGenerator<string, void> {
     const { client } = this.#store;
-    const hasPages = await client.supports(journalRules.catalogs, options);
     let after: string | undefined;
     do {
       const query = { kind: 'journal.defined', ...(after !== undefined && { after }) };
       const page = parseReply(definedSchema, accepted(await client.query(query, options)));
       yield* page;
       after = page.at(-1);
-    } while (hasPages && after !== undefined);
+    } while (after !== undefined);
   }
 
   /** Returns why a run is waiting or stuck. */
@@ -187,7 +179,7 @@ function reasonOf({ state }: Head, delay: Delay | undefined): string | undefined
   if (state !== 'waiting' && state !== 'stuck') return undefined;
   // Clients see this text, and must not learn who has paused the agent, or why.
   if (delay?.kind === 'paused') return 'Its agent is paused.';
-  // The command line of 0.2.0 takes the id from this sentence.
+  // The message of such a delay also says what holds up the run ahead.
   return delay?.kind === 'queued' ? queuedBehind(`${delay.run}`) : delay?.message;
 }
 

@@ -18,8 +18,6 @@ export const journalRules = defineRules({
   beginnings: 10,
   /** One command can start several calls of an agent, or end several that are stored. */
   sharedCommits: 10,
-  /** Runs have the release of their code, and the open ones can be counted. */
-  runReports: 10,
   /** Failed runs have an index, and lists can give their errors. */
   failureIndex: 10,
   /** Runs know their chain, which can be limited and stopped. */

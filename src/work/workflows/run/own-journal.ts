@@ -28,7 +28,6 @@ import {
 } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
 import { appendedSchema, entriesSchema } from '../journal/replies.ts';
-import { journalRules } from '../journal/rules.ts';
 import type { Outcomes, Tenure } from './tenure.ts';
 
 /**
@@ -60,9 +59,9 @@ const refusalsOf = (id: string): ErrorMessages => ({
   STALE_TOKEN: () => `Another node has taken over run '${id}'.`,
 });
 
-/** Returns the field with which a command tells the release of a run's code, if the validators can store that. */
-export const releaseField = ({ release, run }: Tenure): { readonly release: string } | undefined =>
-  release !== undefined && run.store.client.isKnownToSupport(journalRules.runReports) ? { release } : undefined;
+/** Returns the field with which a command tells the release of a run's code. */
+export const releaseField = ({ release }: Tenure): { readonly release: string } | undefined =>
+  release === undefined ? undefined : { release };
 
 export class OwnJournal {
   /** The run's last entry is on its way to the validators. */
@@ -325,7 +324,7 @@ export class OwnJournal {
       ...(claim && { claim }),
       ...(claim && preview !== undefined && { preview }),
       ...(terms && { terms }),
-      ...(run.limits && store.client.isKnownToSupport(journalRules.chains) && { limits: run.limits }),
+      ...(run.limits && { limits: run.limits }),
       ...releaseField(this.#tenure),
     };
     const sentAt = store.clock.now();

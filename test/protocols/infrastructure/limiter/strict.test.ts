@@ -16,9 +16,9 @@ const hour = 3_600_000;
 const slowRate = { id: 'l', requestsPerSecond: 0.02, burst: 1_001, strict: true };
 const budget = { id: 'l', total: 1_000, per: 'hour', strict: true } as const;
 
-function world(format?: number) {
+function world() {
   const clock = new ManualClock();
-  const order = new SharedOrder([new QuotasReducer(), new TotalsReducer()], clock, undefined, { format });
+  const order = new SharedOrder([new QuotasReducer(), new TotalsReducer()], clock);
   const node = () => {
     const store = order.node();
     const line = { beforeMs: 0, afterMs: 0 };
@@ -30,8 +30,6 @@ function world(format?: number) {
       if (afterMs > 0) await pause(clock, afterMs);
       return answer;
     };
-    // In a group, a client asks for the format.
-    if (format !== undefined) store.client.isKnownToSupport = () => false;
     const limiters = new Limiters({
       ...store,
       entries: new LocalEntries({ self: store.self, zone: 'z', nameOf: String, onError: rethrow }),
@@ -128,15 +126,6 @@ test.each(seeds(10))(
     }
   },
 );
-
-test('in format 10, strict rates and budgets go on with its commands', async () => {
-  const { one, outcomeOf } = world(10);
-  for (const terms of [slowRate, { ...budget, id: 'b', per: 'month' } as const]) {
-    const limiter = one.limiters.rateLimiter(terms);
-    const ask = () => outcomeOf(limiter.acquire({ tokens: 600 }));
-    expect([await ask(), await ask()]).toEqual(['passed', expect.stringMatching(/busy|total-spent/)]);
-  }
-});
 
 test('a lapsed reservation is spent until its node reports less', async () => {
   const { one, other, outcomeOf, clock, toNextHour } = world();

@@ -17,7 +17,6 @@ import { leftoversIn } from '../../../messages/channels/leftovers.ts';
 import { loader } from '../../../messages/channels/loading.ts';
 import type { GivenUpParts } from '../../../transfer/given-up/export.ts';
 import { type Uplink, uplinkRow } from '../../validator/rows.ts';
-import { linkRules } from '../../validator/rules.ts';
 import { withFormer } from './identities.ts';
 import { StoredUplink } from './stored-uplink.ts';
 
@@ -83,10 +82,8 @@ export class Inheritance {
 
   async #inherit(former: FormerGroup, state: FormerState): Promise<void> {
     const { home, takesMessages, options } = this.#parts;
-    const { client } = home.store;
     const { signal } = this.#stopping;
-    if (!(await client.supports(linkRules.formerGroups, { signal })))
-      throw new QuorateError('WRONG_VERSION', 'First upgrade all devices of this site.');
+    await home.store.client.ready({ signal });
     const origin = originOf(home);
     const uplink = state.rows.get(uplinkRow, []);
     if (uplink !== undefined) await this.#takeLink(uplink);

@@ -3,7 +3,6 @@
 import type * as v from 'valibot';
 import { reportUnless } from '../../../../base/catching.ts';
 import { encodeValue } from '../../../../base/encoding/codec.ts';
-import { QuorateError } from '../../../../base/errors.ts';
 import type { OrderingOptions } from '../../../../protocols/store/options.ts';
 import {
   type CommandClient,
@@ -13,7 +12,6 @@ import {
   type Store,
   unwrap,
 } from '../../../../protocols/store/store.ts';
-import { messageRules } from '../../../messages/channels/rules.ts';
 import { linksTopic, rememberedAnswer, rosterAnswer, uplinkAnswer } from '../../validator/commands.ts';
 import type { Enrolment, Uplink } from '../../validator/rows.ts';
 import { digestOfRoster, type Roster, readRoster } from '../../wire/roster.ts';
@@ -119,8 +117,6 @@ export class StoredUplink {
   /** Like `update`, for the roster. */
   async updateRoster(revise: (held: Roster | undefined) => Roster | undefined): Promise<void> {
     const { client } = this.#store;
-    if (!(await client.supports(messageRules.crews)))
-      throw new QuorateError('WRONG_VERSION', 'Upgrade all devices of this site.');
     for (;;) {
       await this.read();
       const roster = revise(this.roster)?.signed;

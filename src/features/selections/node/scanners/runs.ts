@@ -103,7 +103,6 @@ class RunShelf implements Shelf<SelectedRun, Range, RunPageOptions> {
     return { rows, next: next && markAt(next) };
   }
 
-  /** Names only the fields of the query that it needs, so that it is refused during an upgrade only if it must be. */
   async #ask(home: Home, [above, below]: Range, reading: RunReading, more: readonly Value[] = []): Promise<Page> {
     const { oldestFirst = false, limit: heads, needed, wait } = reading;
     const conditions = this.#conditions;

@@ -29,7 +29,7 @@ const throttledMs = 250;
 export const rate = v.pipe(v.number(), v.minValue(1e-6), v.maxValue(maxQuotaRate));
 export const capacity = whole(1, maxQuotaRate);
 
-/** Takes as many of the tokens as there are, and none come back. It serves groups without `exactLimits` (`draws.ts`). */
+/** Takes as many of the tokens as there are, and none come back. Stored logs have it in place of a draw (`draws.ts`). */
 export const takeCommand = v.strictObject({
   kind: v.literal('quotas.take'),
   limit,

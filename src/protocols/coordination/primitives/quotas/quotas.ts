@@ -13,7 +13,6 @@ import type { Answer } from '../../../store/declare.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import type { Store } from '../../../store/store.ts';
 import { parseReply } from '../../../store/store.ts';
-import { primitiveRules } from '../rules.ts';
 import type { DrawCommand } from './draws.ts';
 import { accepted } from './refusals.ts';
 import type { Calendar, Span, TotalsCommand } from './totals.ts';
@@ -25,8 +24,8 @@ export interface Quota {
   readonly granted: number;
   /** The milliseconds until at least some of the remaining tokens may be available; 0 if all were granted. */
   readonly retryAfterMs: number;
-  /** What the bucket holds afterwards. Without `exactLimits` it is at best an estimate. */
-  readonly level?: { readonly tokens: number; readonly isExact: boolean };
+  /** The tokens that the bucket holds afterwards. */
+  readonly level: number;
 }
 
 /** A node's usage of a total, and the amounts that it wants to reserve. */
@@ -58,8 +57,7 @@ export interface Quotas {
   /**
    * Gives back unused tokens, and takes new ones. Rejects with `CONFLICT` if the limit is in use with another rate or
    * capacity (`data.rate`, `data.capacity`), with `LIMIT_EXCEEDED` if the storage is full, and like `Ordering.submit`.
-   * After `UNKNOWN_OUTCOME` the tokens may have been taken. Without `exactLimits`, a part of an amount can be granted,
-   * and nothing is given back.
+   * After `UNKNOWN_OUTCOME` the tokens may have been taken.
    */
   draw(request: QuotaRequest, options?: OrderingOptions): Promise<Quota>;
   /**
@@ -71,7 +69,6 @@ export interface Quotas {
 }
 
 const amount = v.pipe(v.number(), v.minValue(0));
-const taken = v.tuple([amount, amount]);
 const drawn = v.tuple([amount, amount, v.number()]);
 const totalState = v.tuple([amount, amount, amount, amount, v.optional(amount, 0)]);
 /** How long a stopping node waits for its last reports and draws. */
@@ -79,7 +76,7 @@ const lastReportsMs = 1_000;
 /** How often a report is sent with another period. */
 const maxPeriodTries = 4;
 
-type QuotasTools = Pick<Store, 'client' | 'clock' | 'epoch' | 'rng'>;
+type QuotasTools = Pick<Store, 'client' | 'clock' | 'epoch'>;
 
 export class OrderedQuotas implements Quotas {
   readonly #store: QuotasTools;
@@ -87,8 +84,6 @@ export class OrderedQuotas implements Quotas {
   readonly #reports = new Map<string, Promise<unknown>>();
   readonly #draws = new Set<Promise<unknown>>();
   #number = 0;
-  /** Whether the group was found in a format without exact limits. */
-  #wasInexact = false;
 
   constructor(store: QuotasTools) {
     this.#store = store;
@@ -111,35 +106,9 @@ export class OrderedQuotas implements Quotas {
 
   async #draw(request: QuotaRequest, options?: OrderingOptions): Promise<Quota> {
     const { client, epoch } = this.#store;
-    if (!(await this.#isExact(options))) return this.#take(request, options);
     const answer = await client.submit({ kind: 'quotas.draw', ...request, epoch }, options);
-    const [granted, retryAfterMs, tokens] = parseReply(drawn, acceptedFor(answer, request));
-    return { granted, retryAfterMs, level: { tokens, isExact: true } };
-  }
-
-  /** Serves a draw in a group without `exactLimits`. */
-  async #take(request: QuotaRequest, options?: OrderingOptions): Promise<Quota> {
-    const { client, rng } = this.#store;
-    const { limit, rate, capacity, wants, extra } = request;
-    const want = Math.min(capacity, Math.ceil(wants.reduce((sum, tokens) => sum + tokens, extra)));
-    if (want === 0) return { granted: 0, retryAfterMs: 0 };
-    const answer = await client.submit({ kind: 'quotas.take', limit, rate, capacity, want }, options);
-    const [granted, retryAfterMs] = parseReply(taken, acceptedFor(answer, request));
-    if (granted >= want) return { granted: want, retryAfterMs };
-    // Nodes that ask at the same moments would each get a useless part, so they wait for random times.
-    const [first = 0] = wants;
-    return { granted, retryAfterMs, level: { tokens: granted < first ? -rng.float() * first : 0, isExact: false } };
-  }
-
-  /** Only the first calls wait for a read, so that a rolling upgrade does not slow every request. */
-  async #isExact(options?: OrderingOptions): Promise<boolean> {
-    const { client } = this.#store;
-    if (this.#wasInexact) return client.isKnownToSupport(primitiveRules.exactLimits);
-    const isExact =
-      client.isKnownToSupport(primitiveRules.exactLimits) ||
-      (await client.supports(primitiveRules.exactLimits, options));
-    this.#wasInexact = !isExact;
-    return isExact;
+    const [granted, retryAfterMs, level] = parseReply(drawn, acceptedFor(answer, request));
+    return { granted, retryAfterMs, level };
   }
 
   async report(report: TotalReport, isObsolete?: IsObsolete): Promise<TotalState> {
@@ -166,9 +135,8 @@ export class OrderedQuotas implements Quotas {
         if (isObsolete?.(mayHaveRun)) {
           throw new QuorateError('STOPPED', `The total '${report.limit}' is no longer in use.`);
         }
-        const isStrict = strict && (await this.#isExact(within));
         try {
-          return await client.submit(isStrict ? { ...sent, strict } : sent, within);
+          return await client.submit(strict ? { ...sent, strict } : sent, within);
         } catch (error) {
           mayHaveRun ||= isQuorateError(error, 'UNKNOWN_OUTCOME');
           throw error;

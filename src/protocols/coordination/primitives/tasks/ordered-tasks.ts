@@ -2,7 +2,7 @@
 
 import { type Attribution, unlogged } from '../../../../base/access/attribution.ts';
 import { whenSettled } from '../../../../base/catching.ts';
-import { checkCall, checked, invalid, unknownIn } from '../../../../base/checks/arguments.ts';
+import { checkCall, checked, refuseUnknown } from '../../../../base/checks/arguments.ts';
 import { encodeMessage } from '../../../../base/encoding/codec.ts';
 import { QuorateError, stopped } from '../../../../base/errors.ts';
 import { during } from '../../../../base/reporting/telemetry.ts';
@@ -24,7 +24,6 @@ import {
   type Store,
   signalArguments,
 } from '../../../store/store.ts';
-import { primitiveRules } from '../rules.ts';
 import {
   answerArguments,
   deleteArguments,
@@ -82,13 +81,7 @@ export class OrderedTasks implements TaskQueues {
 
   tasks<Input = Value, Result = Value>(queue: string, options?: QueueOptions): Tasks<Input, Result> {
     checkNames({ queue });
-    // Only reported, because existing programs may pass anything here.
-    const unknown = unknownIn(options ?? {}, { ...queueArguments.entries, perGroup: true }, 'a queue');
-    if (Object.keys(unknown).length > 0)
-      this.#store.onError(
-        invalid('These options have no effect. Limits belong in perGroup', unknown),
-        `tasks of '${queue}'`,
-      );
+    refuseUnknown('A queue', options, { keepDoneMs: true, keepFailedMs: true, perGroup: true });
     const { keepDoneMs: doneMs, keepFailedMs: failedMs } = checked(queueArguments, options ?? {});
     const fields = doneMs === undefined && failedMs === undefined ? { queue } : { queue, keep: { doneMs, failedMs } };
     const perGroup =
@@ -269,14 +262,11 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
 
   async #setPaused(verb: 'pause' | 'resume', given: OrderingOptions & Attribution = {}): Promise<void> {
     const { by, reason, ...options } = checkCall(`tasks.${verb}`, pauseArguments, given);
-    const { client, self, nameOf, record } = this.#store;
+    const { self, nameOf, record } = this.#store;
     const paused = verb === 'pause';
-    // Without this rule, only the log keeps who and why, and the answer does not say whether anything has changed.
-    const isKept = await client.supports(primitiveRules.queuePauses, options);
-    const attribution = paused && isKept && { by: by ?? nameOf(self), reason };
+    const attribution = paused && { by: by ?? nameOf(self), reason };
     const hasChanged = (await this.#submit({ kind: 'tasks.pause', paused, ...attribution }, options)) === true;
-    const isLogged = isKept ? hasChanged : (by ?? reason) !== undefined;
-    if (isLogged && !(unlogged in given)) await record?.({ verb: `tasks ${verb}`, target: this.name, by, reason });
+    if (hasChanged && !(unlogged in given)) await record?.({ verb: `tasks ${verb}`, target: this.name, by, reason });
   }
 
   async setLimits(given: GroupLimits, options: Parameters<Tasks['setLimits']>[1] = {}): Promise<void> {

@@ -8,7 +8,7 @@ const request = { limit: 'l', rate: 100, capacity: 10, number: 1, wants: [8], ex
 test('two nodes take from one bucket', async () => {
   const order = new SharedOrder([new QuotasReducer()]);
   const [one, two] = [new OrderedQuotas(order.node()), new OrderedQuotas(order.node())];
-  const level = { tokens: 2, isExact: true };
+  const level = 2;
   expect(await one.draw(request)).toEqual({ granted: 8, retryAfterMs: 0, level });
   expect(await two.draw(request)).toEqual({ granted: 0, retryAfterMs: 50, level });
   await order.clock.advance(1_000);

@@ -54,12 +54,10 @@ describe('an add whose reply was lost', () => {
   });
 });
 
-it('a limit outside of perGroup is reported', () => {
-  const errors: unknown[] = [];
-  const tasks = new OrderedTasks({ ...mesh().store, onError: (error) => void errors.push(error) });
+it('a limit outside of perGroup is refused', () => {
+  const { tasks } = mesh();
   tasks.tasks('q', { keepDoneMs: 1, perGroup: {} });
-  tasks.tasks('q', { concurrency: 1 } as never);
-  expect(errors).toMatchObject([{ message: expect.stringMatching(/perGroup: concurrency/) }]);
+  expect(() => tasks.tasks('q', { concurrency: 1 } as never)).toThrow(/no option 'concurrency'.*perGroup/);
 });
 
 it('tasks are added in the order of the calls, whatever each has to ask first', async () => {
