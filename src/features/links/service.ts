@@ -141,10 +141,7 @@ export const linkTrafficService = defineService({
     });
     const forCalls = { ...assembly, ...parts.subjects, registry, messaging, definitions, outbox, rounds, access };
     const { selections, bulk, unlinking } = parts;
-    const linked =
-      'hosts' in agents
-        ? callAcrossLinks({ ...forCalls, links, agents, selections, bulk, stopping: unlinking.signal })
-        : access;
+    const linked = callAcrossLinks({ ...forCalls, links, agents, selections, bulk, stopping: unlinking.signal });
     const vitals: Vitals = {
       survey: parts.survey,
       checkHealth: assembly.checkHealth,

@@ -164,10 +164,8 @@ export class NodeBulkChanges {
     return last;
   }
 
-  /** A node that holds only its zone knows no agents, so it leaves the work to the validators. */
   serve(): void {
-    const { workflows, homes, hosts } = this.#parts;
-    if (hosts === undefined) return;
+    const { workflows, homes } = this.#parts;
     const { worker } = workflows.at(widestOf(homes));
     this.#stopServing ??= worker.serveReserved(bulkWorkflow, (flow, input: BulkInput) => this.#execute(flow, input));
     this.#linger();

@@ -19,7 +19,7 @@ interface MailParts extends Runtime {
   readonly links: Links;
   readonly parties: Parties;
   readonly homes: KnownHomes;
-  readonly hosts: KindHosts | undefined;
+  readonly hosts: KindHosts;
 }
 
 interface Mail {
@@ -32,7 +32,7 @@ export function connectMail(given: MailParts): Mail {
   const { links, homes, hosts, clock } = given;
   const side = { site: links.site, hasRoot: homes.hasRoot };
   const carrierOf = (from: SendingGroup): Carrier => new MeshCarrier(homes, from);
-  const knowsMethods = (kind: string): boolean => (hosts?.definitionOf(kind) ?? hosts?.of(kind)[0]) !== undefined;
+  const knowsMethods = (kind: string): boolean => (hosts.definitionOf(kind) ?? hosts.of(kind)[0]) !== undefined;
   const room = new RoomAhead(homes);
   const parts = { homes, side, clock, room, startedAt: clock.now(), carrierOf, originOf, knowsMethods };
   const take = (delivery: Delivery, context: LinkContext): Promise<Receipt> => receive(parts, delivery, context);

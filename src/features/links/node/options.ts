@@ -238,7 +238,5 @@ function conflicts(
   }
   if (options.mirrorAccess === true)
     problems['mirrorAccess'] = 'is for members; a linked site signs and checks its own tokens, so leave it out';
-  if (options.replicate === 'zone')
-    problems['replicate'] = 'is for members; a linked site replicates nothing of its hub, so leave it out';
   return problems;
 }

@@ -73,7 +73,7 @@ export class Destination {
   }
 
   #sleeps(kind: string): boolean {
-    const hosts = this.#parts.hosts?.of(kind) ?? [];
+    const hosts = this.#parts.hosts.of(kind);
     return hosts.length > 0 && hosts.every(({ sleeps }) => sleeps);
   }
 

@@ -9,11 +9,11 @@ import { hubName } from '../../../../base/links/links.ts';
 import { subjectFrom, userIn } from '../../../../base/links/users.ts';
 import type { AgentId } from '../../../../base/value.ts';
 import { kindOfId } from '../../../../base/value.ts';
+import type { OutboxLinks } from '../../../../migrate/outbox/delivery.ts';
 import type { LocalMessaging } from '../../../../protocols/messaging/local.ts';
 import type { LinkRoutes } from '../../../../protocols/messaging/router.ts';
 import type { Registry } from '../../../../protocols/registry/registry.ts';
 import { kindAbove } from '../../../../work/host-lists.ts';
-import type { MeshOutbox } from '../../../../work/outbox/mesh-outbox.ts';
 import type { HomeRounds } from '../../../rounds/records/home-rounds.ts';
 import { attemptCall, callPatiently, linkedRunId } from './calls.ts';
 import { peerInWords } from './errors.ts';
@@ -31,7 +31,7 @@ export interface LinkCallsParts
   readonly messaging: LocalMessaging;
   readonly registry: Pick<Registry, 'lookup'>;
   readonly agents: MeshAgents;
-  readonly outbox: Pick<MeshOutbox, 'links'>;
+  readonly outbox: { links: OutboxLinks | undefined };
   readonly rounds: HomeRounds;
 }
 
