@@ -35,8 +35,7 @@ async def test_decimal_bids_spend_a_budget_exactly(mesh, name):
 
     mesh.host(Buyer, sell)
     async with mesh.serving():
-        # An allocator of 0.4.0 refuses any other field.
-        assert await run(mesh, sell) == ["budget", "capacity", "price", "prices"]
+        assert await run(mesh, sell) == ["budget", "capacity", "price", "prices", "sizes"]
 
 
 async def test_sizes_and_units_per_bidder(mesh, name):

@@ -5,6 +5,7 @@ from urllib.parse import urlsplit
 
 import pytest
 from websockets.asyncio.server import serve
+from websockets.exceptions import ConnectionClosed
 
 import quorate
 
@@ -95,7 +96,8 @@ async def test_a_lost_lock_interrupts_its_block(link, name):
 
 async def test_leaves_a_silent_node(node):
     async def fall_silent(socket):
-        await socket.send(json.dumps({"type": "ready", "heartbeatMs": 20, "keepKeysMs": 1e6, "maxBytes": 1e6}))
+        terms = {"after": True, "pulseMs": 1e6, "heartbeatMs": 20, "keepKeysMs": 1e6, "maxBytes": 1e6}
+        await socket.send(json.dumps({"type": "ready", **terms}))
         await socket.wait_closed()
 
     async with (
@@ -103,6 +105,22 @@ async def test_leaves_a_silent_node(node):
         quorate.connect([url_of(silent), node.url], token=node.token) as mesh,
     ):
         assert len(await mesh.agents.find("echo")) == 1
+
+
+async def test_refuses_a_node_that_is_too_old():
+    heard = asyncio.Future()
+
+    async def greet(socket):
+        await socket.send(json.dumps({"type": "ready", "heartbeatMs": 1e6, "keepKeysMs": 1e6, "maxBytes": 1e6}))
+        frames = []
+        with pytest.raises(ConnectionClosed):
+            frames.append(await socket.recv())
+        heard.set_result(frames)
+
+    async with serve(greet, "127.0.0.1", 0) as old:
+        with pytest.raises(quorate.QuorateError, match=r"too old\. Upgrade it to 0\.6\.0 or later") as refusal:
+            await quorate.connect(url_of(old), token="any")
+        assert (refusal.value.code, await heard) == ("WRONG_VERSION", [])
 
 
 async def test_tokens(mesh, node, name):

@@ -7,7 +7,6 @@ from enum import StrEnum
 import pytest
 
 import quorate
-from quorate.learning import learnt_of
 
 
 class Model(StrEnum):
@@ -264,7 +263,3 @@ async def test_a_flow_keeps_its_trial_on_another_host(node, mesh, name):
     large = await standing(model, Model.LARGE, context="de")
     assert (large.pending, large.failed) == (0, 1)
     assert (await standing(model, Model.SMALL, context="de")).trials == 1
-
-
-def test_the_explanation_of_an_earlier_node_is_read():
-    assert learnt_of({"score": 0.5, "trials": 3, "agents": 1}, Model) == quorate.Learnt(0.5, 3, 1)

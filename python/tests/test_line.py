@@ -30,8 +30,8 @@ async def test_renewals_pass_data_and_need_no_answer():
     tokens, passed = (f"token{n}" for n in range(10**6)), asyncio.Future()
 
     async def never_answer(socket):
-        terms = {"heartbeatMs": 1e6, "keepKeysMs": 1e6, "maxBytes": 1e8, "expiresInMs": 400, "marks": True}
-        await socket.send(json.dumps({"type": "ready", **terms}))
+        terms = {"heartbeatMs": 1e6, "keepKeysMs": 1e6, "maxBytes": 1e8, "expiresInMs": 400, "after": True}
+        await socket.send(json.dumps({"type": "ready", "pulseMs": 1e6, **terms}))
         data = renewals = 0
         while renewals < 2:
             message = await socket.recv()

@@ -11,7 +11,6 @@ from test_replay import across_deploy
 from test_taking_part import run, until
 
 import quorate
-from quorate.serving._session import Session
 
 
 class Sale(BaseModel):
@@ -210,19 +209,6 @@ async def test_a_host_reaches_only_the_actions_that_its_grant_names(node, mesh, 
     token = await mesh.access.grant(name, agents=agents, workflows=[{"name": name, "can": ["serve", "start", "read"]}])
     async with node.connect(token=token) as host:
         assert await play(host, name, code) == ["not-granted"] * 4
-
-
-async def test_a_node_without_messages_fails_the_action_that_sends(mesh, Ledger, monkeypatch):
-    receive = Session._receive
-
-    def as_from_an_old_node(session, message):
-        message.pop("takesMessages", None)
-        receive(session, message)
-
-    monkeypatch.setattr(Session, "_receive", as_from_an_old_node)
-    async with mesh.serving():
-        with pytest.raises(quorate.HandlerFailedError, match="The node is too old"):
-            await mesh.agents.get(Ledger, "all").send(Sale(item="tea"))
 
 
 async def test_an_agent_gets_typed_items_of_the_topics_that_its_host_may_read(node, mesh, name):

@@ -287,7 +287,8 @@ async def test_opaque_tokens_renew():
 
     async def accept(socket):
         terms = {"type": "ready", "heartbeatMs": 1e5, "keepKeysMs": 1e6, "maxBytes": 1e6, "expiresInMs": 100}
-        await socket.send(json.dumps(terms))
+        await socket.send(json.dumps(terms | {"after": True, "pulseMs": 1e6}))
+        assert json.loads(await socket.recv()) == {"type": "pulse"}
         renewed.put_nowait(json.loads(await socket.recv()))
 
     async with serve(accept, "127.0.0.1", 0) as server, quorate.connect(url_of(server), token=lambda: next(tokens)):

@@ -11,9 +11,8 @@ from websockets.exceptions import ConnectionClosed
 
 import quorate
 
-READY = json.dumps(
-    {"type": "ready", "gateway": "a", "pulseMs": 40, "heartbeatMs": 1e6, "keepKeysMs": 1e6, "maxBytes": 1e6}
-)
+TERMS = {"gateway": "a", "pulseMs": 40, "heartbeatMs": 1e6, "keepKeysMs": 1e6, "maxBytes": 1e6, "after": True}
+READY = json.dumps({"type": "ready", **TERMS})
 
 
 def url_of(server):

@@ -250,6 +250,12 @@ export class Connection {
   }
 
   #begin(terms: Ready): void {
+    if (!terms.after) {
+      this.#shutOut(
+        new QuorateError('WRONG_VERSION', `The node at ${this.#url} is too old. Upgrade it to 0.6.0 or later.`),
+      );
+      return;
+    }
     // This client always acts for its first subject, and idempotency keys belong to that.
     if (this.terms !== undefined && this.terms.subject !== terms.subject) {
       this.#shutOut(otherSubject());
@@ -271,10 +277,8 @@ export class Connection {
     this.#steadyAt = Date.now() + steadyMs;
     this.#restsSince = undefined;
     this.#lookout?.stop();
-    if (terms.pulseMs !== undefined) {
-      this.line?.sendNow('{"type":"pulse"}');
-      this.#watch(terms.pulseMs, terms.gateway);
-    }
+    this.line?.sendNow('{"type":"pulse"}');
+    this.#watch(terms.pulseMs, terms.gateway);
     this.line?.expectHeartbeats(terms.heartbeatMs);
     this.#tell('connected', undefined);
   }

@@ -17,10 +17,9 @@ export interface Ready {
   readonly subject?: string;
   readonly expiresInMs?: number;
   readonly heartbeatMs: number;
-  /** A node of 0.3.0 has neither of these. */
-  readonly pulseMs?: number;
-  readonly gateway?: string;
-  /** Whether a call may name the one before it. A node of 0.5.0 would refuse that. */
+  readonly pulseMs: number;
+  readonly gateway: string;
+  /** A node that lacks it is too old. */
   readonly after?: true;
   readonly keepKeysMs: number;
   readonly maxBytes: number;

@@ -172,8 +172,8 @@ class Exchange {
     const { place } = this;
     if (connection.status !== 'connected' || place?.isDue === false) return false;
     const { id, route, isWrite } = this.#asked;
-    const { maxBytes, keepKeysMs, after: mayName } = connection.terms as Ready;
-    const before = mayName && place?.previous?.name;
+    const { maxBytes, keepKeysMs } = connection.terms as Ready;
+    const before = place?.previous?.name;
     const fields = before ? `${args.slice(0, -1)},"after":${write(before)}}` : args;
     const frame = `{"type":"request","id":${id},"op":${write(route)},${key === undefined ? '' : `"key":${write(key)},`}"args":${fields}}`;
     // The node would close the connection, and so disturb the other requests.

@@ -22,7 +22,15 @@ from ._forking import kept_from_children
 from ._line import Line
 from ._lookout import ATTEMPT_SECONDS, Greeting, Lookout, greeted
 from ._secrets import JWT, Secret, redacted
-from .errors import InvalidArgumentError, NotDeliveredError, NotPermittedError, QuorateError, StoppedError, from_problem
+from .errors import (
+    InvalidArgumentError,
+    NotDeliveredError,
+    NotPermittedError,
+    QuorateError,
+    StoppedError,
+    from_code,
+    from_problem,
+)
 
 Token: TypeAlias = str | Callable[[], str | Awaitable[str]]
 
@@ -240,6 +248,10 @@ class Connection:
             closing.callback(socket.transport.abort)
             if first["type"] != "ready":
                 return dict(first["error"])
+            if not first.get("after"):
+                text = f"The node at {self._dialer.place} is too old. Upgrade it to 0.6.0 or later."
+                self._refuse(from_code("WRONG_VERSION", text))
+                raise self.error
             # Each subject has its own keys, so what is sent again would happen twice.
             if self.line and self.line.terms.get("subject") != first.get("subject"):
                 text = "The new token has another subject. Open a new connection."

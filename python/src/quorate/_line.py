@@ -88,8 +88,6 @@ class Line:
         If the node hangs, return the greeting of another. Then call `linger`, and in the end always `close`.
         """
         try:
-            if "pulseMs" not in self.terms:  # A node of 0.3.0 may be silent for a whole heartbeat.
-                return await self._carry(self._read())
             self._urgent.append(b'{"type":"pulse"}')
             return await self._carry(self._lookout.during(self._read()))
         finally:

@@ -258,8 +258,7 @@ class _Exchange:
             if self._place and not self._place.is_due(line):
                 await self._change()
                 continue
-            # A node of 0.5.0 would refuse this field.
-            before = self._place.previous if self._place and line.terms.get("after") else None
+            before = self._place.previous if self._place else None
             fields = f'{args[:-1]},"after":{json.dumps(before.name)}}}' if before else args
             frame = f"{head}{fields}}}".encode()
             # The node would close the line, and so disturb the other requests.

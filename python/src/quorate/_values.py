@@ -32,7 +32,6 @@ from .errors import QuorateError, RemoteError, UnsupportedValueError, from_throw
 
 _NOTE, _VALUE, _EXACT = "quorate.note", "quorate.value", "quorate.python"
 _ORDER, _HINT = "quorate.order", "quorate.hint"
-OMIT_NONE = "quorate.omitNone"
 """A key in the metadata of a dataclass's field, which is then left out while it is None."""
 _SAFE = 2**53 - 1
 _TOO_LONG = 10**10_000
@@ -362,11 +361,7 @@ def _data_of(value: Any, unknown: UnknownFields | None) -> Any:
     if isinstance(value, Enum):
         return value.value
     if dataclasses.is_dataclass(kind):
-        fields = {
-            field.name: part
-            for field in dataclasses.fields(kind)
-            if (part := getattr(value, field.name)) is not None or OMIT_NONE not in field.metadata
-        }
+        fields = {field.name: getattr(value, field.name) for field in dataclasses.fields(kind)}
         return fields | unknown.of(value) if unknown else fields
     if hasattr(kind, "model_dump"):
         return dumped(value, unknown)

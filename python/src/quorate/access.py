@@ -154,9 +154,8 @@ class Access:
             raise ValueError(f"work cannot be {work!r}. Pass 'cancel' or 'keep'.")
         if alarms not in ("suspend", "delete"):
             raise ValueError(f"alarms cannot be {alarms!r}. Pass 'suspend' or 'delete'.")
-        # A node of 0.4.0 refuses these fields, so each is sent only where it matters.
         cancels_link = work == "cancel" and subject.startswith("link:")
-        flags = given(cancelWork=cancels_link or None, deleteAlarms=alarms == "delete" or None)
+        flags = {"cancelWork": cancels_link, "deleteAlarms": alarms == "delete"}
         await self._requests.ask("access/ban", {"subject": subject, "keepWork": work == "keep", **flags})
 
     async def unban(self, subject: str) -> None:

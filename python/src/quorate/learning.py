@@ -107,7 +107,7 @@ class Floor:
 
 @dataclass(frozen=True)
 class BrakeStatus:
-    """All brakes of a variable. `warnings` say where they do not hold, such as on sites of 0.4.0."""
+    """All brakes of a variable. `warnings` name those that cannot hold, such as a pin of an unknown value."""
 
     brakes: tuple[Brake, ...]
     warnings: tuple[str, ...]
@@ -241,16 +241,15 @@ def choices_of(reply: Any) -> ChoiceStatus:
 
 
 def learnt_of(reply: Any, of: type[T] | None) -> Learnt[T]:
-    """A node of an earlier release sends only the first three fields."""
     return Learnt(
         score=reply["score"],
         trials=reply["trials"],
         agents=reply["agents"],
-        goal=reply.get("goal", "highest"),
+        goal=reply["goal"],
         unit=reply.get("unit"),
-        choices=tuple(_standing_of(one, of) for one in reply.get("choices", ())),
-        traffic=tuple(map(_period_of, reply.get("traffic", ()))),
-        contexts=tuple(reply.get("contexts", ())),
+        choices=tuple(_standing_of(one, of) for one in reply["choices"]),
+        traffic=tuple(map(_period_of, reply["traffic"])),
+        contexts=tuple(reply["contexts"]),
     )
 
 

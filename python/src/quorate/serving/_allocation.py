@@ -6,7 +6,6 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Generic, Literal, Required, TypedDict, TypeVar
 
 from .._fields import Duration, T, given, milliseconds, refuse_unknown, typed
-from .._values import OMIT_NONE
 from ..agents import FoundAgent
 from ..votes import ids_of
 from ._rounds import Round, round_of
@@ -61,8 +60,7 @@ class Bid:
     price: float | None = None
     capacity: int | Any | None = None  # With sizes, it may have a fraction.
     budget: float | None = None
-    # 0.4.0 refuses a bid that has this field.
-    sizes: Sequence[float | None] | None = field(default=None, kw_only=True, metadata={OMIT_NONE: True})
+    sizes: Sequence[float | None] | None = field(default=None, kw_only=True)
 
     if TYPE_CHECKING:
 

@@ -288,7 +288,6 @@ class Flow:
             until: Ends the round as soon as the missing answers cannot change this built-in rule's winner.
             sealed: Each site keeps its answer until all are fixed. Every participant must be an agent at a site.
         """
-        self._run.require_of_node("takesRounds", "flow.ask")
         if not isinstance(until, RoundRule | None):
             raise TypeError(f"until takes a built-in rule, such as quorate.majority_vote(), and not {until!r}.")
         options = given(
@@ -316,9 +315,6 @@ class Flow:
         A lot that is declined goes to another bidder. With `units`, the default is one lot: the name. `returns` is the
         type of the winners' results. The grant needs `invite` on each bidder, and what `call` needs for its action.
         """
-        self._run.require_of_node("takesRounds", "flow.allocate")
-        if "units_per_bidder" in terms:
-            self._run.require_of_node("takesUnitsPerBidder", "units_per_bidder")
         if isinstance(lots, str) or not isinstance(lots, Sequence | None):
             raise TypeError(f"The lots must be a list, and not a {type(lots).__name__}.")
         listed = None if lots is None else list(lots)

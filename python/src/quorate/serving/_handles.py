@@ -51,7 +51,7 @@ class FlowVariable(Generic[T]):
 
     async def get(self, *, context: str | None = None) -> T:
         """Return the value. For a variable that learns, that is the best one so far."""
-        return typed(await self._run.call("get", name=self.name, **self._in(context))[1], self._of)
+        return typed(await self._run.call("get", name=self.name, **given(context=context))[1], self._of)
 
     async def trial(
         self,
@@ -63,9 +63,6 @@ class FlowVariable(Generic[T]):
         subject: str | None = None,
     ) -> Trial[T]:
         """Return a value to try, with its ticket. The options are those of `Variable.trial`."""
-        self._run.require_of_node("takesTrials", "a trial")
-        if previous is not None:
-            self._run.require_of_node("takesPreviousTrials", "a trial's `previous`")
         options = given(context=context, among=among, user=user, previous=previous, subject=subject)
         return trial_of(await self._run.call("trial", name=self.name, options=options)[1], self._of)
 
@@ -75,7 +72,6 @@ class FlowVariable(Generic[T]):
         With `subject`, the ticket must have been issued for that client. A host without `manage` on the variable cannot
         name a subject, and rates only the trials of the run's subject, or its own if the run has none.
         """
-        self._run.require_of_node("takesTrials", "a rating")
         _, reply = self._run.call("rate", name=self.name, ticket=id, score=rating, **given(subject=subject))
         return record(RatingResult, await reply)
 
@@ -83,7 +79,6 @@ class FlowVariable(Generic[T]):
         self, *, among: Sequence[str | bool] | None = None, context: str | None = None, margin: float | None = None
     ) -> VariableVerdict[T]:
         """Say whether one choice is better than the others. The options are those of `Variable.verdict`."""
-        self._run.require_of_node("takesVerdicts", "a verdict")
         options = given(among=among, context=context, margin=margin)
         return verdict_of(await self._run.call("verdict", name=self.name, options=options)[1], self._of)
 
@@ -115,14 +110,7 @@ class FlowVariable(Generic[T]):
 
     async def report(self, score: float | Mapping[str, float], *, value: T, context: str | None = None) -> None:
         """Report the score of a `value` that was tried without a ticket. It counts once."""
-        await self._run.call("report", name=self.name, score=score, value=value, **self._in(context))[1]
+        await self._run.call("report", name=self.name, score=score, value=value, **given(context=context))[1]
 
     async def _of_choice(self, call: str, choice: str, **fields: Any) -> Any:
-        self._run.require_of_node("takesChoices", "an extensible variable")
         return await self._run.call(call, name=self.name, choice=choice, **fields)[1]
-
-    def _in(self, context: str | None) -> dict[str, Any]:
-        """A node of an earlier release would ignore a context."""
-        if context is not None:
-            self._run.require_of_node("takesTrials", "a variable's context")
-        return given(context=context)

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from functools import partial
 from typing import Any
 
-from ..errors import InvalidArgumentError, from_code
+from ..errors import InvalidArgumentError
 from ._eager import EAGER_CALL, EagerSteps
 from ._failures import described_for_flow
 from ._flow_loop import FlowFuture, FlowLoop, outside_of_step
@@ -73,9 +73,6 @@ class Run:
             raise asyncio.CancelledError
 
     def began_at(self) -> float:
-        if "beganAt" not in self.start:
-            text = "The node is too old for flow.began_at. Upgrade it to the version of this package."
-            raise from_code("WRONG_VERSION", text)
         if not self._has_read_beginning:
             self._has_read_beginning = True
             self._calls.append({"type": "beginning"})
@@ -107,15 +104,9 @@ class Run:
         self._calls_ahead += 1  # The journal has no such call, so it must not count as retraced.
         await self.call(kind, **fields)[1]
 
-    def require_of_node(self, ability: str, label: str) -> None:
-        self._require_own_code(label)
-        if not self.start.get(ability):
-            text = f"The node is too old for {label}, so nothing was sent. Upgrade it to the version of this package."
-            raise from_code("WRONG_VERSION", text)
-
     def messaging(self, label: str, code: Callable[[], Coroutine[Any, Any, Any]]) -> Coroutine[Any, Any, Any]:
         """Return the coroutine that makes a message or subscription, and remember it for `check_awaited`."""
-        self.require_of_node("takesMessages", label)
+        self._require_own_code(label)
         coroutine = code()
         self._messages.append((label, coroutine))
         return coroutine

@@ -142,12 +142,12 @@ class Session:
         name, code = (run.undos if is_undo else run.steps)[message["call"]]
 
         def name_for(requests: Requests) -> str | None:
-            is_known = requests is self._requests and run.start.get("inStep") and message["id"] in self._tasks
+            is_known = requests is self._requests and message["id"] in self._tasks
             return f"{run.start['run']} {work.key}" if is_known and not work.cancelled else None
 
         def run_for(requests: Requests) -> str | None:
             # An undo begins a chain of its own, so that no limit or stop prevents it.
-            continues = not is_undo and requests is self._requests and run.start.get("takesAskedBy")
+            continues = not is_undo and requests is self._requests
             return run.start["run"] if continues else None
 
         async def perform(_: Message) -> object:
