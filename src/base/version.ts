@@ -11,8 +11,11 @@ export interface Formats {
 
 export const formats: Formats = { wire: 2, state: 12 };
 
-/** Returns whether a node with these formats knows the chains of runs. */
-export const knowsChains = (known: Formats | undefined): boolean => (known?.state ?? 0) >= 10;
+/** The oldest release whose running nodes, sites and hubs work with this one. */
+export const oldestPeer = '0.6.0';
+
+/** Returns true for the version of a release before `oldestPeer`. */
+export const isTooOldPeer = (theirs: string): boolean => /^0\.[1-5]\./.test(theirs);
 
 export const describeFormats = ({ wire, state }: Formats): string => `wire ${wire}, state ${state}`;
 

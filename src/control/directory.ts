@@ -6,10 +6,10 @@
  */
 
 import { spawnSync } from 'node:child_process';
-import { accessSync, chmodSync, constants, lstatSync, mkdirSync, readdirSync, statSync, symlinkSync } from 'node:fs';
+import { accessSync, chmodSync, constants, lstatSync, mkdirSync, readdirSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { basename, dirname, join } from 'node:path';
-import { attempt, isOneOf, isSystemError } from '../base/catching.ts';
+import { basename, join } from 'node:path';
+import { attempt, isSystemError } from '../base/catching.ts';
 import { checkPath } from '../base/checks/arguments.ts';
 import { isQuorateError, messageOf, QuorateError } from '../base/errors.ts';
 import { isOpenToOthers, type System, systemOf } from '../base/system.ts';
@@ -64,8 +64,8 @@ function canUse(temporary: string): boolean {
 }
 
 /**
- * Returns the control directory, and then the others in which a node may have its socket: earlier releases follow
- * `TMPDIR`, and a sandbox may forbid this process to write to `/tmp`.
+ * Returns the control directory, and then the others in which a node may have its socket: a sandbox may forbid that
+ * node, or this process, to write to `/tmp`.
  */
 export function controlDirectories(
   env: NodeJS.ProcessEnv = process.env,
@@ -78,22 +78,6 @@ export function controlDirectories(
   const others = new Set(places.flatMap((place) => (place ? [ownIn(place)] : [])));
   others.delete(first);
   return [first, ...others];
-}
-
-/** Links to the socket from where commands of earlier releases look for it, and returns the links. */
-export function linkTo(path: string): string[] {
-  const others = controlDirectories().filter((directory) => directory !== dirname(path));
-  return others.flatMap((directory) => {
-    const link = join(directory, basename(path));
-    try {
-      prepareControlDirectory(directory);
-      symlinkSync(path, link);
-      return [link];
-    } catch (error) {
-      if (!isOneOf(error, 'CONTROL_UNAVAILABLE', isSystemError)) throw error;
-      return []; // The node works without it, and those commands report what is wrong with their directory.
-    }
-  });
 }
 
 function temporaryAtLogin(env: NodeJS.ProcessEnv, { temporaryQuery }: System): string | undefined {

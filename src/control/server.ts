@@ -16,7 +16,7 @@ import { isNodeId } from '../base/identity/node-id.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
 import type { Value } from '../base/value.ts';
 import type { Mesh } from '../node/mesh.ts';
-import { controlDirectory, linkTo, socketPath } from './directory.ts';
+import { controlDirectory, socketPath } from './directory.ts';
 import { type Facts, gatherFacts } from './facts.ts';
 import { type Listener, listenAt } from './listener.ts';
 import type { ask } from './operations.ts';
@@ -148,8 +148,6 @@ export async function openControl<Custom>(
     facts[Symbol.dispose]();
     throw error;
   });
-  const link = (): readonly string[] => (options.directory === undefined ? linkTo(path) : []);
-  let links = link();
   let reopening = Promise.resolve();
   const reopen = async (): Promise<void> => {
     const wanted = pathNow();
@@ -158,8 +156,7 @@ export async function openControl<Custom>(
     server = await open(wanted);
     path = wanted;
     gone.server.close().catch(warnUnless('closing the former control socket'));
-    for (const old of [gone.path, ...links]) if (old !== path) rmSync(old, { force: true });
-    links = link();
+    if (gone.path !== path) rmSync(gone.path, { force: true });
   };
   const look = setInterval(() => {
     // The next check retries.
@@ -173,7 +170,7 @@ export async function openControl<Custom>(
     unsubscribe();
     clearInterval(look);
     await reopening;
-    for (const file of [...links, path]) rmSync(file, { force: true });
+    rmSync(path, { force: true });
     const closed = server.close();
     for (const socket of sockets) socket.destroy();
     await closed;

@@ -41,7 +41,7 @@ describe.runIf(systemOf().hasModes)('on macOS', () => {
     expect(socketsInAll(controlDirectories(env, folder, macos()))).toEqual([]);
   });
 
-  it('nodes of earlier releases are looked for too, even without TMPDIR', () => {
+  it('nodes that cannot write to /tmp are looked for too, even without TMPDIR', () => {
     mkdirSync('bin');
     const getconf = '#!/bin/sh\n[ "$1" = DARWIN_USER_TEMP_DIR ] && echo /var/folders/a/T/\n';
     writeFileSync('bin/getconf', getconf, { mode: 0o700 });

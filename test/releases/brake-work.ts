@@ -1,4 +1,4 @@
-/** What the nodes do in `floors.test.ts` and `older/brakes.test.ts`. */
+/** What the nodes do in `older/brakes.test.ts` and `older/choices.test.ts`. */
 import type { Mesh } from '../../src/index.ts';
 
 interface Node {
@@ -38,10 +38,8 @@ export const brakeSteps = {
     await size.pin('large', { timeoutMs: 60_000 });
   },
   readSizeContent: async (node: Node) => (await extensibleSizeOf(node).trial({ among: ['huge'] })).content,
-  floorSmall: async (node: Node) => (await sizeOf(node).floor('small', 0.1, { timeoutMs: 60_000 })).warnings,
   trySize: (node: Node) => sizeOf(node).trial(),
   isSizeMirrored: async (node: Node) => sizeOf(node).mirror?.asOf !== undefined,
-  brakeFinding: async ({ mesh }: Node) => mesh.health().findings.find(({ check }) => check === 'brakes')?.found,
   async startTrialRun(node: Node) {
     const tried = Promise.withResolvers<void>();
     await Promise.all([startRun(node, tried.resolve), tried.promise]);

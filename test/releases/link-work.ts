@@ -1,4 +1,4 @@
-/** What a hub and a site do in `link-upgrade.ts` and `crews.test.ts`. The steps that both releases run use only the API of the earlier one. */
+/** What a hub and a site do in `links.test.ts` and `older/links.test.ts`. The steps that both releases run use only the API of the earlier one. */
 import { createHash, hash } from 'node:crypto';
 import type * as Quorate from '../../src/index.ts';
 
@@ -22,11 +22,6 @@ interface Parcel {
   readonly file?: Uint8Array;
 }
 
-interface Note {
-  readonly site: string;
-  readonly label: string;
-}
-
 interface Desk {
   receive(parcel: Parcel): void;
   fetch(label: string): Uint8Array;
@@ -43,12 +38,6 @@ const deskOf = ({ quorate }: Node, side: Side) =>
         other.receive({ label: `${label} file`, file: fileOf(`${label} file`) });
         other.receive({ label: `${label} note` });
       },
-      report({ send }, label: string) {
-        send<Desk>(kinds[otherOf(side)], 'north').receive({ label }, { replace: true });
-      },
-      tell({ send }, { site, label }: Note) {
-        send<Desk>(kinds.site, site).receive({ label });
-      },
       receive({ state }, { label, file }: Parcel) {
         state.received.push(file === undefined || isFileOf(label, file) ? label : `${label}, damaged`);
       },
@@ -61,8 +50,7 @@ const deskOf = ({ quorate }: Node, side: Side) =>
   });
 
 const sideOf = ({ mesh }: Node): Side => (mesh.status().mode === 'hybrid' ? 'site' : 'hub');
-const deskAt = (node: Node, side = sideOf(node)) =>
-  node.mesh.agents.get(deskOf(node, side), node.mesh.status().home === 'south' ? 'south' : 'north');
+const deskAt = (node: Node, side = sideOf(node)) => node.mesh.agents.get(deskOf(node, side), 'north');
 
 const grant = {
   agents: [{ name: 'depot/north', methods: ['receive', 'fetch'], can: ['call'] }],
@@ -72,25 +60,14 @@ const grant = {
 export const linkSteps = {
   openDesk: async (node: Node) => void node.mesh.agents.host(deskOf(node, sideOf(node))),
   inviteNorth: ({ mesh }: Node) => mesh.links.invite('north', { grant }),
-  /** Resolves with the invitation of the second member. */
-  async formCrew({ mesh }: Node) {
-    await mesh.links.crews.set('kiosks', { agents: [{ prefix: 'kiosk/', methods: ['receive'], can: ['call'] }] });
-    await mesh.links.crews.add('kiosks', 'north');
-    return mesh.links.invite('south', { grant, crew: 'kiosks' });
-  },
-  tellNeighbour: (node: Node, note: Note) => deskAt(node).tell(note),
   async nameGrant({ mesh }: Node) {
     await mesh.links.grants.set('kiosks', { ...grant, agents: [{ ...grant.agents[0], name: 'depot/{site}' }] });
     await mesh.links.setGrant('north', 'kiosks');
-    return mesh.links.enrolment.createKey('kiosks', { grant: 'kiosks', maxSites: 1 });
   },
-  startSite: async ({ quorate }: Node, link: string) => (await quorate.createMesh({ link })).stop(),
   linkStatus: async ({ mesh }: Node) => (await mesh.links.list())[0],
-  diagnoseNorth: ({ mesh }: Node) => mesh.links.diagnose('north'),
+  findingsOf: async ({ mesh }: Node, check: string) => mesh.health().findings.filter((one) => one.check === check),
   planPause: ({ mesh }: Node) => mesh.agents.select('site=true').pause({ dryRun: true }),
   postParcels: (node: Node, label: string) => deskAt(node).post(label),
-  postReading: (node: Node, label: string) => deskAt(node).report(label),
-  channelStatus: async ({ mesh }: Node) => mesh.health().channels?.[0],
   receivedParcels: (node: Node) => deskAt(node).received(),
   orderFile: (node: Node, label: string) => deskAt(node).order(label),
   fetchFile: async (node: Node, label: string) =>

@@ -1,4 +1,4 @@
-/** Knowledge of earlier releases and formats belongs in src/deprecated, src/migrate and a feature's migrate/. Few others have any. */
+/** Knowledge of earlier releases and formats belongs in src/migrate and a feature's migrate/. Few others have any. */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -19,7 +19,6 @@ const allowed = {
   'agents/shared/documents/store.ts': 'rows that only format 7 writes',
   'agents/shared/instance/memory.ts': 'states that do not say which fields were removed',
   'agents/shared/hosts/entries.ts': 'what 40d65591 wrote into feeds',
-  'control/directory.ts': 'where earlier commands look for the socket',
   'integrations/ai-sdk/recording.ts': 'stored streams that broke off',
   'integrations/langgraph/answers.ts': 'stored copies of inputs',
   'integrations/repo/checkouts.ts': 'records of edited files',
@@ -42,7 +41,7 @@ test.each(signs)('%s finds its example', (pattern, example) => {
 test('at most 15 other source files know of an earlier release or format', () => {
   const src = join(import.meta.dirname, '../../src');
   const files = globSync('**/*.{ts,tsx}', { cwd: src }).map((file) => file.replaceAll('\\', '/'));
-  const others = files.filter((file) => !/^(browser\/|features\/\w+\/)?(migrate|deprecated)\//.test(file));
+  const others = files.filter((file) => !/^(browser\/|features\/\w+\/)?migrate\//.test(file));
   expect(others.filter((file) => knows(readFileSync(join(src, file), 'utf8'))).sort()).toEqual(
     Object.keys(allowed).sort(),
   );

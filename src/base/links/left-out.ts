@@ -4,7 +4,7 @@ export const reasonsToLeaveOut = ['offline', 'too-old', 'no-consent', 'no-answer
 
 export interface SiteLeftOut {
   readonly site: string;
-  /** `too-old` is a site of 0.4.0, and `no-consent` one whose offer lacks `operate`. */
+  /** `too-old` is a site whose release lacks the request, and `no-consent` one whose offer lacks `operate`. */
   readonly reason: 'offline' | 'too-old' | 'no-consent' | 'no-answer' | 'refused';
   /** For `refused`: the site's error, or what is wrong with its answer. */
   readonly message?: string | undefined;

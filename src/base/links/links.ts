@@ -43,6 +43,4 @@ export interface KnownLinks {
   forget(peer: string, options?: StoreOptions): Promise<void>;
   /** Returns true for a site that was removed, and not invited again. */
   isForgotten(peer: string): boolean;
-  /** Returns the version of each site that may read a variable, and that ignores its brakes or its floors. */
-  outdatedReaders(variable: string): readonly string[];
 }

@@ -1,5 +1,3 @@
-/** `quorate agents delete`. It also names the messages that end with the agent, because their senders hear nothing. */
-import { ignoring } from '../../base/catching.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { toJson } from '../../control/json.ts';
 import type { Operation } from '../../control/operation.ts';
@@ -46,7 +44,5 @@ async function unfinishedRuns(
       { ...wanted, ...which, limit },
       interrupted,
     )) as unknown as WorkflowStatus[];
-  // Nodes and validators of 0.4.0 cannot list what is owed.
-  const owed = await list({ owed: true }).catch(ignoring('INVALID_ARGUMENT', 'WRONG_VERSION'));
-  return [await list({ open: true }), owed ?? []];
+  return [await list({ open: true }), await list({ owed: true })];
 }

@@ -14,9 +14,6 @@ import { showProgress } from '../progress.ts';
 
 const maxShownLosses = 20;
 
-const unknownLosses =
-  'This node runs an earlier release, which does not report the lists, alarms and states that an import drops.';
-
 const help = `
 Each agent is replaced whole, between two of its actions. So it loses the lists,
 alarms and state that its line lacks. A dry run names those. What has changed
@@ -39,26 +36,18 @@ async function run({ file = '-', ...options }: Input<Fields>, context: CommandCo
   const importId = randomUUID();
   const tell = (value: object, words: string): void => terminal.err(`${json ? toJson(value) : words}\n`);
   let sent = 0;
-  let knowsLosses = true;
   // Before the first batch, the command only waits for its input, which may be an export with its own progress.
   using _ = showProgress(context, () =>
     sent === 0 ? undefined : { progress: { lines: sent }, words: `${plural(sent, 'line')} so far.` },
   );
   const send = sendingBy(async (lines) => {
     sent += lines.length;
-    const part = (await client.request(
-      'import',
-      { ...options, importId, lines },
-      interrupted,
-    )) as unknown as ImportReport;
-    knowsLosses &&= 'losses' in part;
-    return part;
+    return (await client.request('import', { ...options, importId, lines }, interrupted)) as unknown as ImportReport;
   });
   const onProblem = (problem: ImportProblem): void => tell({ problem }, describeProblem(problem));
   const isDry = options['dryRun'] === true;
   try {
     const report = await importLines(eachLine(String(file), context), { send, onProblem, signal: interrupted });
-    if (!knowsLosses && report.replaced > 0) tell({ warning: unknownLosses }, unknownLosses);
     terminal.out(`${json ? toJson(report) : describe(report, isDry)}\n`);
     return report.failed === 0 ? exitCodes.ok : exitCodes.failure;
   } catch (error) {

@@ -2,6 +2,7 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { endOfId } from '../../base/identity/node-id.ts';
+import { isTooOldPeer, oldestPeer, version } from '../../base/version.ts';
 import { type ControlClient, findNodes } from '../client.ts';
 import { controlDirectory } from '../directory.ts';
 
@@ -26,7 +27,7 @@ function list(nodes: readonly ControlClient[]): string {
  * picks the only node, or the first of several in the same mesh.
  *
  * Throws `CONTROL_UNAVAILABLE` if no node matches or the choice is ambiguous. With `mustBeNamed`, several nodes in the
- * same mesh are ambiguous too.
+ * same mesh are ambiguous too. Throws `WRONG_VERSION` if the node is too old.
  */
 export async function chooseNode(
   wanted: string | undefined,
@@ -54,7 +55,16 @@ export async function chooseNode(
       nodes: matching.map(({ greeting }) => greeting),
     });
   }
+  if (isTooOldPeer(choice.client.greeting.version)) {
+    choice.client.close();
+    throw tooOld(choice.client.greeting);
+  }
   return choice;
+}
+
+function tooOld({ name, pid, version: theirs }: ControlClient['greeting']): QuorateError {
+  const text = `The node ${name} (process ${pid}) runs quorate ${theirs}, and this command (quorate ${version}) needs a node of ${oldestPeer} or later. Nothing was done. Upgrade and restart the node, or use the command of its own version.`;
+  return new QuorateError('WRONG_VERSION', text, { version: theirs });
 }
 
 function isMeant(greeting: ControlClient['greeting'], wanted: string): boolean {

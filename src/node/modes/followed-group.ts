@@ -9,7 +9,6 @@ import { declareFormats } from '../../migrate/declaration.ts';
 import { validatorsBehind } from '../../migrate/format-machine.ts';
 import { loadMachine } from '../../migrate/load.ts';
 import { wouldDiverge } from '../../migrate/machine.ts';
-import { lacksRollCall } from '../../migrate/roll-call.ts';
 import { reportLocations } from '../../protocols/coordination/primitives/barrier/location-reporter.ts';
 import { NetworkZoneLink } from '../../protocols/coordination/primitives/barrier/network-zone-link.ts';
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
@@ -292,7 +291,6 @@ export class FollowedGroup<Custom> {
       openLog: (definition) => this.#hasValidatedBefore(definition).then(() => files.openLog(definition)),
       setLogAside: files.setLogAside?.bind(files),
       openVotes: files.openVotes?.bind(files),
-      isUnaware: (peer) => lacksRollCall(this.#parts.membership.get(peer)),
       stores: files,
       makeArchive: makeArchive && ((source) => makeArchive(source, this.tenure)),
       memory,

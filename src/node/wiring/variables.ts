@@ -3,7 +3,6 @@
 import { attempt, ignoring } from '../../base/catching.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { ReleasedLogs, releasedTrialsMap } from '../../migrate/trial-lists/released-logs.ts';
-import { requireUpgraded, unheeding } from '../../migrate/unheeded-brakes.ts';
 import { isExpected } from '../../protocols/store/store.ts';
 import { AgreementCopies } from '../../protocols/variables/agreed/agreement-copies.ts';
 import { MapAgreements } from '../../protocols/variables/agreed/map-agreements.ts';
@@ -43,7 +42,7 @@ async function start(
   later: Parts,
 ): Promise<Pick<Parts, 'variables' | 'observe'>> {
   const { variableEntries: entries, registry, messaging } = parts;
-  const { self, former, membership } = parts.platform;
+  const { self, former } = parts.platform;
   const mirror = parts.mirror?.variables();
   const { hlc } = mirror ?? parts;
   const { coordination } = mirror ?? parts.coordination;
@@ -66,16 +65,8 @@ async function start(
   });
   logs.restore(former);
   const seals = new Seals({ entries, clock, onError, map: coordination.map(sealKeysMap) }, former);
-  const braking: BrakeTools = {
-    record: (change) => later.operationsLog.record(change),
-    unheeding: (variable, hasFloors) =>
-      unheeding(later.links.outdatedReaders(variable), hasFloors ? membership.members() : undefined),
-    requireFloors: () => requireUpgraded(membership.members(), 'A floor'),
-  };
-  const choosing: ChoiceTools = {
-    contents: new Contents(coordination.map(contentsMap), onError),
-    requireRosters: () => requireUpgraded(membership.members(), 'A change of choices'),
-  };
+  const braking: BrakeTools = { record: (change) => later.operationsLog.record(change) };
+  const choosing: ChoiceTools = { contents: new Contents(coordination.map(contentsMap), onError) };
   const knowsValidators = (): boolean =>
     mirror !== undefined || options.mode === 'local' || parts.coordination.coordination.status().group !== undefined;
   const definitions = new StoredDefinitions(

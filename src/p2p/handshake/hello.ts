@@ -18,6 +18,7 @@ import { sameBytes } from '../../base/encoding/byte-fields.ts';
 import { decodeAnyForm, encodeValue } from '../../base/encoding/codec.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
+import { isTooOldPeer, oldestPeer } from '../../base/version.ts';
 
 export const helloProtocol = '/quorate/hello/1';
 /** Far above the size of an honest frame (about 120 bytes), and small enough to be harmless. */
@@ -176,9 +177,9 @@ export function decide(input: DecisionInput): Decision {
 
 /** Returns the refusal for a peer that cannot share a mesh with this node. */
 export function wrongVersion(mine: Hello, theirs: Hello): Refusal | undefined {
-  // These releases have today's wire version, so only their names tell them apart.
-  if (['0.2.0', '0.3.0', '0.4.0', '0.5.0'].includes(theirs.version)) {
-    const detail = `this node (quorate ${mine.version}) needs peers of 0.6.0 or later, and the other is quorate ${theirs.version}`;
+  // Most of these releases have today's wire version, so only their names tell them apart.
+  if (isTooOldPeer(theirs.version)) {
+    const detail = `this node (quorate ${mine.version}) needs peers of ${oldestPeer} or later, and the other is quorate ${theirs.version}; upgrade it to ${oldestPeer} first, or all nodes at once`;
     return { type: 'refuse', code: 'WRONG_VERSION', detail };
   }
   if (mine.wireMax >= theirs.wireMin && theirs.wireMax >= mine.wireMin) return undefined;

@@ -122,7 +122,6 @@ export class Peers implements Broadcaster {
       name: this.#name,
       peer,
       wire,
-      readsValid: () => this.#readsValid(peer),
       onChange: this.#reconcile,
       onAnswer: (isWhole) => this.#onAnswer(session, isWhole),
       onMalformed: (reason) => this.#parts.onMisbehaviour(peer, reason),
@@ -216,13 +215,6 @@ export class Peers implements Broadcaster {
     }
     this.#alarm.setBy(this.#chosenAt + chooseEveryMs);
     return newOnes;
-  }
-
-  /** A node says what it keeps before it lists a document, unless it runs 0.5.0. */
-  #readsValid(peer: NodeId): boolean | undefined {
-    const { holders } = this.#parts;
-    if (holders.prefixesOf(peer) !== undefined) return true;
-    return holders.stampOf(this.#name, peer) === undefined ? undefined : false;
   }
 
   #isBackingOff(peer: NodeId): boolean {

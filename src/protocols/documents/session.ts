@@ -23,8 +23,6 @@ export interface SyncSessionParts {
   readonly name: string;
   readonly peer: NodeId;
   readonly wire: DocumentChannel;
-  /** Whether the peer reads the frame `valid`, which 0.5.0 does not. Undefined until its entries have arrived. */
-  readonly readsValid: () => boolean | undefined;
   /** Called when the session wants to ask, has an answer or is confirmed. */
   readonly onChange: () => void;
   /** Called for each piece of an answer, and with `isWhole` for the answer. */
@@ -89,8 +87,6 @@ export class SyncSession extends Valid {
 
   begin(loaded: LoadedDocument): void {
     if (this.#loaded !== undefined) return;
-    // Changes that arrive without their validity would make the peer's copy void.
-    if (loaded.copy.validThrough && this.#parts.readsValid() === undefined) return;
     this.#loaded = loaded;
     this.#answerIfDue();
   }
@@ -235,7 +231,7 @@ export class SyncSession extends Valid {
 
   #tellValidity(): void {
     const number = this.#loaded?.copy.validThrough ?? 0;
-    if (number === this.#toldValidity || (this.#toldValidity === 0 && !this.#parts.readsValid())) return;
+    if (number === this.#toldValidity) return;
     this.#toldValidity = number;
     this.#send({ type: 'valid', number });
   }

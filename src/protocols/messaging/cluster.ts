@@ -7,7 +7,6 @@ import { QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
-import { knowsChains } from '../../base/version.ts';
 import type { FrameOwner } from '../../p2p/channels/outbound-channel.ts';
 import { Allowances } from '../../p2p/limits/allowance.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
@@ -231,7 +230,6 @@ export class ClusterMessaging extends LocalMessaging {
       calls: new PeerQuotas(this.limits.maxInboundCallsPerPeer),
       streams: new PeerQuotas(this.limits.maxInboundStreamsPerPeer),
       dispatcher: this.dispatcher,
-      readsChains: (peer) => knowsChains(membership.get(peer)?.formats),
       catchUp: (peer, head, signal) => heads?.reached(peer, head, signal),
       follow: (agent, from, hint) => {
         const node = this.#whereTo(agent, from, hint);

@@ -43,8 +43,6 @@ export interface RemoteCallHost {
   readonly dispatcher: Dispatcher;
   readonly limits: MessagingLimits;
   readonly clock: Clock;
-  /** Returns whether the peer can decode a request that names its chain. */
-  readsChains(peer: NodeId): boolean;
   /** Reports that the peer replied, and is therefore alive. */
   onHeard(peer: NodeId): void;
   /** Resolves when the peer's registry feed is replicated up to `head`. Returns undefined if it already is. */
@@ -130,7 +128,7 @@ export class RemoteCall implements LinkedCall {
         remaining,
         outgoing.message,
         this.#host.limits.maxMessageBytes,
-        outgoing.chain && this.#host.readsChains(link.peer) ? outgoing.chain : undefined,
+        outgoing.chain,
       );
     } catch (error) {
       this.#fail(error as QuorateError);

@@ -302,8 +302,8 @@ function onOpened(turn: ClientTurn, outcome: Outcome): void {
   state.opening = undefined;
   if (outcome.kind === 'opened') state.session = outcome.session;
   else {
-    // Validators of 0.4.0 do not say what is taken, so the steps grow. If they doubled, a few dozen restarts would use
-    // up all numbers.
+    // The reports of what is taken may be lost, so the steps grow. If they doubled, a few dozen restarts would use up
+    // all numbers.
     state.refusals++;
     const taken = Math.max(state.incarnation, vouched(state.group, state.taken));
     state.incarnation = taken + state.refusals * state.numbers.stride;

@@ -21,7 +21,7 @@ export interface BrakeStatus {
   readonly brakes: readonly Brake[];
   /** Set while a choice has a floor. */
   readonly floors?: readonly Floor[] | undefined;
-  /** Says where they do not hold, such as on sites of 0.4.0. `mesh.health()` has the same warnings. */
+  /** Names those that cannot hold, such as a pin of a value that the definition lacks. `mesh.health()` has the same warnings. */
   readonly warnings: readonly string[];
 }
 
@@ -68,7 +68,6 @@ export interface Brakes<T, Options = BrakeOptions> {
    * A floor yields to a pin and to `among`.
    *
    * Throws `CONFLICT` if it exceeds the choice's cap, as does a cap below it, or if the floors add up to more than 1.
-   * Throws `WRONG_VERSION` while a node of the mesh runs a release without floors.
    */
   floor(choice: BrakedValue<T>, share: number, options?: Options & Upcoming): Promise<BrakeStatus>;
   /**

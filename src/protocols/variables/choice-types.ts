@@ -25,8 +25,7 @@ export interface ChoiceStatus extends BrakeStatus {
  *
  * @remarks
  * A change is stored by the validators, and is in the operations log. Repeating it changes nothing. It throws
- * `INVALID_ARGUMENT`, `NO_VALIDATORS`, `NO_QUORUM`, `UNKNOWN_OUTCOME`, `STOPPED`, during an upgrade `WRONG_VERSION`,
- * and at a linked site `NOT_PERMITTED`.
+ * `INVALID_ARGUMENT`, `NO_VALIDATORS`, `NO_QUORUM`, `UNKNOWN_OUTCOME`, `STOPPED`, and at a linked site `NOT_PERMITTED`.
  */
 export interface Extensible<Options = BrakeOptions> {
   /**

@@ -1,7 +1,7 @@
 /** `--node`: which of the nodes of this machine is asked. */
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { type ControlServer, serveControl } from '../../../src/admin.ts';
 import { controlDirectory } from '../../../src/control/directory.ts';
 import { chooseNode } from '../../../src/control/shell/running-node.ts';
@@ -51,6 +51,17 @@ describe('the node to ask', () => {
     await expect(chosen('eve')).rejects.toThrow(
       expect.objectContaining({ message: expect.stringContaining('--node ada ') }),
     );
+  });
+
+  it('is refused if it is too old for this command', async () => {
+    await using old = await createMesh({ mesh: 'old', name: 'cleo' });
+    const status = { ...old.status(), version: '0.5.0' };
+    vi.spyOn(old, 'status').mockReturnValue(status);
+    await using _ = await serveControl(old);
+    await expect(chosen('cleo')).rejects.toMatchObject({
+      code: 'WRONG_VERSION',
+      message: expect.stringMatching(/cleo .* runs quorate 0.5.0, .* needs a node of 0.6.0 or later.* Upgrade/),
+    });
   });
 
   it('comes with a note on those that do not answer', async () => {

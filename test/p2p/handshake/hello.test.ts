@@ -123,7 +123,7 @@ describe('the decision', () => {
   it('refuses a peer of 0.5.0 despite its wire version, and admits one of 0.6.0', () => {
     expect(judge({ theirs: { ...hello, version: '0.5.0' } })).toMatchObject({
       code: 'WRONG_VERSION',
-      detail: expect.stringContaining('needs peers of 0.6.0 or later'),
+      detail: expect.stringMatching(/needs peers of 0.6.0 or later.*quorate 0.5.0; upgrade it to 0.6.0 first/),
     });
     expect(judge({ theirs: { ...hello, version: '0.6.0' } }).type).toBe('admit');
   });

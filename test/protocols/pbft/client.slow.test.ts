@@ -453,8 +453,8 @@ describe('a later process of the same node', () => {
     return readLedgerResult(outcome.result.value).position;
   }
 
-  /** Validators of 0.4.0 answer only the incarnation that they were sent. */
-  class ReleasedDesk extends Desk {
+  /** Its reports of the incarnation that is taken are lost. */
+  class LossyDesk extends Desk {
     override hear(from: number, message: Message): string[] {
       const isUnasked = message.type === 'reply' && message.session === 0 && message.number > this.client.incarnation;
       return isUnasked ? [] : super.hear(from, message);
@@ -462,9 +462,9 @@ describe('a later process of the same node', () => {
   }
 
   it.each([
-    { release: 'this release', makeDesk: () => new Desk(), maxRefusals: 1 },
-    { release: '0.4.0', makeDesk: () => new ReleasedDesk(), maxRefusals: 60 },
-  ])('gets its own results in 60 boots at about one time, from validators of $release', ({ makeDesk, maxRefusals }) => {
+    { reports: 'arrive', makeDesk: () => new Desk(), maxRefusals: 1 },
+    { reports: 'are lost', makeDesk: () => new LossyDesk(), maxRefusals: 60 },
+  ])('gets its own results in 60 boots at about one time, if reports $reports', ({ makeDesk, maxRefusals }) => {
     const desk = makeDesk();
     const rng = seededRng(1);
     for (let boot = 1; boot <= 60; boot++) {

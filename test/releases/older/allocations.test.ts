@@ -1,8 +1,7 @@
-/** Allocations go on across an upgrade from 0.4.0, and beside its sites. */
+/** Allocations go on across an upgrade from 0.4.0. */
 import { expect, test } from 'vitest';
 import * as today from '../../../src/index.ts';
 import { directory, node } from '../../mesh/mesh-nodes.ts';
-import { freePort } from '../../ports.ts';
 import { entryOf, finishSlow, shareAt, winnersOf, wonBy, workerOf } from '../allocation-work.ts';
 import { released } from '../released-mesh.ts';
 
@@ -26,17 +25,4 @@ test('an allocation that 0.4.0 has left in its second pass is finished', async (
   expect(await winnersOf(after, id)).toEqual(lots.map((lot) => lot.at(-1)));
   expect([await wonBy(after, 'slow'), await wonBy(after, 'spare')]).toEqual([[2, 0], [1]]);
   expect(await wonBy(after, 'quick')).toHaveLength(20);
-});
-
-test('a site of 0.4.0 does not say whether an award began, so its lots stay unknown', async () => {
-  const hub = await node({
-    dataDir: await directory(),
-    coordination: { validators: ['self'] },
-    acceptLinks: [`127.0.0.1:${await freePort()}`],
-  });
-  const link = await hub.links.invite('slow', { grant: {} });
-  const site = await released({ mode: 'hybrid', link, dataDir: await directory() }, 'da49738e');
-  site.agents.host(workerOf(old, { home: 'byKey' }));
-  const { unawarded } = await (await shareAt(hub, 500).start([['slow'], ['slow']])).result();
-  expect(unawarded.map(({ why }) => why)).toEqual(['unknown', 'unknown']);
 });

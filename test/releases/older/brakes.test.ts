@@ -1,4 +1,4 @@
-/** Release 0.4.0 cannot honour a brake. Its sites must keep working beside one, and the operator must be told. */
+/** Release 0.4.0 cannot honour a brake. What it has stored follows one after the upgrade. */
 import { expect, test } from 'vitest';
 import { freePort } from '../../ports.ts';
 import { temporaryFolder } from '../folders.ts';
@@ -17,16 +17,19 @@ test('an open run of 0.4.0 keeps its trial when a brake is set', async () => {
   expect(await upgraded.call('finishTrialRun')).toEqual([{ value: 'small' }, pinned]);
 });
 
-test('a site of 0.4.0 is reported, and has the brake after an upgrade without its hub', async () => {
+test('a site of 0.4.0 has the brake of its mirror after an upgrade without its hub', async () => {
   using hubState = temporaryFolder();
   using siteState = temporaryFolder();
   const acceptLinks = [`127.0.0.1:${await freePort()}`];
-  await using hub = new RemoteNode({ state: hubState.folder, options: { acceptLinks } });
+  await using hub = new RemoteNode({
+    state: hubState.folder,
+    options: { acceptLinks },
+    from: await releasedPackage('f4040973'),
+  });
   const ofSite = { state: siteState.folder, options: { mode: 'hybrid', link: await hub.call('inviteToSize') } };
   expect(await hub.call('pinLarge')).toEqual([]);
   await using old = new RemoteNode({ ...ofSite, from: await releasedPackage('da49738e') });
   await expect.poll(() => old.call('isSizeMirrored')).toBe(true);
-  await expect.poll(() => hub.call('brakeFinding')).toContain('1 site of 0.4.0 ignores');
   await old.stop();
   await hub.stop();
   await using upgraded = new RemoteNode(ofSite);

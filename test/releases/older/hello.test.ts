@@ -10,7 +10,7 @@ import type { Release } from '../releases.ts';
 
 const steps = 'Stop all nodes, upgrade them, and start them again';
 const refusal = { code: 'WRONG_VERSION', message: expect.stringContaining(steps) };
-const reason = expect.stringMatching(/^WRONG_VERSION: .*quorate 0\.[1-4]\.0/);
+const reason = expect.stringMatching(/^WRONG_VERSION: .*quorate 0\.[1-5]\.0/);
 
 describe.each<[Release, string, MeshOptions]>([
   ['d54ad5b0', 'TCP', {}],
@@ -19,6 +19,7 @@ describe.each<[Release, string, MeshOptions]>([
   ['ca58568b', 'TCP', {}],
   ['9a22271f', 'TCP', {}],
   ['da49738e', 'TCP', {}],
+  ['d0f56c56', 'TCP', {}],
   ['40d65591', 'TCP with a key', { networkKey }],
   ['bfe389bf', 'WebSockets with a key', { networkKey, listen: [loopback.WebSocket] }],
 ])("%s over %s is refused, and today's node names the steps", (release, _, options) => {

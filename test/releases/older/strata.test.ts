@@ -1,4 +1,4 @@
-/** Release 0.4.0 knows no strata. It must carry them through its tickets and sums, and lose no rating. */
+/** Release 0.4.0 knows no strata. Its tickets and sums open, and lose no rating. */
 import { expect, it } from 'vitest';
 import type { Mesh } from '../../../src/index.ts';
 import { baseCodec } from '../../../src/protocols/variables/learning/sums/codec.ts';
@@ -6,7 +6,6 @@ import { readLabel } from '../../../src/protocols/variables/learning/sums/strata
 import { baseKeyOf } from '../../../src/protocols/variables/learning/trial-log.ts';
 import { sumsMap } from '../../../src/protocols/variables/learning/trial-logs.ts';
 import { directory, node } from '../../mesh/mesh-nodes.ts';
-import { freePort } from '../../ports.ts';
 import { totalOf } from '../../protocols/variables/learning/sums/world.ts';
 import { released } from '../released-mesh.ts';
 
@@ -45,24 +44,4 @@ it('what 0.4.0 has stored opens with its receipts', async () => {
   expect(modelOf(upgraded).explain().learnt?.contexts).toEqual(['fi', 'x'.repeat(121), 'x'.repeat(128)]);
   for (const id of tickets) await modelOf(upgraded).rate(id, 0);
   await expect.poll(() => storedAt(upgraded)).toMatchObject({ issued: 6, rated: 6, sum: 0, limited: 0 });
-});
-
-it.each(['hub', 'site'])('a %s of 0.4.0 learns together with a new peer', async (older) => {
-  const starterOf = (side: string): typeof node =>
-    side === older ? (options = {}) => released(options, 'da49738e') : node;
-  const acceptLinks = [`127.0.0.1:${await freePort()}`];
-  const hub = await starterOf('hub')({ dataDir: await directory(), coordination, acceptLinks });
-  modelOf(hub);
-  const link = await hub.links.invite('north', {
-    grant: { variables: [{ name: 'model', can: ['read', 'report'] }] },
-  });
-  const ofSite = { dataDir: await directory(), mode: 'hybrid', link } as const;
-  const site = await starterOf('site')(ofSite);
-  await expect.poll(() => modelOf(site).mirror?.asOf).toBeDefined();
-  await teach(hub, site);
-  await teach(site, hub);
-  // A site hands in its sums when it connects, and otherwise waits for a minute.
-  await site.stop();
-  await expectTrials(await starterOf('site')(ofSite), 6);
-  await expect.poll(() => storedAt(hub)).toMatchObject({ issued: 6, rated: 6, limited: 2 });
 });

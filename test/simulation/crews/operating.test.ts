@@ -191,22 +191,14 @@ it('a device that looks for neighbours warns while its site is in no crew, and c
 });
 
 it('the hub names members that cannot take part, and says that a restore holds back the rosters', async () => {
-  const { ask } = LinkSession.prototype;
-  using _ = vi.spyOn(LinkSession.prototype, 'ask').mockImplementation(function (this: LinkSession, name, input, more) {
-    const { roster: _roster, ...hello } = input as { name?: string; roster?: unknown };
-    const isOld = name === 'link.hello' && hello.name === 'old';
-    return ask.call(this, name, isOld ? { ...hello, version: '0.5.0' } : input, more);
-  });
-  const plain = (zone: string) => ({ zone, link: { grant } });
-  await using world = await operated(['a', plain('old'), { ...plain('partner'), mode: 'cluster' }]);
+  await using world = await operated(['a', { zone: 'partner', link: { grant }, mode: 'cluster' }]);
   const { sim, office, type } = world;
   await sim.advance(10_000);
   expect(findingOf(office, 'crews')).toBeUndefined();
-  for (const site of ['old', 'partner']) await office.links.crews.add('shop', site);
+  await office.links.crews.add('shop', 'partner');
   const { found, commands } = await world.warning(office, 'crews');
-  expect(found).toContain('old runs 0.5.0, partner is a linked cluster');
+  expect(found).toContain('partner is a linked cluster');
   await type(office, commands[0]!);
-  await office.links.crews.remove('shop', 'partner');
   await until(sim, () => !findingOf(office, 'crews'));
 
   const [restored] = await sim.restore(sim.backUp(office));

@@ -5,11 +5,11 @@ import { defaultLimits } from '../../../src/base/access/grant.ts';
 import {
   changesRequest,
   differenceRequest,
+  entryRequest,
   headsRequest,
   type Listing,
   matchRequest,
   parcelRequest,
-  valueRequest,
   variableRequest,
 } from '../../../src/features/links/mirrors/protocol.ts';
 import { parcelCodec } from '../../../src/features/links/mirrors/variables/parcel.ts';
@@ -46,7 +46,7 @@ it("a site gets nothing beyond its grant, and none of the mesh's own maps", asyn
     links.ask('hub', changesRequest, { name, cursor: 0 }),
     links.ask('hub', matchRequest, { name, digest: 1 }),
     links.ask('hub', differenceRequest, { name, fingerprints: [] }),
-    Array.fromAsync(links.follow('hub', valueRequest, { name, key: 'a' })),
+    links.ask('hub', entryRequest, { name, key: 'a' }),
   ]);
   beyond.push(links.ask('hub', variableRequest, { name: 'hidden' }), send('shown', 1, sumsOf(1)));
   expect(new Set(await Promise.all(beyond.map(codeOf)))).toEqual(new Set(['NOT_PERMITTED']));

@@ -49,8 +49,8 @@ export interface LinkStatus {
   /** The erasures of users that the other side has not carried out yet, if there are any. */
   readonly pendingErasures?: number | undefined;
   /**
-   * A site's findings, releases, storage and mirror. Without it, the site's health is unknown: it has just linked, its
-   * offer does not allow reports, or it runs 0.4.0.
+   * A site's findings, releases, storage and mirror. Without it, the site's health is unknown: it has just linked, or its
+   * offer does not allow reports.
    */
   readonly report?: SiteReport | undefined;
   /** The option `release` of a site that reports. If its devices differ, it has all, with spaces between them. */
@@ -71,7 +71,10 @@ export interface LinkStatus {
   readonly enrolmentKey?: string | undefined;
   /** Set while an invitation is open. */
   readonly invitationExpiresAt: number | undefined;
-  /** At a hub: that a copy of the site was refused in the last day, or that another device asks for its name. At a site: why it has no link. */
+  /**
+   * At a hub: that the site is too old, that a copy of it was refused in the last day, or that another device asks for
+   * its name. At a site: why it has no link.
+   */
   readonly problem: string | undefined;
 }
 
@@ -97,8 +100,8 @@ export interface MeshLinks {
   list(options?: OrderingOptions): Promise<LinkStatus[]>;
   /**
    * Asks a site for the present findings of all its devices, with their reasons. The hub keeps nothing of them. Rejects
-   * with `NOT_DELIVERED` while the site is off, `NOT_PERMITTED` if its offer does not allow it, `WRONG_VERSION` if it runs
-   * 0.4.0, and `TIMED_OUT` after `timeoutMs` (default: 30 s).
+   * with `NOT_DELIVERED` while the site is off, `NOT_PERMITTED` if its offer does not allow it, and `TIMED_OUT`
+   * after `timeoutMs` (default: 30 s).
    */
   diagnose(name: string, options?: OrderingOptions): Promise<Finding[]>;
   /** Gives a site another grant, or a named one, and aborts its open requests. Rejects with `NOT_FOUND`. */

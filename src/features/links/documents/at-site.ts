@@ -116,7 +116,7 @@ export class SiteDocuments implements Hub {
   }
 
   async erase(name: string, user: string, options: OrderingOptions): Promise<void> {
-    const notDone = ignoring('NOT_DELIVERED', 'NOT_PERMITTED', 'WRONG_VERSION');
+    const notDone = ignoring('NOT_DELIVERED', 'NOT_PERMITTED');
     const isOfHub = await this.#isOfHub(name, options);
     const isDeleted = isOfHub && (await this.#deleteAtHub(name, options, user).catch(notDone));
     // Otherwise the neighbours would bring it back.

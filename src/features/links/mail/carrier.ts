@@ -41,8 +41,6 @@ export class LinkCarrier implements Carrier {
   readonly #changes = new Map<string, number>();
   /** The far homes that seem to have been replaced. Each is asked for its origin before the next delivery. */
   readonly #doubted = new Set<string>();
-  /** The far homes whose last receipt has allowed senders to take turns. */
-  readonly #withTurns = new Set<string>();
 
   constructor(parts: LinkCarrierParts) {
     this.#parts = parts;
@@ -121,8 +119,6 @@ export class LinkCarrier implements Carrier {
     const { links } = this.#parts;
     const exchange = async (lane: Lane, batch?: WireBatch): Promise<Mark | undefined> => {
       const receipt = await this.#ask(name, group, { lane, expected: origin, batch }, signal);
-      if (receipt.turns) this.#withTurns.add(name);
-      else this.#withTurns.delete(name);
       if (receipt.origin === origin) return receipt.cursor;
       this.#doubted.add(name);
       throw new QuorateError('CONFLICT', 'The receiver has been replaced. The channel turns to its successor.');
@@ -132,7 +128,7 @@ export class LinkCarrier implements Carrier {
       ...this.#originsOf(origin),
       batchBytes,
       largeBytes: Math.floor(Math.min(largeBytes, largestValue(this.#limitsAt(group)))),
-      allowsTurns: () => this.#withTurns.has(name),
+      allowsTurns: true,
       async preload(envelope, stop) {
         // Only what the border lets out may go ahead.
         const { values } = exported({ after: beginning, end: beginning, envelopes: [envelope] });

@@ -104,7 +104,7 @@ const delivery = v.object({
 });
 export type Delivery = v.InferOutput<typeof delivery>;
 
-/** A home that was given up has no origin. `turns` says that the receiver keeps stamps, so senders may overtake. */
+/** A home that was given up has no origin. Without `turns`, the senders of 0.6.0 would not take turns. */
 const receipt = v.object({ origin: v.optional(origin), cursor: v.optional(cursor), turns: flag });
 export type Receipt = v.InferOutput<typeof receipt>;
 

@@ -35,7 +35,6 @@ const maxEditionBytes = 512 * 1024;
  * @limit Links
  */
 export const maxOpenEntries = 8;
-export const pieceBytes = 64 * 1024;
 /** The latest date that fits into a stamp of the hybrid clock, with some room. */
 const maxDate = 2 ** 42 - 2 ** 36;
 
@@ -102,9 +101,6 @@ export const entryRequest = request(
   v.object({ name, key }),
   v.object({ value: v.optional(bytes(maxLargeValueBytes)) }),
 );
-
-/** What 0.4.0 has in place of `entryRequest`. It does not resume. */
-export const valueRequest = request('value', v.object({ name, key }), v.object({ piece: bytes(pieceBytes) }));
 
 export const variableRequest = request(
   'variable',

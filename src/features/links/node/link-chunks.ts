@@ -35,9 +35,6 @@ export interface ChunkRoutes {
   isGone(peer: string): boolean;
 }
 
-/** Reports whether a node may have something of the value with this key. */
-type MayHold = (key: string) => boolean;
-
 export class LinkChunks {
   readonly cache: ChunkCache;
   readonly #parts: SideParts;
@@ -65,7 +62,7 @@ export class LinkChunks {
   of(peer: string, key: Uint8Array): PeerChunks {
     const owner = { peer, id: `${peer} ${key.toBase64()}` };
     // No other node gets anything new from the peer while this connection lasts, so each is asked once.
-    const answers = new Map<NodeId, Promise<MayHold>>();
+    const answers = new Map<NodeId, Promise<ReadonlySet<string>>>();
     return {
       reserve: (...given) => this.cache.reserve(owner, ...given),
       gather: async (value, signal) => {
@@ -76,8 +73,7 @@ export class LinkChunks {
             (node) => [node, answers.getOrInsertComputed(node, () => this.#askWhatItHolds(node, owner.id))] as const,
           );
         for (const [node, answer] of others) {
-          const mayHold = await untilAborted(answer, signal);
-          if (!mayHold(keyOfValue(value.reference))) continue;
+          if (!(await untilAborted(answer, signal)).has(keyOfValue(value.reference))) continue;
           // The peer sends again whatever a node fails to supply.
           await this.#collect(node, owner.id, value, signal).catch(ignoring(QuorateError));
         }
@@ -95,17 +91,16 @@ export class LinkChunks {
     yield* this.cache.handOver(...v.parse(asked, input));
   }
 
-  /** Never rejects. A node that does not know the request may hold anything, and one that fails counts as empty. */
-  async #askWhatItHolds(node: NodeId, owner: string): Promise<MayHold> {
+  /** Never rejects. A node that fails counts as empty. */
+  async #askWhatItHolds(node: NodeId, owner: string): Promise<ReadonlySet<string>> {
     using deadline = new Deadline(this.#parts.clock, holderSilenceMs, silence);
     const { signal } = deadline;
     try {
       const session = await this.#relay.sessionWith(node, signal);
-      const held = new Set(v.parse(keys, await session.ask('partials', owner, { signal })));
-      return (key) => held.has(key);
+      return new Set(v.parse(keys, await session.ask('partials', owner, { signal })));
     } catch (error) {
       if (!isQuorateError(error)) this.#parts.onError(error, 'asking a node for half-received values');
-      return () => isQuorateError(error, 'WRONG_VERSION');
+      return new Set();
     }
   }
 

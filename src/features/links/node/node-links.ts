@@ -231,10 +231,6 @@ export class NodeLinks implements Links {
     };
   }
 
-  outdatedReaders(variable: string): readonly string[] {
-    return this.#side?.outdatedReaders(variable) ?? [];
-  }
-
   fills(): readonly Fill[] {
     return this.#side === undefined
       ? []

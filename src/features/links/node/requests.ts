@@ -105,8 +105,8 @@ export const report = linkRequest({
     hasOneCopy: v.optional(v.boolean()),
     crew: v.optional(crewNewsSchema),
   }),
-  // A hub of 0.4.0 drops the condition, and replies with nothing.
-  reply: v.optional(v.object({ keepsCondition: v.boolean() })),
+  // Without this reply, a site of 0.6.0 sends no further condition.
+  reply: v.object({ keepsCondition: v.literal(true) }),
 });
 
 export type Report = v.InferOutput<typeof report.input>;

@@ -77,7 +77,7 @@ export class LinkRouter implements Pick<Links, 'ask' | 'follow' | 'preload'> {
       const own = this.#routes.sessionOf(peer);
       if (own !== undefined) return await own.preload(value, signal);
       const holder = await this.#relayTo(peer, signal);
-      return (await holder.ask('preload', [peer, value], { signal }).catch(ignoring('WRONG_VERSION'))) === true;
+      return (await holder.ask('preload', [peer, value], { signal })) === true;
     } catch (error) {
       return this.#fail(peer, error, signal);
     }

@@ -59,12 +59,6 @@ export class Keepalive {
     return isFirst && !this.speaksFirst;
   }
 
-  /** The peer knows no pace, as in 0.4.0, so it pings or gives up sooner than this side has asked. */
-  get isHurried(): boolean {
-    const peersIdleMs = defaultPingMs + (this.#isDialler ? listenerLagMs : 0);
-    return this.#peers === undefined && (this.stated.pingMs > peersIdleMs || this.timeoutMs > pongTimeoutMs);
-  }
-
   get timeoutMs(): number {
     return this.#agreed('pingTimeoutMs') ?? pongTimeoutMs;
   }
@@ -75,9 +69,7 @@ export class Keepalive {
   }
 
   get #idleMs(): number {
-    const pingMs = this.#agreed('pingMs');
-    const isLeading = this.#isDialler || (pingMs !== undefined && this.#peers === undefined);
-    return (pingMs ?? defaultPingMs * this.stretch) + (isLeading ? 0 : listenerLagMs);
+    return (this.#agreed('pingMs') ?? defaultPingMs * this.stretch) + (this.#isDialler ? 0 : listenerLagMs);
   }
 
   #agreed(setting: keyof Pace): number | undefined {

@@ -104,7 +104,7 @@ export class LinkSession {
     if (this.#keepalive.speaksFirst) this.#tellPace();
   }
 
-  get pace(): Pick<Keepalive, 'isHurried' | 'unnoticedMs'> {
+  get pace(): Pick<Keepalive, 'unnoticedMs'> {
     return this.#keepalive;
   }
 

@@ -33,7 +33,7 @@ export const payer: Payer = { node: noNode, name: 'links' };
 export const maxInvitationMs = 366 * 86_400_000;
 
 export const encodedGrant = bytes(maxGrantBytes);
-/** What a site with a named grant has as its own, so that a node of 0.4.0 allows it nothing. */
+/** What a site with a named grant has as its own. */
 export const emptyGrant = encodeValue({});
 
 export const hubSchema = v.object({

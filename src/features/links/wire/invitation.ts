@@ -9,7 +9,6 @@ import { QuorateError } from '../../../base/errors.ts';
 import { addresses, count, key, label, namePrefix, secret, siteName } from './shapes.ts';
 
 const prefix = 'qlink1_';
-/** An enrolment key has a number of its own, at which a site of 0.4.0 asks for an upgrade. */
 const prefixOfKeys = 'qlink2_';
 const checksumBytes = 4;
 const maxLineLength = 16_384;

@@ -53,8 +53,8 @@ export interface Receiver {
   readonly batchBytes?: number;
   /** Set if several large values may share a batch, up to this size in all. */
   readonly largeBytes?: number;
-  /** Whether senders may overtake each other. It is certain only once the receiver has answered. */
-  allowsTurns?(): boolean;
+  /** Whether senders may overtake each other. */
+  readonly allowsTurns?: true;
   /** Sends a message's large value ahead, so that its batch is short. Another call continues one that has failed. */
   preload?(envelope: Envelope, signal: AbortSignal): Promise<void>;
   /** Resolves with undefined if the group has never heard of the channel. */

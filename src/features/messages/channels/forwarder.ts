@@ -186,7 +186,7 @@ export class Forwarder {
     const isDue = !isKnown || (rowsOf(state) === 0 && this.#mustNumber(state, receiver));
     const next = isDue ? await this.#acknowledge(state, receiver, cursor) : undefined;
     // If another validator has advanced the channel, that one sends the values too.
-    const queue = receiver.allowsTurns?.() ? (isDue ? next : state)?.queue : undefined;
+    const queue = receiver.allowsTurns ? (isDue ? next : state)?.queue : undefined;
     this.#preloader.update(queue?.large ?? [], receiver);
     // Refused messages are retried only once the backlog is through, or later ones in it could overtake them.
     const isDrained = (next ?? state).acknowledged >= state.acknowledged + state.backlog;
@@ -213,7 +213,7 @@ export class Forwarder {
     const { crossed, isBusy } = this.#preloader;
     if (isBusy && this.#parts.store.clock.now() >= this.#acknowledgedAt + heartbeatMs) return true;
     return (
-      queue.isReady || !receiver.allowsTurns?.() || queue.large.some((one) => one.isNext && crossed.includes(one.hash))
+      queue.isReady || !receiver.allowsTurns || queue.large.some((one) => one.isNext && crossed.includes(one.hash))
     );
   }
 
@@ -223,7 +223,7 @@ export class Forwarder {
     const isInMesh = this.#link === undefined;
     const command = { kind: 'channels.acknowledge', origin: receiver.origin, cursor, isInMesh };
     for (let [state, bytes, full] = [first, this.#pace.bytes, batchSize]; ; full += batchSize) {
-      const turns = receiver.allowsTurns?.() && { window: { bytes, crossed: this.#preloader.crossed } };
+      const turns = receiver.allowsTurns && { window: { bytes, crossed: this.#preloader.crossed } };
       const next = await this.#tell(state, { ...command, ...turns });
       this.#acknowledgedAt = clock.now();
       bytes -= next?.filledBytes ?? 0;
@@ -294,7 +294,7 @@ export class Forwarder {
     const { store, signal } = this.#parts;
     const until = acknowledged + Math.min(rowsOf(state), this.#window);
     // Only a receiver with turns resumes a batch after a cut.
-    const sharing = receiver.allowsTurns?.() && { maxLargeBytes: receiver.largeBytes };
+    const sharing = receiver.allowsTurns && { maxLargeBytes: receiver.largeBytes };
     const read = async (after: number, consistency: 'local' | 'linearizable'): Promise<RowsPage | undefined> => {
       const query = {
         kind: 'channels.read',

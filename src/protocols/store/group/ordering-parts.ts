@@ -22,7 +22,7 @@ export interface GroupOptions extends Pick<FinderParts, 'founders' | 'pinned'>, 
 export interface GroupOrderingParts
   extends Pick<FinderParts, 'meshName' | 'memory' | 'entries'>,
     Pick<LifecycleParts, 'makeMachine' | 'loadMachine' | 'openLog' | 'stores' | 'validatorSince'>,
-    Pick<LifecycleParts, 'openVotes' | 'setLogAside' | 'isUnaware'>,
+    Pick<LifecycleParts, 'openVotes' | 'setLogAside'>,
     Pick<GroupTools, 'identity' | 'clock' | 'rng' | 'nameOf' | 'wouldDiverge' | 'makeArchive'> {
   readonly network: GroupNetwork;
   readonly anchorMemory?: FinderParts['memory'] | undefined;

@@ -22,7 +22,7 @@ import { gapTopic, type OwnEvents, type OwnReplica, type Peeked } from './own-re
 const firstAttemptMs = 100;
 const longestAttemptMs = 3_200;
 
-type Parts = Pick<GroupOrderingParts, 'identity' | 'clock' | 'options' | 'isUnaware' | 'onListenerError'>;
+type Parts = Pick<GroupOrderingParts, 'identity' | 'clock' | 'options' | 'onListenerError'>;
 
 interface Source extends Pick<Ordering, 'query' | 'subscribe'> {
   readonly currentClient: GroupClient | undefined;
@@ -52,7 +52,8 @@ export class ReplicaReads implements Reads {
     for (let attempts = 0, leftMs = timeoutMs; attempts === 0 || leftMs >= 1; leftMs = until - clock.now()) {
       await this.#source.known({ signal: options.signal, timeoutMs: leftMs });
       const client = this.#source.currentClient;
-      if (client === undefined || this.#needsQuorum(client))
+      // An only validator is its own quorum.
+      if (client === undefined || this.#source.validator?.own.decidesAlone === true)
         return this.#source.query(query, { signal: options.signal, timeoutMs: Math.max(1, until - clock.now()) });
       const attemptMs = Math.min(leftMs, backoffDelay(attempts++, firstAttemptMs, longestAttemptMs));
       const peeked = await this.#peek(client, query, attemptMs, options.signal);
@@ -89,13 +90,6 @@ export class ReplicaReads implements Reads {
     return () => {
       for (const unsubscribe of subscriptions) unsubscribe();
     };
-  }
-
-  /** An only validator is its own quorum. One of 0.5.0 cannot be asked for its replica. */
-  #needsQuorum(client: GroupClient): boolean {
-    if (this.#source.validator?.own.decidesAlone === true) return true;
-    const { isUnaware = () => false } = this.#parts;
-    return this.#ownSource(client) === undefined && this.#others.some(isUnaware);
   }
 
   #peek(client: GroupClient, query: Uint8Array, timeoutMs: number, signal?: AbortSignal): Promise<Peeked | undefined> {

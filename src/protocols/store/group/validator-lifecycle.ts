@@ -32,7 +32,7 @@ import { damageIn, type StoreFiles, ValidatorStores } from './state/stores.ts';
 import type { LogState } from './switching.ts';
 import type { GroupTools } from './traffic.ts';
 import { Validator, type ValidatorParts } from './validator.ts';
-import { Standing, type StandingEvent, type StandingFiles, type StandingParts } from './votes/standing.ts';
+import { Standing, type StandingEvent, type StandingFiles } from './votes/standing.ts';
 
 export type ValidatorEvent =
   /** The replica of this process has started. */
@@ -45,7 +45,7 @@ export type ValidatorEvent =
   | StandingEvent
   | { readonly kind: 'failed'; readonly error: QuorateError };
 
-export interface LifecycleParts extends StandingFiles, Pick<StandingParts, 'isUnaware'> {
+export interface LifecycleParts extends StandingFiles {
   readonly tools: GroupTools;
   readonly makeMachine: (tree?: RowTree) => CoordinationMachine;
   /** Replaces `makeMachine` for a replica without a checkpoint, and for one whose machine has thrown `met`. */

@@ -77,23 +77,13 @@ it("the log forgets the key of a user's deleted entry, and an absent site still 
 const reference = encodeReference({ hash: 'ab'.repeat(32), bytes: 40_000 });
 
 it.each([
-  ['a reference in place of a value', { changes: [['a', reference]] }, 1],
-  ['a reference in place of a value', { changes: [['a', reference]], value: reference }, 0],
-  ['a value that is too large', { changes: [['a', reference]] }, Number.POSITIVE_INFINITY],
-  ['a range that does not advance', { changes: [], next: 'a' }, 0],
-])('a site refuses %s', async (message, reply, pieces) => {
+  ['a reference in place of a value', { changes: [['a', reference]], value: reference }],
+  ['a range that does not advance', { changes: [], next: 'a' }],
+])('a site refuses %s', async (message, reply) => {
   const pair = new Pair();
   pair.set('a', 1);
-  const links = {
-    async ask(_peer: string, { name }: { name: string }) {
-      if (name === 'mirror.entry' && pieces > 0) throw new QuorateError('WRONG_VERSION', 'This hub sends pieces.');
-      return { unmatched: [], ...reply };
-    },
-    async *follow() {
-      for (let sent = 0; sent < pieces; sent++) yield { piece: reference };
-    },
-  };
-  await expect(pair.sync(links as Pick<Links, 'ask' | 'follow'>)).rejects.toThrow(message);
+  const links = { ask: async () => ({ unmatched: [], ...reply }) };
+  await expect(pair.sync(links as Pick<Links, 'ask'>)).rejects.toThrow(message);
   expect(pair.copy).toEqual([]);
 });
 

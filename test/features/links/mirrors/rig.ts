@@ -2,7 +2,6 @@
 
 import * as v from 'valibot';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
-import { QuorateError } from '../../../../src/base/errors.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import { MapSource } from '../../../../src/features/links/mirrors/hub/map-source.ts';
 import { serveMaps } from '../../../../src/features/links/mirrors/hub/serve.ts';
@@ -109,7 +108,7 @@ export class Pair {
     return this.bytes - before;
   }
 
-  #links(): Pick<Links, 'ask' | 'follow'> {
+  #links(): Pick<Links, 'ask'> {
     const handlers = new Map<string, (input: never, context: LinkContext) => unknown>();
     const source = new MapSource(this.hub as unknown as CommandClient);
     serveMaps({ serve: (request, handler) => void handlers.set(request.name, handler) }, source);
@@ -120,9 +119,6 @@ export class Pair {
         const reply = await handlers.get(request.name)?.(v.parse(request.input, input) as never, context);
         this.bytes += encodeValue([input, reply]).length;
         return v.parse(request.reply, reply);
-      },
-      follow() {
-        throw new QuorateError('INVALID_ARGUMENT', 'These rows have no large values.');
       },
     };
   }

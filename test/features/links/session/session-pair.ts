@@ -1,7 +1,6 @@
 /** Two sessions on a line of a given speed, in virtual time. Like a modem, the line buffers whatever it is given. */
 import type { Pace } from '../../../../src/base/links/pace.ts';
 import type { ChunkCache, PeerChunks } from '../../../../src/features/links/chunks/chunk-cache.ts';
-import { decodeFrame, type Frame } from '../../../../src/features/links/session/frames.ts';
 import type { RequestHandler } from '../../../../src/features/links/session/responder.ts';
 import { LinkSession, type SessionLimits } from '../../../../src/features/links/session/session.ts';
 import type { LinkConnection } from '../../../../src/p2p/link/transport.ts';
@@ -14,8 +13,7 @@ export interface PairOptions {
   readonly limits?: Partial<SessionLimits> | false;
   readonly bytesPerSecond?: number;
   readonly delayMs?: number;
-  /** A side that is 'deaf' gets no frames about the pace, which 0.4.0 ignores. */
-  readonly paces?: { readonly site?: Pace | 'deaf'; readonly hub?: Pace | 'deaf' };
+  readonly paces?: { readonly site?: Pace; readonly hub?: Pace };
   /** Both sessions close when the line has carried this much in one direction. */
   readonly cutAfterBytes?: number;
   readonly world?: SimulatedWorld;
@@ -44,7 +42,6 @@ export function sessionPair(options: PairOptions = {}) {
       isOutbound,
       listen: (receiver) => void receivers.set(isOutbound, receiver),
       send(frame) {
-        if (paces[isOutbound ? 'hub' : 'site'] === 'deaf' && (decodeFrame(frame) as Frame).type === 'pace') return;
         line.bytes += frame.length;
         sent += frame.length;
         transmit(frame.length + 1, sent > cutAfterBytes ? (to) => to.onClose() : (to) => to.onFrame(frame));
@@ -55,8 +52,8 @@ export function sessionPair(options: PairOptions = {}) {
   };
   const runtime = { clock: world.clock, onError: (error: unknown) => void errors.push(error) };
   const [fromSite, fromHub] = [endOf(true), endOf(false)];
-  const site = new LinkSession(fromSite, runtime, handle, paces.site === 'deaf' ? {} : paces.site);
-  const hub = new LinkSession(fromHub, runtime, handle, paces.hub === 'deaf' ? {} : paces.hub);
+  const site = new LinkSession(fromSite, runtime, handle, paces.site);
+  const hub = new LinkSession(fromHub, runtime, handle, paces.hub);
   for (const session of limits === false ? [] : [site, hub]) {
     const peer = session === site ? 'hub' : siteName;
     const chunks: PeerChunks | undefined = cache && {

@@ -181,22 +181,19 @@ describe('the keepalive', () => {
   });
 
   it.each([
-    [{ site: { pingMs: 5_000 } }, 5, false],
-    [{ hub: { pingMs: 5_000 } }, 5, false],
-    [{ site: { pingMs: 600_000 } }, 600, false],
-    [{ hub: { pingMs: 600_000 } }, 600, false],
-    [{ site: { pingMs: 600_000 }, hub: { pingMs: 5_000 } }, 600, false],
-    [{ site: { pingTimeoutMs: 60_000 }, hub: { pingMs: 5_000 } }, 5, false],
-    [{ site: 'deaf', hub: { pingMs: 5_000 } }, 5, false],
-    [{ site: 'deaf', hub: { pingMs: 600_000 } }, 25, true],
-    [{ site: { pingMs: 600_000 }, hub: 'deaf' }, 35, true],
-    [{ hub: { pingMs: 1 } }, 1, false],
-  ] as const)('with %j is one exchange in %i s', async (paces, seconds, isHurried) => {
-    const { world, site, hub, line } = sessionPair({ paces, delayMs: 1 });
+    [{ site: { pingMs: 5_000 } }, 5],
+    [{ hub: { pingMs: 5_000 } }, 5],
+    [{ site: { pingMs: 600_000 } }, 600],
+    [{ hub: { pingMs: 600_000 } }, 600],
+    [{ site: { pingMs: 600_000 }, hub: { pingMs: 5_000 } }, 600],
+    [{ site: { pingTimeoutMs: 60_000 }, hub: { pingMs: 5_000 } }, 5],
+    [{ hub: { pingMs: 1 } }, 1],
+  ] as const)('with %j is one exchange in %i s', async (paces, seconds) => {
+    const { world, line } = sessionPair({ paces, delayMs: 1 });
     await world.run(500);
     line.bytes = 0;
     await world.run(10_000 * seconds);
-    expect([line.bytes / 2, site.pace.isHurried || hub.pace.isHurried]).toEqual([10, isHurried]);
+    expect(line.bytes / 2).toBe(10);
   });
 
   it.each(['site', 'hub'])('is as patient on both sides as the %s asks', async (side) => {

@@ -6,7 +6,7 @@ import { storedSchema } from '../../../../protocols/coordination/primitives/atom
 import { type CommandClient, parseReply, unwrap } from '../../../../protocols/store/store.ts';
 import { sharedReply } from '../../session/values.ts';
 import type { Pattern } from '../patterns.ts';
-import { checkCount, type Head, pieceBytes } from '../protocol.ts';
+import { checkCount, type Head } from '../protocol.ts';
 import { headsPage, type MirrorQuery } from '../rows/requests.ts';
 
 /** Enough for all pages of a map with 100,000 small entries. */
@@ -78,12 +78,6 @@ export class MapSource {
       yield await shared.reply;
     } finally {
       if (--shared.readers === 0) this.#values.delete(id);
-    }
-  }
-
-  async *pieces(name: string, key: string): AsyncGenerator<{ readonly piece: Uint8Array }> {
-    for await (const { value = new Uint8Array() } of this.entry(name, key)) {
-      for (let at = 0; at < value.length; at += pieceBytes) yield { piece: value.subarray(at, at + pieceBytes) };
     }
   }
 }

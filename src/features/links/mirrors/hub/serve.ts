@@ -25,7 +25,6 @@ import {
   matchRequest,
   maxOpenEntries,
   parcelRequest,
-  valueRequest,
   variableRequest,
 } from '../protocol.ts';
 import { isMirrorable, isOfVariable } from '../rows/names.ts';
@@ -116,13 +115,6 @@ export function serveMaps(links: HubParts['links'], maps: MapSource): void {
     atMost(maxOpenEntries, ({ name, key }, context) => {
       requireRead(context, 'maps', name);
       return maps.entry(name, key);
-    }),
-  );
-  links.serve(
-    valueRequest,
-    atMost(1, ({ name, key }, context) => {
-      requireRead(context, 'maps', name);
-      return maps.pieces(name, key);
     }),
   );
 }

@@ -1,25 +1,23 @@
 /** Reads the hub's maps and variables over one connection. They take turns, and leave most open requests to others. */
 import { defaultLimits } from '../../../../base/access/grant.ts';
 import { maxLargeValueBytes, referenceIn } from '../../../../base/encoding/value-reference.ts';
-import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
+import { QuorateError } from '../../../../base/errors.ts';
 import { hubName } from '../../../../base/links/links.ts';
 import { Semaphore } from '../../../../base/runtime/semaphore.ts';
 import type { LinkRequest, Links } from '../../wire/links.ts';
-import { entryRequest, maxOpenEntries, pieceBytes, valueRequest } from '../protocol.ts';
+import { entryRequest, maxOpenEntries } from '../protocol.ts';
 
 /** With two, a short page overtakes a long one. More would only queue on a slow line. */
 const maxOpenPages = 2;
 /** The largest entry, and the reply around it. */
 const maxReplyBytes = maxLargeValueBytes + 64;
 
-type ReaderLinks = Pick<Links, 'ask' | 'follow' | 'grantAt'>;
-type Queue = 'pages' | 'variables' | 'entries' | 'pieces';
+type ReaderLinks = Pick<Links, 'ask' | 'grantAt'>;
+type Queue = 'pages' | 'variables' | 'entries';
 
 export class HubReader {
   readonly #links: ReaderLinks;
   readonly #queues: Readonly<Record<Queue, Semaphore>>;
-  /** Set for a hub of 0.4.0. */
-  #lacksEntries = false;
 
   constructor(links: ReaderLinks) {
     const { openRequests = defaultLimits.openRequests } = links.grantAt(hubName)?.limits ?? {};
@@ -30,7 +28,6 @@ export class HubReader {
       entries: atMost(maxOpenEntries),
       // Each is checked against the size of all others.
       variables: atMost(1),
-      pieces: atMost(1),
     };
   }
 
@@ -45,28 +42,11 @@ export class HubReader {
 
   /** Resolves with the present value of an entry, or with undefined if it was deleted meanwhile. */
   async entry(name: string, key: string, signal: AbortSignal): Promise<Uint8Array | undefined> {
-    const value = await this.inTurn('entries', signal, () => this.#fetch({ name, key }, signal));
+    const fetch = () => this.#links.ask(hubName, entryRequest, { name, key }, { signal, maxReplyBytes });
+    const { value } = await this.inTurn('entries', signal, fetch);
     // A reference from the hub is never stored, because it could name one of the site's values.
     if (value !== undefined && referenceIn(value) !== undefined) throw malformed('a reference in place of a value');
     return value;
-  }
-
-  async #fetch(entry: { name: string; key: string }, signal: AbortSignal): Promise<Uint8Array | undefined> {
-    try {
-      if (!this.#lacksEntries) {
-        return (await this.#links.ask(hubName, entryRequest, entry, { signal, maxReplyBytes })).value;
-      }
-    } catch (error) {
-      if (!isQuorateError(error, 'WRONG_VERSION')) throw error;
-      this.#lacksEntries = true;
-    }
-    return this.inTurn('pieces', signal, async () => {
-      const pieces: Uint8Array[] = [];
-      for await (const { piece } of this.#links.follow(hubName, valueRequest, entry, { signal })) {
-        if (pieces.push(piece) > maxLargeValueBytes / pieceBytes) throw malformed('a value that is too large');
-      }
-      return pieces.length === 0 ? undefined : Buffer.concat(pieces);
-    });
   }
 }
 

@@ -25,7 +25,6 @@ const operation = {
     input: v.record(v.string(), v.unknown()),
     user: v.optional(text(1_024)),
     isForClient: v.optional(v.boolean()),
-    // Release 0.5.0 ignores it here, and would refuse it in `input`.
     after: v.optional(text(1_024)),
     step: v.optional(v.object({ home, run: v.pipe(name, v.nonEmpty()), token: whole, call: v.optional(whole) })),
   }),

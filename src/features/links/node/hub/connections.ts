@@ -32,6 +32,7 @@ import { Departures } from './departures.ts';
 import type { Directory } from './directory.ts';
 import { HubHandshake } from './handshake.ts';
 import type { Listeners } from './listeners.ts';
+import type { OldSites } from './old-sites.ts';
 import { SiteReports } from './reports.ts';
 import type { Rosters } from './rosters.ts';
 
@@ -58,6 +59,7 @@ const confirmMs = 1_500;
 interface ConnectionsParts extends SideParts, WithChunks {
   readonly rosters: Rosters;
   readonly crewReports: CrewReports;
+  readonly oldSites: OldSites;
 }
 
 export class Connections {
@@ -78,7 +80,7 @@ export class Connections {
     this.#parts = parts;
     this.#directory = directory;
     this.#listeners = listeners;
-    this.#handshake = new HubHandshake(parts, directory);
+    this.#handshake = new HubHandshake(parts, directory, parts.oldSites);
     this.#departures = new Departures(parts.homes.root.store);
     this.#reports = new SiteReports(parts.homes.root.store, directory);
     parts.links.serve(report, async (said, { peer }) => {
@@ -88,7 +90,7 @@ export class Connections {
       this.#reports.add(peer.name, connection.id, said);
       if (said.crew !== undefined) parts.crewReports.add(peer.name, connection.id, said.crew);
       await this.#handshake.learnKinds(peer.name, connection.id, said.kinds);
-      return { keepsCondition: true };
+      return { keepsCondition: true } as const;
     });
   }
 
@@ -115,11 +117,6 @@ export class Connections {
     this.#reports.stop();
     for (const connection of this.#byId.values()) this.#close(connection, "the hub's node is stopping");
     await Promise.all([this.#departures.stop(), this.transport?.stop()]);
-  }
-
-  /** The number of sites here that cannot follow this node's pace. */
-  get hurrying(): number {
-    return [...this.#bySite.values()].filter(({ session }) => session.pace.isHurried).length;
   }
 
   sessionOf(name: string): LinkSession | undefined {

@@ -6,8 +6,6 @@ import type { Hello } from '../requests.ts';
 import type { Directory } from './directory.ts';
 import { few } from './troubles.ts';
 
-const predatesCrews = (version: string): boolean => /^0\.[0-5]\./.test(version);
-
 export class CrewReports {
   readonly #directory: Directory;
   readonly #clock: Clock;
@@ -23,8 +21,8 @@ export class CrewReports {
   }
 
   /** Call it when a site has been admitted. */
-  onHello({ name, key, version, roster }: Hello): void {
-    if (roster === undefined && !predatesCrews(version)) this.#clusters.set(name, key);
+  onHello({ name, key, roster }: Hello): void {
+    if (roster === undefined) this.#clusters.set(name, key);
     else this.#clusters.delete(name);
     this.review(name);
   }
@@ -45,8 +43,7 @@ export class CrewReports {
     const isSuperseded = connection !== undefined && connection !== this.#heard.get(site)?.connection;
     if (device === undefined || isSuperseded) this.#heard.delete(site);
     if (device?.key !== this.#clusters.get(site)) this.#clusters.delete(site);
-    const takesNoPart = device !== undefined && (predatesCrews(device.version) || this.#clusters.has(site));
-    if (takesNoPart && crew !== undefined && !isBanned) this.#unfit.add(site);
+    if (this.#clusters.has(site) && crew !== undefined && !isBanned) this.#unfit.add(site);
     else this.#unfit.delete(site);
   }
 
@@ -55,10 +52,8 @@ export class CrewReports {
     const unfit = [...this.#unfit].sort();
     const [first] = unfit;
     if (first === undefined) return [];
-    const why = (site: string): string =>
-      this.#clusters.has(site) ? 'is a linked cluster' : `runs ${sites.get(site)?.device?.version}`;
-    const found = `sites cannot work with their crews: ${few(unfit.map((site) => `${site} ${why(site)}`))}`;
-    const advice = `Messages for them wait. A member needs 0.6.0 and mode: 'hybrid'. Upgrade it, or take it out: quorate crews remove ${sites.get(first)?.crew} ${first}`;
+    const found = `sites cannot work with their crews: ${few(unfit.map((site) => `${site} is a linked cluster`))}`;
+    const advice = `Messages for them wait. A member needs mode: 'hybrid'. Change that, or take it out: quorate crews remove ${sites.get(first)?.crew} ${first}`;
     return [warn('crews', found, advice)];
   }
 }

@@ -27,6 +27,7 @@ import { change, crewField, found, type HubParts, issueLine } from './changes.ts
 import type { Entry } from './directory.ts';
 import { withPending } from './enrolment/enrolment.ts';
 import { grantFields, grantOrName } from './enrolment/named-grants.ts';
+import type { OldSites } from './old-sites.ts';
 import { aimedAtSite } from './troubles.ts';
 
 const dayMs = 86_400_000;
@@ -69,6 +70,7 @@ function standingOf({ state, crew }: LinkStatus, heard: Heard | undefined): Pick
 interface FleetParts extends HubParts {
   readonly enrolment: MeshLinks['enrolment'];
   readonly router: LinkRouter;
+  readonly oldSites: OldSites;
 }
 
 export class Fleet {
@@ -182,7 +184,7 @@ export class Fleet {
   }
 
   #statusOf(name: string, site: Entry): Omit<LinkStatus, 'backlog'> {
-    const { listeners, clock } = this.#parts;
+    const { listeners, clock, oldSites } = this.#parts;
     const { device, invitation } = site;
     const now = clock.wallNow();
     const lastSeenAt = (): number | undefined => {
@@ -203,7 +205,7 @@ export class Fleet {
       ...crewField(site.crew),
       enrolmentKey: site.enrolmentKey,
       invitationExpiresAt: this.#isInvited(site) ? invitation?.expiresAt : undefined,
-      problem: hasRecentCopy(site, now) ? 'a clone or an old disk image was refused' : undefined,
+      problem: hasRecentCopy(site, now) ? 'a clone or an old disk image was refused' : oldSites.problemOf(name),
     };
   }
 
@@ -219,7 +221,7 @@ export class Fleet {
   async #fromListeners<Item>(ask: (node: NodeId, signal: AbortSignal) => Promise<readonly Item[]>): Promise<Item[]> {
     const { listeners, clock } = this.#parts;
     using deadline = new Deadline(clock, reportsMs);
-    const isAbsent = ignoring('NOT_DELIVERED', 'UNKNOWN_OUTCOME', 'WRONG_VERSION', DOMException);
+    const isAbsent = ignoring('NOT_DELIVERED', 'UNKNOWN_OUTCOME', DOMException);
     const asked = listeners.nodes().map((node) => ask(node, deadline.signal).catch(isAbsent));
     return (await Promise.all(asked)).flatMap((items) => items ?? []);
   }

@@ -5,6 +5,7 @@ import { QuorateError } from '../../../../base/errors.ts';
 import { isSignedBy } from '../../../../base/identity/foreign-signature.ts';
 import { TokenBucket } from '../../../../base/runtime/token-bucket.ts';
 import { Deadline } from '../../../../base/runtime/waiting.ts';
+import { isTooOldPeer, oldestPeer } from '../../../../base/version.ts';
 import { parseReply, unwrap } from '../../../../protocols/store/store.ts';
 import { type Claim, type Refusal, refusalOf } from '../../validator/admission.ts';
 import { admitAnswer, type CommandOf } from '../../validator/commands.ts';
@@ -15,6 +16,7 @@ import { type Hello, probe } from '../requests.ts';
 import type { SideParts } from '../side.ts';
 import type { Directory } from './directory.ts';
 import { Applications } from './enrolment/applications.ts';
+import type { OldSites } from './old-sites.ts';
 
 /** The time for a site's present connection to answer a probe. After that, a new connection replaces it. */
 const probeMs = 2_000;
@@ -26,15 +28,20 @@ const noteCopyMs = 3_600_000;
  */
 const maxConnectionsPerMinute = 20;
 
+/** An old site prints a refusal that it does not know, so the word itself says what to do. */
+const tooOld = `upgrade-quorate-here-to-${oldestPeer}-or-later` as const;
+
 export class HubHandshake {
   readonly applications: Applications;
   readonly #parts: SideParts;
   readonly #directory: Directory;
+  readonly #oldSites: OldSites;
   readonly #rates = new LRUCache<string, TokenBucket>({ max: 1_024 });
 
-  constructor(parts: SideParts, directory: Directory) {
+  constructor(parts: SideParts, directory: Directory, oldSites: OldSites) {
     this.#parts = parts;
     this.#directory = directory;
+    this.#oldSites = oldSites;
     this.applications = new Applications(parts, directory);
   }
 
@@ -52,11 +59,15 @@ export class HubHandshake {
     binding: Uint8Array,
     holder: CommandOf<'admit'>['holder'],
     signal: AbortSignal,
-  ): Promise<Refusal | undefined> {
+  ): Promise<Refusal | typeof tooOld | undefined> {
     const { clock, homes } = this.#parts;
     const { name, key, secret, ratchet, version, backlog, kinds } = hello;
     if (!isSignedBy(key, siteStatement(binding, name), hello.proof)) return 'unknown';
     const claim = { key, ratchet, digest: secret && digestOf('invitation', secret) };
+    if (isTooOldPeer(version)) {
+      if (this.#refusalOf(name, claim) === undefined) this.#oldSites.onRefused(name, version);
+      return tooOld;
+    }
     if (this.#refusalOf(name, claim) === 'unknown') {
       const verdict = await this.applications.decide(hello, claim.digest, signal);
       if (verdict !== 'invited') return verdict;

@@ -22,6 +22,7 @@ import { enrolmentFindings, HubEnrolment } from './enrolment/enrolment.ts';
 import { namedGrantsOf } from './enrolment/named-grants.ts';
 import { Fleet, hasRecentCopy } from './fleet.ts';
 import { Listeners } from './listeners.ts';
+import { OldSites } from './old-sites.ts';
 import { partiesOfHub } from './parties.ts';
 import { Rosters } from './rosters.ts';
 import { fleetFindings } from './troubles.ts';
@@ -48,8 +49,7 @@ export class HubSide implements Side {
   readonly #connections: Connections;
   readonly #peers = new Map<string, Peer>();
   readonly #copied = new Set<string>();
-  /** The versions of the sites that run 0.4.0 or 0.5.0. */
-  readonly #outdated = new Map<string, string>();
+  readonly #oldSites: OldSites;
 
   constructor(parts: SideParts) {
     this.#parts = parts;
@@ -67,9 +67,17 @@ export class HubSide implements Side {
     this.#rosters = new Rosters(parts, this.#directory);
     const crewReports = new CrewReports(this.#directory, parts.clock);
     this.#crewReports = crewReports;
+    const oldSites = new OldSites(this.#directory, parts);
+    this.#oldSites = oldSites;
     this.parties = partiesOfHub(this.#directory, this.#rosters, parts.homes.root.store);
     this.#connections = new Connections(
-      { ...parts, rosters: this.#rosters, crewReports, chunksOf: (...peer) => this.router.chunks.of(...peer) },
+      {
+        ...parts,
+        rosters: this.#rosters,
+        crewReports,
+        oldSites,
+        chunksOf: (...peer) => this.router.chunks.of(...peer),
+      },
       this.#directory,
       this.#listeners,
     );
@@ -85,7 +93,7 @@ export class HubSide implements Side {
     });
     const hubParts = { ...parts, directory: this.#directory, listeners: this.#listeners };
     this.ofHub = { grants: namedGrantsOf(hubParts), enrolment: new HubEnrolment(hubParts), crews: crewsOf(hubParts) };
-    this.api = new Fleet({ ...hubParts, enrolment: this.ofHub.enrolment, router: this.router });
+    this.api = new Fleet({ ...hubParts, enrolment: this.ofHub.enrolment, router: this.router, oldSites });
   }
 
   async start(): Promise<void> {
@@ -158,9 +166,9 @@ export class HubSide implements Side {
     return offer && { ...decodeGrant(offer), subject: subjectOfLink(hubName) };
   }
 
-  /** Warns of what sites report, of clones, and if no node accepts links. An offline site is normal, and is not reported. */
+  /** Warns of what sites report, of old ones and clones, and if no node accepts links. An offline site is normal, and is not reported. */
   findings(): readonly Finding[] {
-    const findings = fleetFindings(this.sites());
+    const findings = [...fleetFindings(this.sites()), ...this.#oldSites.findings()];
     const now = this.#parts.clock.wallNow();
     const copied = [...this.#copied].filter((name) => hasRecentCopy(this.#directory.sites.get(name), now));
     if (copied.length > 0) {
@@ -174,15 +182,6 @@ export class HubSide implements Side {
         ),
       );
     }
-    const { hurrying } = this.#connections;
-    if (hurrying > 0)
-      findings.push(
-        warn(
-          'link-ping',
-          `sites of 0.4.0 ping after 25 s and wait 10 s, sooner than acceptLinks asks; this node has ${hurrying}`,
-          "Upgrade them. 'quorate links' shows the version of each.",
-        ),
-      );
     if (this.#listeners.nodes().length === 0 && this.#directory.sites.keys().some((name) => this.has(name)))
       findings.push(
         warn(
@@ -198,11 +197,6 @@ export class HubSide implements Side {
 
   sites(): Reporting[] {
     return Array.from(this.names(), (name) => this.api.summaryOf(name));
-  }
-
-  outdatedReaders(variable: string): string[] {
-    const need = { verb: 'read', resource: 'variables', name: variable } as const;
-    return [...this.#outdated].flatMap(([name, version]) => (this.peer(name)?.principal.may(need) ? version : []));
   }
 
   fills(): Fill[] {
@@ -241,8 +235,7 @@ export class HubSide implements Side {
     }
     if (site?.device?.copies === undefined) this.#copied.delete(name);
     else this.#copied.add(name);
-    if (site?.device?.version.match(/^0\.[45]\./)) this.#outdated.set(name, site.device.version);
-    else this.#outdated.delete(name);
+    this.#oldSites.review(name);
     this.#connections.reconcile(name);
     this.#crewReports.review(name);
     this.#rosters.onSite(name, before, site);

@@ -8,7 +8,7 @@ import { errorFromPeer } from '../calls/errors.ts';
 import { ChangeStep } from './change-step.ts';
 import { covers } from './consent.ts';
 import type { OperatingParts } from './parts.ts';
-import { reachOf, withoutConsent } from './reach.ts';
+import { reachOf } from './reach.ts';
 import { FleetReader } from './reader.ts';
 import { giveCommand } from './requests.ts';
 
@@ -47,8 +47,7 @@ function siteOf({ homes, links, peers }: OperatingParts, operand: Operand): Oper
     hasConsented,
     async run(command, options) {
       if (!hasConsented && links.peer(site) !== undefined) {
-        const reason = withoutConsent((await links.api.list(options)).find(({ name }) => name === site));
-        const text = `The hub cannot run '${command.name}' at this site. ${leftOutInWords([{ site, reason }]).join('')}`;
+        const text = `The hub cannot run '${command.name}' at this site. ${leftOutInWords([{ site, reason: 'no-consent' }]).join('')}`;
         throw new QuorateError('NOT_PERMITTED', text, { reason: 'across-link', link: site });
       }
       const { value, error } = await peers.ask(site, giveCommand, command, options);

@@ -17,7 +17,6 @@ import type { Homes } from '../../../../work/homes/homes.ts';
 import { unitOf, zoneIn } from '../../../../work/homes/names.ts';
 import { sitesOfChange } from '../../../bulk/node/reports.ts';
 import type { Reach } from '../../../bulk/node/sites.ts';
-import type { LinkStatus } from '../../api/mesh-links.ts';
 import { operates, operatesAll } from '../peer.ts';
 import type { OperatingParts } from './parts.ts';
 import { statusTest } from './site-terms.ts';
@@ -60,10 +59,6 @@ export function whereAt(site: string, vocabulary: Vocabulary, conditions: readon
   );
   return kept && whereOf(kept);
 }
-
-/** A site of 0.4.0 cannot consent. */
-export const withoutConsent = (status: LinkStatus | undefined): SiteLeftOut['reason'] =>
-  status?.version?.startsWith('0.4.') ? 'too-old' : 'no-consent';
 
 /** Leaving a home out with `!=` names no site. A site that has never connected counts only by its own name. */
 function namedSites(
@@ -119,7 +114,7 @@ export async function reachOf(
     const match = matches === undefined || (status !== undefined && matches(status));
     if (match === false) continue;
     if (!hasConsented(site) || (match === 'unknown' && !operatesAll(links.grantAt(site))))
-      leftOut.push({ site, reason: withoutConsent(status) });
+      leftOut.push({ site, reason: 'no-consent' });
     else if (!links.isUp(site)) leftOut.push({ site, reason: 'offline' });
     else if (match === 'unknown') leftOut.push({ site, reason: 'no-answer' });
     else names.push(site);

@@ -2,6 +2,7 @@
 import { createIdentity } from '../../../../base/identity/identity.ts';
 import { hubName } from '../../../../base/links/links.ts';
 import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
+import { isTooOldPeer } from '../../../../base/version.ts';
 import type { LinkGrant } from '../../api/mesh-links.ts';
 import { confirmed, lastMark, withMark } from '../../validator/ratchet.ts';
 import type { Enrolment, SiteIdentity, Uplink } from '../../validator/rows.ts';
@@ -17,7 +18,7 @@ import { sessionLimits } from '../serving.ts';
 import type { Crew } from './crew/crew.ts';
 import { type FailedRoute, findHub, type Proven, type SearchParts } from './find-hub.ts';
 import { identitiesIn, isSameSecret, withIdentity } from './identities.ts';
-import { BrokenHandshake, connecting, failedAt, refusedBy, wrongHub } from './problems.ts';
+import { BrokenHandshake, connecting, failedAt, oldHub, refusedBy, wrongHub } from './problems.ts';
 import type { StoredUplink } from './stored-uplink.ts';
 
 const helloMs = 30_000;
@@ -118,6 +119,8 @@ async function greet(parts: HandshakeParts, credential: Credential, hub: Proven,
     ...(await parts.describe()),
   };
   const { terms, voucher, roster } = await sayHello(parts, hub, said, signal);
+  // Only the terms name the hub's release. Ending here is like a lost reply, so the next hello is admitted too.
+  if (isTooOldPeer(terms.version)) throw oldHub(terms.version);
 
   const enrolment = withTerms({ origin: terms.origin, ...credential, ...hub.trust, seed }, terms);
   if (enrolment === undefined) throw wrongHub(hub.address, name);

@@ -2,6 +2,7 @@
 import { codeOf } from '../../../../base/catching.ts';
 import { isQuorateError, messageOf } from '../../../../base/errors.ts';
 import { printable } from '../../../../base/reporting/printable.ts';
+import { oldestPeer } from '../../../../base/version.ts';
 import type { Refusal } from '../../validator/admission.ts';
 
 export class LinkProblem extends Error {
@@ -66,6 +67,13 @@ export const connecting = (): LinkProblem => new LinkProblem('it is still connec
 
 export const bannedHub = (): LinkProblem =>
   new LinkProblem('this site has banned its hub', "To connect again, unban 'link:hub' here.");
+
+export const oldHub = (version: string): LinkProblem =>
+  new LinkProblem(
+    `the hub runs Quorate ${version}, which is too old for this site`,
+    `Upgrade the hub to ${oldestPeer} or later. Messages wait on both sides until then. ${keepsTrying}`,
+    true,
+  );
 
 export const wrongHub = (address: string, site: string): LinkProblem =>
   new LinkProblem(

@@ -14,7 +14,7 @@ import type { SiteCondition } from '../../wire/condition.ts';
 import { type CrewState, isNotable, newsOf, type Standing } from '../../wire/crew-news.ts';
 import { kind, maxKinds } from '../../wire/shapes.ts';
 import { offerOf, operatesAll } from '../peer.ts';
-import { checkReply, diagnose, type Report, report } from '../requests.ts';
+import { diagnose, type Report, report } from '../requests.ts';
 import type { SideParts } from '../side.ts';
 import { Checkup } from './checkup.ts';
 import { SteadyCondition } from './condition.ts';
@@ -40,7 +40,6 @@ export class Reporter {
   #told: Report = { backlog: 0, kinds: [] };
   /** By peer, as last read. */
   #backlogs: Backlogs = new Map();
-  #tellsCondition = false;
   /** The open connection, while this device has one. */
   #session: LinkSession | undefined;
 
@@ -66,7 +65,6 @@ export class Reporter {
   /** Resolves when the session has ended. */
   async reportOver(session: LinkSession): Promise<void> {
     const { homes, clock, onError } = this.#parts;
-    this.#tellsCondition = this.#hasConsent;
     this.#session = session;
     this.#tellOfOneCopy();
     const line: Line = { session };
@@ -88,7 +86,7 @@ export class Reporter {
 
   get #hasOneCopy(): boolean {
     const { own } = this.#parts.homes;
-    return this.#tellsCondition && own !== undefined && hasOneCopy(own.coordination.status());
+    return this.#hasConsent && own !== undefined && hasOneCopy(own.coordination.status());
   }
 
   /** The last devices may be switched off within seconds, so this waits neither for a checkup nor for the next report. */
@@ -114,10 +112,9 @@ export class Reporter {
     if (crew === undefined && isDeepStrictEqual(news, told)) return;
     // A request that fails may have arrived, so the next one then tells all.
     line.toldOfCrew = undefined;
-    const reply = checkReply(report, await line.session.ask(report.name, { ...news, ...(crew && { crew }) }));
+    await line.session.ask(report.name, { ...news, ...(crew && { crew }) });
     line.toldOfCrew = ofCrew;
     this.#told = { ...now, condition };
-    this.#tellsCondition &&= reply?.keepsCondition === true;
   }
 
   #crewState(backlogs: Backlogs): CrewState | undefined {
@@ -146,7 +143,7 @@ export class Reporter {
   }
 
   async #latestCondition(): Promise<SiteCondition | undefined> {
-    if (!this.#tellsCondition) return undefined;
+    if (!this.#hasConsent) return undefined;
     const now = this.#parts.clock.now();
     if (now - this.#condition.observedAt >= reportMs / 2) this.#condition.observe(await this.#checkup.observe(), now);
     return this.#condition.current;

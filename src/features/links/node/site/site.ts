@@ -31,9 +31,6 @@ import { StoredUplink } from './stored-uplink.ts';
 
 type LinkOption = NonNullable<SideParts['options']['link']>;
 
-const hurriedByHub = (): Finding =>
-  warn('link-ping', 'a hub of 0.4.0 pings after 35 s and waits 10 s, sooner than this site asks', 'Upgrade the hub.');
-
 export class SiteSide implements Side {
   readonly router: LinkRouter;
   readonly parties: Side['parties'];
@@ -164,10 +161,6 @@ export class SiteSide implements Side {
     return this.#crew.isForgotten(peer);
   }
 
-  outdatedReaders(): readonly string[] {
-    return [];
-  }
-
   peer(name: string): Peer | undefined {
     return name === hubName ? this.#peer : this.#crew.peer(name);
   }
@@ -208,7 +201,7 @@ export class SiteSide implements Side {
   /** A site without its link stays ready, because it is meant to work alone. */
   #uplinkFindings(): readonly Finding[] {
     const { problem, session } = this.#dialer;
-    if (problem === undefined) return session?.pace.isHurried ? [hurriedByHub()] : [];
+    if (problem === undefined) return [];
     const { message, advice, isLasting } = problem;
     if (session !== undefined)
       return [warn('link', `the site keeps its former link, as its new invitation failed: ${message}`, advice)];

@@ -1,4 +1,4 @@
-/** The message of a roll call. It travels as a `statePart` of sequence 0, which a validator of 0.5.0 ignores. */
+/** The message of a roll call. It travels as a `statePart` of sequence 0. */
 import { blob, bool, list, record, uint, type ValueOf } from '../../../../base/encoding/byte-fields.ts';
 import { decoded, encoded, encodeMessage, isEncoded, openPacket, type Packet } from '../../../pbft/encoding.ts';
 import { defaultParameters } from '../../../pbft/group.ts';

@@ -48,8 +48,6 @@ export interface RollCallParts {
   readonly latest: () => Group;
   /** Undefined while no replica runs. */
   readonly replica: () => Readonly<ReplicaState> | undefined;
-  /** Returns true for a peer whose release has no roll call. */
-  readonly isUnaware: (peer: NodeId) => boolean;
   /** Called when a peer's history has grown. */
   readonly onLearnt: () => void;
   /** Called at most once. The roll call has stopped by then. */
@@ -130,8 +128,6 @@ export class RollCall {
     this.#waitingBytes += bytes;
     while (this.#waiting.length > maxWaiting || this.#waitingBytes > maxWaitingBytes)
       this.#waitingBytes -= this.#waiting.shift()?.bytes ?? this.#waitingBytes;
-    // The sender may have turned out to be unaware.
-    this.#judge();
   }
 
   /** Sends a message of the replica. One that tells how far it has voted waits until its receiver knows this start. */
@@ -139,10 +135,10 @@ export class RollCall {
     const number = numberOf(packet);
     const tellsVotes = number === messageNumbers.commit || number === messageNumbers.status;
     const isUntold = tellsVotes && this.#isPeer(to) && !this.#peer(to).knowsStart;
-    // A peer that seems unaware is called too, because it may just have been upgraded.
-    if (isUntold) this.#callIfDue(to);
-    if (isUntold && !this.#parts.isUnaware(to)) this.#peer(to).withheld.set(number, packet);
-    else this.#parts.tools.traffic.send(to, packet);
+    if (isUntold) {
+      this.#callIfDue(to);
+      this.#peer(to).withheld.set(number, packet);
+    } else this.#parts.tools.traffic.send(to, packet);
   }
 
   /** Notes a vote that is in the log of a validator of this replica's epoch. */
@@ -236,7 +232,7 @@ export class RollCall {
   /** Opens the way to the replica, or finds the first epoch in which an abstaining validator may vote. */
   #judge(): void {
     if (this.#isOpen || this.#isStopped) return;
-    const { latest, tools, isUnaware } = this.#parts;
+    const { latest, tools } = this.#parts;
     const group = latest();
     const others = this.#othersIn(group);
     if (this.#abstains) {
@@ -245,8 +241,8 @@ export class RollCall {
       if (inEpoch.length >= quorumOf(group)) this.#end({ kind: 'fenced', firstEpoch: group.epoch + 1 });
       return;
     }
-    if (others.filter((id) => this.#vouches(id) || isUnaware(id)).length < this.#needed(group)) return;
-    if (tools.clock.now() < this.#graceUntil && others.some((id) => this.#isUnanswered(id) && !isUnaware(id))) return;
+    if (others.filter((id) => this.#vouches(id)).length < this.#needed(group)) return;
+    if (tools.clock.now() < this.#graceUntil && others.some((id) => this.#isUnanswered(id))) return;
     this.#isOpen = true;
     this.#hasOpened = true;
     this.#graceUntil = never;
@@ -293,11 +289,11 @@ export class RollCall {
   }
 
   #callIfDue(id: NodeId): void {
-    const { tools, latest, isUnaware } = this.#parts;
+    const { tools, latest } = this.#parts;
     if (this.#isStopped || !this.#isUnanswered(id) || tools.clock.now() < this.#peer(id).calledAt + callGapMs) return;
     this.#tell(id, 0);
     // From this status, a peer learns that it has become a validator, or tells this node of a later epoch.
-    const needsStatus = this.#abstains || !(this.#peer(id).knowsStart || isUnaware(id));
+    const needsStatus = this.#abstains || !this.#peer(id).knowsStart;
     if (needsStatus) tools.traffic.send(id, encodeMessage(emptyStatus(latest().epoch)));
   }
 

@@ -36,7 +36,6 @@ export interface StandingParts
     Pick<RollCallParts, 'replica'>,
     Pick<RenewalParts, 'reconfigure'> {
   readonly tools: GroupTools;
-  readonly isUnaware?: RollCallParts['isUnaware'] | undefined;
   /** The validators that this node's client knows. */
   readonly followed: () => Group | undefined;
   /** The validator must stop, and start again. */
@@ -167,14 +166,13 @@ export class Standing {
   }
 
   #makeRollCall(definition: GroupDefinition, memory: VoteMemory): RollCall {
-    const { tools, replica, isUnaware = () => false, onChange } = this.#parts;
+    const { tools, replica, onChange } = this.#parts;
     this.#outcome = undefined;
     this.#rollCall = new RollCall({
       tools,
       groupId: definition.id,
       memory,
       replica,
-      isUnaware,
       latest: () => this.#latest(),
       onLearnt: () => this.#renewal.look(),
       onOutcome: (outcome) => {

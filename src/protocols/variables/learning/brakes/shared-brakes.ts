@@ -15,17 +15,13 @@ import type { MapAgreements } from '../../agreed/map-agreements.ts';
 import type { BrakeOptions, BrakeStatus, Upcoming } from '../../brake-types.ts';
 import type { Definition } from '../../definition.ts';
 import { type SearchSpace, spaceOf } from '../search-space.ts';
-import { type Bound, Bounds, isFloor } from './bounds.ts';
+import { type Bound, Bounds } from './bounds.ts';
 import { type Change, Changes } from './change.ts';
 import { brakesKeyOf, listed, readBrakes, writeBrakes } from './stored.ts';
 
 export interface BrakeTools {
   /** Adds an entry to the operations log. */
   record(change: OperatorChange): Promise<void>;
-  /** Says which nodes and sites run a release that ignores the brakes of a variable, or its floors. */
-  unheeding(variable: string, hasFloors: boolean): readonly string[];
-  /** Throws `WRONG_VERSION` while the mesh has nodes that would ignore floors. */
-  requireFloors(): void;
 }
 
 interface Parts extends BrakeTools {
@@ -105,8 +101,7 @@ export class SharedBrakes<T> {
 
   status(): BrakeStatus {
     if (this.#brakes.length === 0) return { brakes: [], warnings: [] };
-    const unheeding = this.#parts.unheeding(this.#definition.name, this.#brakes.some(isFloor));
-    return { ...listed(this.#brakes), warnings: [...this.bounds.problems(), ...unheeding] };
+    return { ...listed(this.#brakes), warnings: this.bounds.problems() };
   }
 
   inWords(): string {
@@ -136,7 +131,6 @@ export class SharedBrakes<T> {
       const before = readBrakes(agreed)?.brakes ?? [];
       const brakes = change.apply(before);
       if (isDeepStrictEqual(brakes, before)) return;
-      if (brakes.some((one) => isFloor(one) && !before.includes(one))) this.#parts.requireFloors();
       await propose(writeBrakes({ variable, brakes }, agreed));
     });
     return this.status();

@@ -26,8 +26,6 @@ import { digestsOf, type Listed, type Roster, readRoster, withRoster } from './s
 
 export interface ChoiceTools {
   readonly contents: Contents;
-  /** Throws `WRONG_VERSION` while the mesh has nodes whose next change of a brake would drop the roster. */
-  requireRosters(): void;
 }
 
 type Parts = ConstructorParameters<typeof SharedBrakes>[1] &
@@ -190,7 +188,7 @@ export class SharedChoices extends SharedBrakes<string> {
     given: BrakeOptions,
     content?: string,
   ): Promise<ChoiceStatus> {
-    const { contents, coordination, requireRosters } = this.#parts;
+    const { contents, coordination } = this.#parts;
     const { name: variable } = this.#definition;
     const options = { signal: given.signal, timeoutMs: given.timeoutMs };
     await this.revise(verb, details, given, async (agreed, propose) => {
@@ -198,7 +196,6 @@ export class SharedChoices extends SharedBrakes<string> {
       const { roster, brakes } = change(before);
       if (isDeepStrictEqual({ roster, brakes }, before)) return;
       const value = withRoster(writeBrakes({ variable, brakes }), roster);
-      requireRosters();
       if (content !== undefined) await contents.write(variable, content, options);
       const forgotten = before.roster.retired.flatMap(({ name }) => (listedAs(roster, name) ? [] : name));
       if (forgotten.length > 0) await deleteEvidence(coordination.map(sumsMap), variable, forgotten, options);
