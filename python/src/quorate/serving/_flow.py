@@ -114,7 +114,7 @@ class Flow:
         That error is also an instance of the class that the function has raised, so `except Declined` catches it, in a
         replay too. It has the `args` and attributes that can be stored, except those named like credentials. Its text,
         `code` and `data` are those of `HandlerFailedError`, and `__cause__` has the original `message` and `code`.
-        Under `mesh.workflow` and `mesh.agent`, an exception of the standard library is only a `HandlerFailedError`.
+        Under `mesh.workflow`, an exception of the standard library is only a `HandlerFailedError`.
 
         The function and `undo` see the context variables as they are at this call.
 
