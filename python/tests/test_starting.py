@@ -65,10 +65,9 @@ def project(tmp_path, monkeypatch):
         del os.environ[name]
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-async def test_a_project_has_the_settings_of_its_file(quorate_machine, project, monkeypatch, encoding):
+async def test_a_project_has_the_settings_of_its_file(quorate_machine, project, monkeypatch):
     monkeypatch.delenv("_QUORATE_TESTED")
-    (project / ".env").write_text(f"MESH=shop\r\nDATA_DIR={project}/data\r\nGREETING=grüß\r\n", encoding)
+    (project / ".env").write_text(f"MESH=shop\r\nDATA_DIR={project}/data\r\nGREETING=grüß\r\n", "utf-8-sig")
     async with quorate.connect(project="my-app", start=True) as mesh:
         await mesh.streams.get("orders").append("tea")
     assert os.environ["GREETING"] == "grüß"
@@ -80,6 +79,12 @@ async def test_a_tested_project_keeps_off_its_real_data(quorate_machine, project
     (project / ".env").write_text(f"DATA_DIR={project}/data")
     async with quorate.connect(project="my-app", start=True):
         assert not (project / "data").exists()
+
+
+def test_refuses_a_file_that_is_not_utf_8(project):
+    (project / ".env").write_text("MESH=shop", "utf-16")
+    with pytest.raises(quorate.InvalidArgumentError, match=r"\.env is not UTF-8"):
+        quorate.connect(project="my-app")
 
 
 def test_refuses_a_setting_that_would_be_passed_over(project):

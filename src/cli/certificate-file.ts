@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { decodeText } from '../base/encoding/text.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import type { Certificate } from '../certificates.ts';
-import { jsonFault } from '../control/json-faults.ts';
+import { describeFault, jsonFault } from '../control/json-faults.ts';
 import type { Shell } from '../control/shell/terminal.ts';
 import type { Value } from '../index.ts';
 import { readBytes, sourceOf } from './input.ts';
@@ -30,7 +30,7 @@ export async function writeCertificate(file: string, certificate: Value): Promis
 export async function readCertificate(file: string, shell: Shell): Promise<Certificate | { readonly round: string }> {
   const { certificateFromJson, decodeCertificate } = await import('../certificates.ts');
   const bytes = await readBytes(file, shell);
-  // In every encoding of JSON, only a byte order mark, white space and zero bytes come before the brace.
+  // JSON that was saved as UTF-16 counts too, so that it is refused for its encoding and not as a damaged certificate.
   if (!/^[\s\0\xef\xbb\xbf\xfe\xff]*\{/.test(bytes.toString('latin1', 0, 64))) return decodeCertificate(bytes);
   const text = decodeText(bytes, sourceOf(file));
   const fault = jsonFault(text);
@@ -39,6 +39,6 @@ export async function readCertificate(file: string, shell: Shell): Promise<Certi
     const isRound = typeof json.format === 'string' && json.format.startsWith('quorate/round/');
     return isRound ? { round: text } : certificateFromJson(json);
   }
-  const message = `The certificate in ${sourceOf(file)} is not valid JSON at line ${fault.line}, column ${fault.column}: ${fault.cause}.`;
+  const message = `The certificate in ${sourceOf(file)} is ${describeFault(fault)}`;
   throw new QuorateError('CERTIFICATE_INVALID', message, { reason: 'malformed' });
 }

@@ -10,7 +10,7 @@ import { checkInput, type Fields, type Input, type Signature, type Typed } from 
 import type { Shell } from '../control/shell/terminal.ts';
 import { paint } from '../control/text.ts';
 import { exitCodes } from './exit-codes.ts';
-import { checkOneReader, readText } from './input.ts';
+import { checkOneReader, readText, sourceOf } from './input.ts';
 import { reportError } from './output.ts';
 
 export interface CommandContext extends Shell {
@@ -141,10 +141,21 @@ async function inputFrom(declared: CliCommand, typed: Typed, files: Files, shell
   for (const [name, word] of Object.entries(typed)) {
     const [field, file] = [declared.input[name], files.get(name)];
     if (word === undefined) continue;
-    if (file !== undefined && field?.piped) input[name] = field.piped(await readText(file, shell));
+    if (file !== undefined && field?.piped) input[name] = await parseFile(file, field.piped, shell);
     else input[name] = typeof word === 'boolean' ? word : field?.parse(...[word].flat());
   }
   return checkInput(declared, input);
+}
+
+/** Adds the name of the file to a complaint about its text. */
+async function parseFile(file: string, parse: (text: string) => unknown, shell: Shell): Promise<unknown> {
+  const text = await readText(file, shell);
+  try {
+    return parse(text);
+  } catch (cause) {
+    if (!isQuorateError(cause)) throw cause;
+    throw new QuorateError(cause.code, `In ${sourceOf(file)}: ${cause.message}`, cause.data, { cause });
+  }
 }
 
 /** Warns of values that are valid as plain text, and so are sent, but were probably not meant that way. */

@@ -12,7 +12,7 @@ export const topics = {
     'A value, such as a message or the input of a task, is JSON or plain text. `[bug] Fix login`, `{name} is missing` and `"Login" fails` are plain text. Anything else that starts with `{`, `[` or `"` must be valid JSON. To send such text, or a single dash, write it as a JSON string: `\'"[WIP]"\'`.',
     'Write bytes, dates, bigints and maps as `--json` prints them, for example `{"$date": "2026-01-31T12:00:00Z"}`. So you can pass the output of one command to another. Long integers keep all their digits.',
     'A dash (`-`) reads standard input. It works in place of a value, of criteria or task keys (one on each line), and of a file such as a backup, certificate, token or network key. `--load`, `--encryption-key-file` and `quorate repo` need real files. A value can have up to 64 MiB, and plain text keeps its final line break.',
-    'Standard input and files may be UTF-8 or UTF-16, and CRLF becomes LF. Other encodings are refused. A byte order mark is optional, except for UTF-16 plain text in a script such as Chinese that has no line break.',
+    'Arguments, standard input and files must be UTF-8, with or without a byte order mark. CRLF becomes LF. Other encodings are refused, and so is a NUL character: write it as `\\u0000` in JSON. The `>` of Windows PowerShell 5 writes UTF-16, so use `| Out-File -Encoding utf8` there.',
   ],
   'exit-codes': [
     'With `--json`, every command prints one JSON value per line. Errors then go to stderr as `{"error": {code, message, data}}`, with what your own code threw in `error.cause`. These are the exit codes:',

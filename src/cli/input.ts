@@ -1,6 +1,5 @@
 /** Reads standard input and the files that commands are given. `-` means standard input. */
-import { isUtf8 } from 'node:buffer';
-import { createReadStream, existsSync, readFileSync } from 'node:fs';
+import { createReadStream } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,7 +10,7 @@ import { messageOf, QuorateError } from '../base/errors.ts';
 import type { Shell } from '../control/shell/terminal.ts';
 import { paint } from '../control/text.ts';
 
-/** JSON and UTF-16 may be several times as long as the largest value. */
+/** JSON may be several times as long as the largest value. */
 const maxValueBytes = 256 * 1024 * 1024;
 
 /** Windows has no `/dev/stdin`, and Linux cannot open it if it is a socket. */
@@ -103,16 +102,10 @@ export function checkOneReader(files: readonly unknown[]): void {
   throw new QuorateError('INVALID_ARGUMENT', "Standard input can be read only once, and '-' is given twice.");
 }
 
-/**
- * Throws `INVALID_ARGUMENT` for an argument that is not UTF-8. Node.js has put U+FFFD in place of its bytes, and only
- * Linux still shows them.
- */
+/** Throws `INVALID_ARGUMENT` for an argument with U+FFFD, which Node.js puts in place of bytes that are not UTF-8. */
 export function checkArguments(line: readonly string[]): void {
-  const original = '/proc/self/cmdline';
-  if (!line.some((word) => word.includes('\ufffd')) || !existsSync(original)) return;
-  const words = readFileSync(original, 'latin1').split('\0').slice(0, -1).slice(-line.length);
-  for (const [at, word] of words.entries()) {
-    const bytes = Buffer.from(word, 'latin1');
-    if (!isUtf8(bytes)) decodeText(bytes, `argument ${at + 1}`);
-  }
+  const at = line.findIndex((word) => word.includes('\ufffd'));
+  if (at < 0) return;
+  const message = `Argument ${at + 1} is not UTF-8 text, or has the character U+FFFD. Use UTF-8 in the terminal or script. If that character is meant, pipe the value in with '-'.`;
+  throw new QuorateError('INVALID_ARGUMENT', message);
 }

@@ -7,7 +7,7 @@ import { QuorateError } from '../base/errors.ts';
 import { operatorSymbols, readTerm } from '../base/terms.ts';
 import type { Value } from '../base/value.ts';
 import type { Mesh } from '../node/mesh.ts';
-import { jsonFault } from './json-faults.ts';
+import { describeFault, jsonFault } from './json-faults.ts';
 import { readValue } from './json-form.ts';
 
 type Criteria = NonNullable<Parameters<Mesh['registry']['query']>[0]>;
@@ -69,12 +69,10 @@ function parseJson(text: string): Criteria {
   try {
     return readValue(text) as Criteria;
   } catch (cause) {
-    const fault = jsonFault(text);
+    const fault = cause instanceof SyntaxError ? jsonFault(text) : undefined;
     if (fault === undefined) throw cause;
-    throw new QuorateError(
-      'INVALID_CRITERIA',
-      `These criteria begin like JSON, but are not valid at line ${fault.line}, column ${fault.column}: ${fault.cause}.`,
-      { text },
-    );
+    throw new QuorateError('INVALID_CRITERIA', `These criteria begin like JSON, but are ${describeFault(fault)}`, {
+      text,
+    });
   }
 }

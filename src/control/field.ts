@@ -5,8 +5,8 @@ import { QuorateError } from '../base/errors.ts';
 import type { Value } from '../base/value.ts';
 import type { Mesh } from '../node/mesh.ts';
 import { parseTerms } from './criteria-syntax.ts';
-import { parseMessage } from './json.ts';
-import { jsonFault } from './json-faults.ts';
+import { fromJson, parseMessage } from './json.ts';
+import { describeFault, type JsonFault, jsonFault } from './json-faults.ts';
 import { isFields } from './json-form.ts';
 import { unitMs } from './shell/join-line.ts';
 
@@ -174,21 +174,23 @@ export function parseJson(typed: string): Value {
   const clean = withoutMark(typed);
   const parsed = parseMessage(clean);
   if (parsed !== undefined) return parsed.value;
-  throw invalidJson(clean, 'This begins like JSON, but', 'If it is meant as plain text, write it as a JSON string.');
+  throw invalidJson(clean, 'This begins like JSON, but is', 'If it is meant as plain text, write it as a JSON string.');
 }
 
 function invalidJson(typed: string, subject: string, advice: string): QuorateError {
-  const { line = 1, column = 1, cause = 'it is too large', near = '' } = jsonFault(typed) ?? {};
-  const message = `${subject} is not valid at line ${line}, column ${column}: ${cause}.\nNear: ${near}\n${advice}`;
-  return new QuorateError('INVALID_ARGUMENT', message, { line, column });
+  const fault = jsonFault(typed) as JsonFault;
+  return new QuorateError('INVALID_ARGUMENT', `${subject} ${describeFault(fault)}\n${advice}`, { ...fault.position });
 }
 
 /** A JSON object in a file, or typed in place of the file. Its receiver validates the fields. */
 export function objectInFile<T>(example: string): Kind<T> {
   const problem = `must be an object, as in ${example}`;
   const parse = (typed: string): Value => {
-    if (jsonFault(typed) !== undefined) throw invalidJson(typed, 'The JSON', `It ${problem}.`);
-    return parseJson(typed);
+    try {
+      return fromJson(typed);
+    } catch (error) {
+      throw error instanceof SyntaxError ? invalidJson(typed, 'This is', `It ${problem}.`) : error;
+    }
   };
   return {
     schema: v.custom<T>(isFields, problem),

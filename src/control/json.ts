@@ -1,7 +1,8 @@
 /** Values as people see and type them: the form of `json-form.ts`, or plain text. */
+import { isQuorateError } from '../base/errors.ts';
 import { printableJson } from '../base/reporting/printable.ts';
 import type { Value } from '../base/value.ts';
-import { isMeantAsJson, jsonFault } from './json-faults.ts';
+import { isMeantAsJson } from './json-faults.ts';
 import { readValue, writeValue } from './json-form.ts';
 import { wantsPlainJson, writePlain } from './plain-json.ts';
 
@@ -21,9 +22,11 @@ export function parseMessage(typed: string): { readonly value: Value } | undefin
   try {
     return { value: fromJson(typed) };
   } catch (error) {
-    // Plain text can fail the measuring too, with its brackets.
-    if (!(error instanceof SyntaxError) && jsonFault(typed) === undefined) throw error;
-    return isMeantAsJson(typed) ? undefined : { value: typed };
+    if (error instanceof SyntaxError) return isMeantAsJson(typed) ? undefined : { value: typed };
+    // Plain text can fail the measuring too, with its brackets. It is too large to be parsed, so its ends decide.
+    const isBracketed = /^\s*[[{]/.test(typed) && /[\]}]$/.test(typed.trimEnd());
+    if (isQuorateError(error, 'INVALID_ARGUMENT') || isBracketed || isMeantAsJson(typed)) throw error;
+    return { value: typed };
   }
 }
 

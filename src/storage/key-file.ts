@@ -11,7 +11,7 @@ import { createHash, createPrivateKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { decodeText } from '../base/encoding/text.ts';
-import { QuorateError } from '../base/errors.ts';
+import { isQuorateError, QuorateError } from '../base/errors.ts';
 import { createIdentity, type Identity } from '../base/identity/identity.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import { type Clock, realClock, realRng } from '../base/runtime/clock.ts';
@@ -117,7 +117,10 @@ export function identityIn(content: Uint8Array, file: string, cipher?: Cipher): 
 }
 
 function damaged(file: string, cause?: unknown): QuorateError {
-  const text = `The key file ${file} is not a valid Ed25519 private key in PEM format: it is damaged, or another kind of file. Restore it from a backup, or delete it to give the node a new key and id.`;
+  const why = isQuorateError(cause)
+    ? 'it is not UTF-8 text. If an editor has saved it, save it as UTF-8. Otherwise it is damaged'
+    : 'it is damaged, or another kind of file';
+  const text = `The key file ${file} is not a valid Ed25519 private key in PEM format: ${why}. Restore it from a backup, or delete it to give the node a new key and id.`;
   return new QuorateError('KEY_INVALID', text, { file }, { cause });
 }
 

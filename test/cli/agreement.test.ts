@@ -275,7 +275,9 @@ describe('quorate propose, vote, proposals and verify', () => {
 
     const proved = await run('verify', certificate, '--local', mesh.id);
     writeFileSync(file('utf-16.json'), `\ufeff${readFileSync(certificate, 'utf8')}`, 'utf16le');
-    expect(await run('verify', file('utf-16.json'), '--local', mesh.id)).toEqual(proved);
+    expect((await run('verify', file('utf-16.json'), '--local', mesh.id)).err).toContain("utf-16.json' is not UTF-8");
+    writeFileSync(file('marked.json'), `\ufeff${readFileSync(certificate, 'utf8')}`);
+    expect(await run('verify', file('marked.json'), '--local', mesh.id)).toEqual(proved);
     expect(proved).toMatchObject({ code: exitCodes.ok, out: expect.stringMatching(/^genuine, .*\nproposal p1: /) });
     const binary = file('decision.cert');
     writeFileSync(binary, encodeCertificate(certificateFromJson(JSON.parse(readFileSync(certificate, 'utf8')))));

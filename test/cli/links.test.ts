@@ -37,9 +37,9 @@ it('invite a site, show it on both sides, change its grant and replace it', asyn
   expect(office.banner).toMatch(/links at +\/ip4\/127\.0\.0\.1\/tcp\/[1-9]/);
   expect(await out('links')).toContain('There are no links');
 
-  // PowerShell saves a file in this form.
+  // Notepad saves a file in this form.
   const file = join(await directory(), 'shop.json');
-  await writeFile(file, '\ufeff{\r\n  "agents": ["ledger/all"]\r\n}\r\n', 'utf16le');
+  await writeFile(file, '\ufeff{\r\n  "agents": ["ledger/all"]\r\n}\r\n');
   const { out: line } = await run('invite', 'shop-7', '--grant', file, '--expires-in', '3d');
   expect(line).toMatch(/^\S+\n$/);
   expect(await out('links')).toMatch(/^shop-7 +invited .* ends in 3 days$/m);

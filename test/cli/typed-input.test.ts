@@ -2,16 +2,16 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
-import * as fc from 'fast-check';
+import { gzipSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { serveControl } from '../../src/admin.ts';
 import { decodeLines } from '../../src/base/encoding/text.ts';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
-import { jsonFault } from '../../src/control/json-faults.ts';
 import { readNetworkKey } from '../../src/control/shell/network-key.ts';
 import { createMesh, type Mesh } from '../../src/index.ts';
 import { loadOrCreateIdentity } from '../../src/storage/key-file.ts';
 import { quiet } from '../mesh/mesh-nodes.ts';
+import { readForms, refusedForms, utf16 } from '../saved-forms.ts';
 import { run, runUntil } from './ran.ts';
 import { runtimeFolder } from './runtime-folder.ts';
 
@@ -42,60 +42,48 @@ const newQueue = () => `q${++queues}`;
 const tasksOf = async (queue: string) =>
   Object.fromEntries((await Array.fromAsync(mesh.coordination.tasks(queue).list())).map((one) => [one.key, one.input]));
 
-const le = (text: string) => Buffer.from(text, 'utf16le');
-const encodings = {
-  'UTF-8': (text: string) => Buffer.from(text),
-  'UTF-16LE': le,
-  'UTF-16BE': (text: string) => le(text).swap16(),
-};
-const forms = Object.entries(encodings).flatMap(([name, encode]) =>
-  ['', '\ufeff'].flatMap((mark) =>
-    ['\n', '\r\n'].map((end) => ({
-      name: `${name}${mark && ', BOM'}${end === '\n' ? '' : ', CRLF'}`,
-      encode: (text: string): Buffer => encode(mark + text.replaceAll('\n', end)),
-    })),
-  ),
-);
+const notUtf8 = (source: string) => new RegExp(`${RegExp.escape(source)} is not UTF-8 text.*Save all of it as UTF-8`);
 
 const texts: [string, unknown][] = [
   ['{\n"a": "Zoë 🐛"\n}\n', { a: 'Zoë 🐛' }],
-  ['{"a":"上一个任务还没有完成，请稍后再试。"}', { a: '上一个任务还没有完成，请稍后再试。' }],
-  ['Привет', 'Привет'],
   ['请稍后再试\n', '请稍后再试\n'],
   ['one\ntwo\n', 'one\ntwo\n'],
   ['7', 7],
 ];
 const plain = [
   ...['[bug] Fix login', '[1] first', '[bug][ui] Fix a[0]', '[bug]: 500', '[ ] to do', '"Login" fails'],
-  ...['{name} is missing', '“Hello”', `'{"a":1}'`, 'a real \ufffd', './a.txt\0./src/b.txt\0', ''],
+  ...['{name} is missing', '“Hello”', `'{"a":1}'`, ''],
 ];
 /** What is sent, and the value that arrives or the error. A string is also typed as an argument. */
 const table = [
-  ...forms.flatMap(({ name, encode }) => texts.map(([text, value]) => [`${name}: ${text}`, encode(text), value])),
+  ...readForms
+    .slice(0, 4)
+    .flatMap(([name, save]) => texts.map(([text, value]) => [`${name}: ${text}`, save(text), value])),
+  ...refusedForms.map(([name, save]) => [name, save('Zoë'), notUtf8('')]),
   ...[
     ...plain.map((text) => [text, text]),
     ['"-"', '-'],
     ['"a\\r\\n"', 'a\r\n'],
     ['\ufeff{"a":1}', { a: 1 }],
-    ['{a:1}', /line 1, column 2: a has no double quotes\. If the shell/],
-    ['[a,b]', /column 2: a has no double quotes/],
-    ['{\\"a\\":1}', /column 2: a quote has a backslash/],
-    ['{“a”:1}', /column 2: it has curly quotes/],
-    ['{"a":"b”}', /column 8: it has curly quotes/],
-    ["{'a':1}", /column 2: it has single quotes/],
-    ['{\n "a": 1,\n}', /line 3, column 1: a comma before \}/],
-    ['[1 // one\n]', /column 4: JSON has no comments/],
-    ['{"a":True}', /column 6: JSON has no True/],
-    ['{"a":"C:\\dir"}', /column 9: a backslash/],
-    ['{"a":\u00a01}', /column 6: .* U\+00A0/],
-    ['{"a":1', /column 7: it ends where the closing \}/],
-    ['"a": 1', /column 4: the end must come here/],
-    ['{"a":1}\n{"a":2}\n', /line 2, column 1: .*--lines/],
-    ['[1]\n[2]\n', /line 2, column 1: .*--lines/],
+    ['"a\\u0000\\ufffd"', 'a\0\ufffd'],
+    ['{a:1}', /line 1, column 2: Expected property name.* straight double quotes/],
+    ['[a,b]', /Unexpected token 'a'\. .* straight double quotes/],
+    ['{\\"a\\":1}', /column 2: Expected property name/],
+    ['{“a”:1}', /column 2: .* straight double quotes/],
+    ['{"a":"b”}', /Unterminated string.* straight double quotes/],
+    ["{'a':1}", /column 2: .* double quotes/],
+    ['{\n "a": 1,\n}', /line 3, column 1: .* trailing commas/],
+    ['[1 // one\n]', /column 4: .* no comments/],
+    ['{"a":True}', /Unexpected token 'T'/],
+    ['{"a":"C:\\dir"}', /column 10: Bad escaped character/],
+    ['{"a":\u00a01}', /Unexpected token '\\u\{a0\}'/],
+    ['{"a":12345678901234567891', /column 26: Expected ',' or '\}'/],
+    ['"a": 1', /column 4: Unexpected non-whitespace character after JSON/],
+    ['{"a":1}\n{"a":2}\n', /line 2, column 1: .* after JSON/],
+    ['[1]\n[2]\n', /line 2, column 1: .* after JSON/],
   ].map(([text, expected]) => [text, text, expected]),
-  ['Latin-1', Buffer.from('{\n"a":"Zoë"}', 'latin1'), /line 2, column 8: the byte 0xEB is not valid UTF-8/],
-  ['UTF-32', Buffer.from('fffe000061000000', 'hex'), /UTF-32/],
-  ['UTF-16, cut off', le('\ufeffab🐛').subarray(0, -2), /column 3: .*half a character/],
+  ['a real U+FFFD', Buffer.from('a \ufffd'), 'a \ufffd'],
+  ['UTF-32', Buffer.from('fffe000061000000', 'hex'), notUtf8('')],
 ] as [name: string, sent: string | Buffer, expected: unknown][];
 
 it.each(table)('call and tasks add: %j', async (_, sent, expected) => {
@@ -128,21 +116,32 @@ it.each([
   });
 });
 
-it('finds a fault in exactly the texts that JSON.parse refuses', async () => {
-  const edits = fc.tuple(fc.json(), fc.nat(), fc.nat(2), fc.constantFrom('', ...'{}[]",:\\ \n\t0.-eu'));
-  const property = fc.property(edits, ([json, seed, cut, put]) => {
-    const at = seed % (json.length + 1);
-    const text = json.slice(0, at) + put + json.slice(at + cut);
-    if (jsonFault(text) === undefined) JSON.parse(text);
-    else expect(() => JSON.parse(text)).toThrow();
-  });
-  await fc.assert(property, { seed: 1, numRuns: 2_000 });
+it('refuses an argument in which Node.js has replaced bytes', async () => {
+  const { code, err } = await run('call', 'echo', Buffer.from('Zoë', 'latin1').toString());
+  expect([code, err]).toEqual([exitCodes.usage, expect.stringContaining('Argument 3 is not UTF-8')]);
 });
 
-it('finds a fault at any depth', () => {
-  expect(jsonFault(`${'['.repeat(100_000)}True`)).toMatchObject({
-    column: 100_001,
-    cause: expect.stringMatching(/no True/),
+describe('a grant file', () => {
+  const text = '{\n  "agents": ["Zoë/all"]\n}\n';
+  const define = (file: string) => run('links', 'define-grant', 'shop', '--grant', file);
+
+  it.each(readForms)('is read with %s', async (_, save) => {
+    const set = vi.spyOn(mesh.links.grants, 'set').mockResolvedValue();
+    expect(await define(saved(save(text)))).toMatchObject({ code: exitCodes.ok });
+    expect(set.mock.calls[0]?.[1]).toEqual({ agents: ['Zoë/all'] });
+  });
+
+  it.each(refusedForms)('is refused in %s', async (_, save) => {
+    const file = saved(save(text));
+    expect(await define(file)).toMatchObject({
+      code: exitCodes.usage,
+      err: expect.stringMatching(notUtf8(`'${file}'`)),
+    });
+  });
+
+  it('is named if its JSON is broken', async () => {
+    const file = saved('{\n  "agents": [],\n}');
+    expect((await define(file)).err).toContain(`In '${file}': This is not valid JSON at line 3, column 1`);
   });
 });
 
@@ -153,13 +152,13 @@ describe('standard input', () => {
   });
 
   it('gives values, criteria and lists', async () => {
-    await piped(le('{"a":1}'), 'map', 'set', 'm', 'k', '-');
+    await piped('{"a":1}', 'map', 'set', 'm', 'k', '-');
     expect((await mesh.coordination.map('m').get('k'))?.value).toEqual({ a: 1 });
-    expect((await piped(le('id=echo\r\n'), 'call', 'hi', '--where', '-')).out).toBe('hi\n');
+    expect((await piped('\ufeffid=echo\r\n', 'call', 'hi', '--where', '-')).out).toBe('hi\n');
     expect((await piped('\n', 'call', 'hi', '--where', '-')).err).toContain('is empty');
     expect((await piped('', 'call', '-', '--where', '-')).err).toContain('only once');
     await mesh.coordination.tasks('list').add(['a', 'b c'].map((key) => ({ key, input: 1 })));
-    await piped(le('a\r\nb c\r\n'), 'tasks', 'cancel', 'list', '-');
+    await piped('\ufeffa\r\nb c\r\n', 'tasks', 'cancel', 'list', '-');
     expect((await mesh.coordination.tasks('list').get('b c'))?.state).toBe('cancelled');
   });
 
@@ -171,7 +170,7 @@ describe('standard input', () => {
   });
 });
 
-it.each(forms)('keys in $name', async ({ encode }) => {
+it.each(readForms.slice(0, 4))('reads keys with %s', async (_, encode) => {
   expect(readNetworkKey(saved(encode(`${'ab'.repeat(32)}\n`)))).toBe('ab'.repeat(32));
   const { id } = await loadOrCreateIdentity(runtime.path);
   const pem = readFileSync(join(runtime.path, 'node.key'), 'utf8');
@@ -180,26 +179,59 @@ it.each(forms)('keys in $name', async ({ encode }) => {
   saved(pem, 'node.key');
 });
 
+it('refuses keys in UTF-16, and leaves them as they are', async () => {
+  const file = saved(utf16(`\ufeff${'ab'.repeat(32)}\n`));
+  expect(() => readNetworkKey(file)).toThrow(notUtf8(file));
+  await loadOrCreateIdentity(runtime.path);
+  const pem = readFileSync(join(runtime.path, 'node.key'), 'utf8');
+  const key = saved(utf16(`\ufeff${pem}`), 'node.key');
+  await expect(loadOrCreateIdentity(runtime.path)).rejects.toThrow(/node\.key .* save it as UTF-8/);
+  expect(readFileSync(key)).toEqual(utf16(`\ufeff${pem}`));
+  saved(pem, 'node.key');
+});
+
 describe('tasks add --lines', () => {
   const numbers = (count: number) => Array.from({ length: count }, (_, at) => `${at + 1}\n`).join('');
   const keyed = (key: string, count: number) =>
     Object.fromEntries(Array.from({ length: count }, (_, at) => [`${key}-${at + 1}`, at + 1]));
 
-  it.each(forms)('reads $name, however it is cut into chunks', async ({ encode }) => {
-    const bytes = encode('{"a":"上🐛"}\n\n"Zoë"\n3');
-    for (const size of [1, 3, bytes.length]) {
-      const queue = newQueue();
+  const text = '{"a":"上\u2028🐛"}\n\n"Zoë"\n3\n';
+  /** Each way provides the bytes, and returns the argument of `--lines`. */
+  const ways = [1, 3, 1_000]
+    .map((size) => (bytes: Buffer) => {
       const starts = [...bytes.keys()].filter((at) => at % size === 0);
       asStdin(Readable.from(starts.map((at) => bytes.subarray(at, at + size))));
-      const { out } = await run('tasks', 'add', queue, '--lines', '-', '--key', 'k');
+      return '-';
+    })
+    .concat(saved, (bytes) => saved(gzipSync(bytes)));
+
+  it.each(readForms)('reads %s from a file, from gzip and in chunks of any size', async (_, save) => {
+    for (const provide of ways) {
+      const queue = newQueue();
+      const { out } = await run('tasks', 'add', queue, '--lines', provide(save(text)), '--key', 'k');
       expect(out).toBe(`Added 3 tasks to '${queue}': lines 1 to 4, keys k-1 to k-4.\n`);
-      expect(await tasksOf(queue)).toEqual({ 'k-1': { a: '上🐛' }, 'k-3': 'Zoë', 'k-4': 3 });
+      expect(await tasksOf(queue)).toEqual({ 'k-1': { a: '上\u2028🐛' }, 'k-3': 'Zoë', 'k-4': 3 });
     }
+  });
+
+  it.each(refusedForms)('refuses %s, and adds nothing', async (_, save) => {
+    for (const provide of ways) {
+      const [queue, file] = [newQueue(), provide(save('"Zoë"\n2\n'))];
+      const { code, err } = await run('tasks', 'add', queue, '--lines', file);
+      expect(err).toMatch(notUtf8(`Line 1 of ${file === '-' ? 'standard input' : `'${file}'`}`));
+      expect([code, await tasksOf(queue)]).toEqual([exitCodes.usage, {}]);
+      expect(err).toContain('No task was added');
+    }
+  });
+
+  it('reads files that were concatenated with their marks', async () => {
+    await piped('\ufeff1\r\n\ufeff2\r\n', 'tasks', 'add', 'joined', '--lines', '-', '--key', 'k');
+    expect(await tasksOf('joined')).toEqual(keyed('k', 2));
   });
 
   it.each([
     ['{a:1}', /Line 1101 .* column 2/],
-    ['"Zoë"', /line 1101, column 4: the byte 0xEB/],
+    ['"Zoë"', /Line 1101 of .* is not UTF-8/],
   ])('stops at the line %s, and goes on without doubles', async (bad, problem) => {
     const queue = newQueue();
     const file = saved(Buffer.from(`${numbers(1_100)}${bad}\n1102\n`, 'latin1'));

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { parseMessage, toJson } from '../../src/control/json.ts';
+import { jsonFault } from '../../src/control/json-faults.ts';
 
 describe('values as JSON', () => {
   it('says what JSON cannot say in the nearest way', () => {
@@ -49,4 +50,21 @@ describe('a message as typed', () => {
   it.each(['{"a":1', '[1,', '"open'])('%s is a mistake, not text', (typed) => {
     expect(parseMessage(typed)).toBeUndefined();
   });
+
+  it('is text if it only has more brackets than a value may, and is refused if it is such JSON', () => {
+    const text = `[log] ${'['.repeat(1_000)} and so on`;
+    expect(parseMessage(text)).toEqual({ value: text });
+    expect(() => parseMessage(`[[1],2,${'['.repeat(1_000)}${']'.repeat(1_001)}`)).toThrow('nest at most');
+    expect(() => parseMessage('[[1],2,{"$date":"soon"}]')).toThrow('"$date" must hold');
+  });
+});
+
+it.each([
+  ['{"key":hunter2}', "Unexpected token 'h'"],
+  ['{"first":"hunter2","a":True,"hunter2":"and a long rest"}', "Unexpected token 'T'"],
+  ['["hunter2",\n\u001b]', "Unexpected token '\\u{1b}'"],
+  ['{"key":"hunter2', 'Unterminated string'],
+  ['undefined', 'Unexpected word'],
+])('the fault of %j repeats at most one character of it', (text, cause) => {
+  expect(jsonFault(text)?.cause.split('. JSON needs')[0]).toBe(cause);
 });

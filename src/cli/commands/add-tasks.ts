@@ -137,9 +137,10 @@ async function* batchesOf(
       } catch (error) {
         if (batch.length > 0) yield batch;
         if (isQuorateError(error)) throw refusedLine(number, error);
-        const { column = 1, cause = messageOf(error), near = '' } = jsonFault(line) ?? {};
-        const message = `Line ${number} of ${source} is not valid JSON at column ${column}: ${cause}.\nNear: ${near}\nEach line must be one whole JSON value.`;
-        throw new QuorateError('INVALID_ARGUMENT', message, { line: number, column });
+        const { cause = messageOf(error), position } = jsonFault(line) ?? {};
+        const where = position === undefined ? '' : ` at column ${position.column}`;
+        const message = `Line ${number} of ${source} is not valid JSON${where}: ${cause}.\nEach line must be one whole JSON value.`;
+        throw new QuorateError('INVALID_ARGUMENT', message, { ...position, line: number });
       }
       if (batch.length === batchLines) yield batch.splice(0);
     }

@@ -6,7 +6,7 @@ import { isQuorateError } from '../../base/errors.ts';
 import { guarded } from '../../control/access/guard.ts';
 import type { Field } from '../../control/field.ts';
 import { withoutInternals } from '../../control/internal-names.ts';
-import { jsonFault } from '../../control/json-faults.ts';
+import { describeFault, jsonFault } from '../../control/json-faults.ts';
 import { isFields, readValue } from '../../control/json-form.ts';
 import { checkInput, type Fields, type Input, type Operation } from '../../control/operation.ts';
 import { operationsByHeading } from '../../control/operations.ts';
@@ -79,9 +79,7 @@ export function parsed(text: string, share: HeapShare): unknown {
   } catch (error) {
     const fault = error instanceof SyntaxError ? jsonFault(text) : undefined;
     if (fault === undefined) throw error;
-    const { line, column, cause } = fault;
-    const detail = `The request is not valid JSON at line ${line}, column ${column}: ${cause}.`;
-    throw refusal(400, 'INVALID_ARGUMENT', detail, { line, column });
+    throw refusal(400, 'INVALID_ARGUMENT', `The request is ${describeFault(fault)}`, { ...fault.position });
   }
 }
 

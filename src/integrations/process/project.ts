@@ -28,8 +28,8 @@ function wrong(name: string, problem: string): QuorateError {
  * unless `MESH` gives another.
  *
  * It first sets the variables that the environment lacks from `.env.local` and `.env` in the current folder, so call it
- * before you read your own. The files may be in UTF-8 or UTF-16. Throws `INVALID_OPTIONS`, `INVALID_ARGUMENT` or
- * `KEY_INVALID` for a setting or a file that it cannot use.
+ * before you read your own. The files must be UTF-8. Throws `INVALID_OPTIONS`, `INVALID_ARGUMENT` or `KEY_INVALID`
+ * for a setting or a file that it cannot use.
  *
  * @remarks
  * | variable | option |

@@ -3,7 +3,8 @@
 import { isAscii } from 'node:buffer';
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { ignoring } from '../../base/catching.ts';
-import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
+import { decodeUtf8, withoutMark } from '../../base/encoding/text.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { measureJson } from '../../control/json-size.ts';
 import type { Mesh, Principal } from '../../index.ts';
 import type { HeapShare } from './heap-share.ts';
@@ -45,8 +46,8 @@ export interface BodyLimits {
 }
 
 /**
- * Reads the body as text: UTF-8, or UTF-16 if a byte order mark says so. Throws `PAYLOAD_TOO_LARGE` as soon as it is
- * known to be too large, `RATE_LIMITED` if other requests hold the memory, and `INVALID_ARGUMENT` if it is not text.
+ * Reads the body as text. Throws `PAYLOAD_TOO_LARGE` as soon as it is known to be too large, `RATE_LIMITED` if other
+ * requests hold the memory, and `INVALID_ARGUMENT` if it is not UTF-8.
  */
 export async function readText(
   request: Pick<Request, 'headers' | 'body'>,
@@ -73,14 +74,7 @@ export async function readText(
   const bytes = Buffer.concat(chunks);
   // One wide character makes V8 use two bytes for all.
   if (!isAscii(bytes)) share.take(2 * size);
-  try {
-    return new TextDecoder(bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf-16le' : 'utf-8', { fatal: true }).decode(
-      bytes,
-    );
-  } catch (cause) {
-    const message = `The request body is not text (${messageOf(cause)}). Send UTF-8, without compression.`;
-    throw new QuorateError('INVALID_ARGUMENT', message, {}, { cause });
-  }
+  return withoutMark(decodeUtf8(bytes, 'The request body', 'Send UTF-8, without compression.'));
 }
 
 /** Reads a body that the caller will parse as JSON, and charges its values too. Also throws like `measureJson`. */

@@ -93,14 +93,8 @@ describe('the exported round of a single process', () => {
     const reversed = (_: string, value: unknown): unknown =>
       value?.constructor === Object ? Object.fromEntries(Object.entries(value).reverse()) : value;
     const text = `\ufeff${JSON.stringify(JSON.parse(file), reversed, '\t').replaceAll('\n', '\r\n')}`;
-    for (const saved of [
-      text,
-      Buffer.from(text),
-      Buffer.from(text, 'utf16le'),
-      Buffer.from(text, 'utf16le').swap16(),
-    ]) {
-      expect(verifyRound(saved, trust)).toEqual(verifyRound(file, trust));
-    }
+    for (const saved of [text, Buffer.from(text)]) expect(verifyRound(saved, trust)).toEqual(verifyRound(file, trust));
+    expect(() => verifyRound(Buffer.from(text, 'utf16le'), trust)).toThrow('is not UTF-8');
   });
 
   it('is refused if any field is changed or removed', async () => {

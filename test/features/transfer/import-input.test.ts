@@ -10,6 +10,7 @@ import { httpHandler } from '../../../src/http.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
 import { run } from '../../cli/ran.ts';
 import { runtimeFolder } from '../../cli/runtime-folder.ts';
+import { readForms, refusedForms, utf16 } from '../../saved-forms.ts';
 import { cart, cartLine } from './shop.ts';
 
 const runtime = runtimeFolder('quorate-import-');
@@ -38,7 +39,9 @@ const layouts = {
 };
 const forms = {
   ...layouts,
-  powerShell: (all: object[]) => Buffer.from(`\ufeff${layouts.indented(all).replaceAll('\n', '\r\n')}`, 'utf16le'),
+  ...Object.fromEntries(
+    readForms.map(([, save], at) => [`saved-${at}`, (all: object[]) => save(layouts.indented(all))]),
+  ),
   gzip: (all: object[]) => gzipSync(`\ufeff${layouts.lines(all)}`),
   http: (all: object[]) => layouts.lines([...all.map((item) => ({ type: 'item', item })), { type: 'end' }]),
 };
@@ -73,6 +76,20 @@ it.each(Object.entries(forms))('reads a file in the form %s', async (key, save) 
   const ran = await importFile(save([cartLine(`${key}-1`, []), cartLine(key, added)]));
   expect(ran).toEqual({ code: 0, out: 'Imported: 2 created, 0 replaced, 0 the same already.\n', err: '' });
   expect(await mesh.agents.get(cart, key).read()).toEqual({ count: 2, added });
+});
+
+it.each(refusedForms)('refuses a file in %s', async (_, save) => {
+  const { code, err } = await importFile(save(layouts.lines([cartLine('refused', ['Zoë'])])));
+  expect([code, err]).toEqual([2, expect.stringMatching(/Line 1 of '.*lines' is not UTF-8 text.*Save all of it/)]);
+  expect(await mesh.agents.inspect('cart/refused')).toBeUndefined();
+});
+
+it('imports the lines before one that is not UTF-8, and says where it has stopped', async () => {
+  const line = (key: string) => `${JSON.stringify(cartLine(key, []))}\n`;
+  const { code, out, err } = await importFile(Buffer.concat([Buffer.from(line('before')), utf16(line('after'))]));
+  expect([code, out]).toEqual([1, expect.stringContaining('1 created')]);
+  expect(err).toMatch(/Line 2 of .* is not UTF-8 text.* No later line was read/);
+  expect(await mesh.agents.inspect('cart/after')).toBeUndefined();
 });
 
 it('names each bad line, writes no part of it, and imports the others', async () => {

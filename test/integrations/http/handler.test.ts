@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { httpHandler } from '../../../src/http.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
+import { refusedForms } from '../../saved-forms.ts';
 import { apiOf, type Json, token } from './api.ts';
 
 let mesh: Mesh;
@@ -208,10 +209,11 @@ describe('input', () => {
   it('takes byte order marks, and null for a field that is not set', async () => {
     const api = await apiOf(mesh);
     const text = '\ufeff{"agent":"echo","message":"é","method":null}';
-    for (const encoding of ['utf8', 'utf16le'] as const) {
-      expect(await json(api.send('agents/call', post(Buffer.from(text, encoding))))).toEqual({ result: 'é' });
+    expect(await json(api.send('agents/call', post(Buffer.from(text))))).toEqual({ result: 'é' });
+    for (const [, save] of refusedForms) {
+      const refused = await api.send('agents/call', post(save(text.slice(1))));
+      expect([refused.status, await refused.text()]).toEqual([400, expect.stringContaining('body is not UTF-8')]);
     }
-    expect((await api.send('agents/call', post(Buffer.from(text.slice(1), 'latin1')))).status).toBe(400);
   });
 });
 

@@ -4,10 +4,10 @@ import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { projectSettings } from '../../../src/http.ts';
 import { splitOptions } from '../../../src/integrations/process/settings.ts';
 import { directory } from '../../mesh/mesh-nodes.ts';
+import { readForms, refusedForms, utf16 } from '../../saved-forms.ts';
 
 const key = 'ab'.repeat(32);
-const text = '# Schlüssel\r\nMESH=shop\r\nBOOTSTRAP="a:4700, b:4700"\r\n';
-const utf16 = (written: string): Buffer => Buffer.from(written, 'utf16le');
+const text = 'MESH=shop\n# Schlüssel\nBOOTSTRAP="a:4700, b:4700"\nGREETING=grüß\n';
 
 beforeEach(async () => {
   const [before, known] = [process.cwd(), new Set(Object.keys(process.env))];
@@ -50,21 +50,24 @@ TAKE_OVER=True\nQUORATE_ARCHIVE=s3://backups/shop\nSTOP_SECONDS=12\nQUORATE_RELE
   expect(process.env['OWN']).toBe('mine');
 });
 
-it.each([
-  ['UTF-8 with a mark', `\ufeff${text.slice(text.indexOf('MESH'))}`],
-  ['UTF-16 with a mark', utf16(`\ufeff${text}`)],
-  ['UTF-16 without one', utf16(text)],
-  ['big-endian UTF-16', utf16(`\ufeff${text}`).swap16()],
-  ['Latin-1, if only a comment needs it', Buffer.from(text, 'latin1')],
-  ['carriage returns alone', text.replaceAll('\n', '')],
-])('reads %s', (_, content) => {
-  expect(settingsIn(content)).toMatchObject({ mesh: 'shop', bootstrap: ['a:4700', 'b:4700'] });
+it.each(readForms)('reads a file with %s', (_, save) => {
+  expect(settingsIn(save(text))).toMatchObject({ mesh: 'shop', bootstrap: ['a:4700', 'b:4700'] });
+  expect(process.env['GREETING']).toBe('grüß');
+});
+
+it('reads files that were concatenated with their marks', () => {
+  settingsIn('\ufeffMESH=shop\n\ufeffOWN=mine\n');
+  expect(process.env['OWN']).toBe('mine');
+});
+
+it.each(refusedForms)('refuses a file in %s, and sets nothing', (_, save) => {
+  expect(() => settingsIn(save(text))).toThrow(/\.env is not UTF-8 text.*Save all of it as UTF-8/);
+  expect(process.env['MESH']).toBeUndefined();
 });
 
 it.each([
-  [Buffer.from('DATA_DIR=/büro', 'latin1'), /\.env cannot be read at line 1/],
-  [Buffer.concat([Buffer.from(text), utf16('TAKE_OVER=true\r\n')]), /partly in UTF-8 and partly in UTF-16/],
-  [Buffer.concat([utf16(`\ufeff${text}`), Buffer.from('DATA_DIR=/ab\r\n')]), /partly in UTF-8/],
+  // PowerShell 5 adds UTF-16 with `>>`.
+  [Buffer.concat([Buffer.from(text), utf16('TAKE_OVER=true\n')]), /\.env is not UTF-8 text: it has NUL characters/],
   ['set MESH=shop', /Line 1 of .* does not set MESH/],
   ['A=1\n$env:MESH = "shop"', /Line 2 of .* does not set MESH/],
   ['QUORATE_ARCHIVE: s3://backups/shop', /does not set QUORATE_ARCHIVE/],

@@ -10,6 +10,7 @@ import { json } from '../../../src/integrations/repo/settings/json.ts';
 import { readSettings, SettingsFiles } from '../../../src/integrations/repo/settings/settings-file.ts';
 import type { Syntax } from '../../../src/integrations/repo/settings/syntax.ts';
 import { toml } from '../../../src/integrations/repo/settings/toml.ts';
+import { refusedForms } from '../../saved-forms.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-settings-'));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -146,10 +147,17 @@ it.each([
   ['b.json', '{\n  // mine\n}', 'line 2, column 3: a comment, which its agent does not accept'],
   ['b.json', '{"a": 1,}', 'a comma before the closing bracket'],
   ['b.json', '[]', 'holds a JSON array'],
-  ['b.json', Buffer.from('\ufeff{}', 'utf16le'), 'UTF-16'],
-  ['b.json', Buffer.from('{"é":1}', 'latin1'), 'not valid UTF-8'],
   ['b.toml', 'a = 1\na = 2', 'not valid TOML (line 2'],
 ])('refuses %s with %j for its real cause', (name, content, cause) => {
   writeFileSync(join(folder, name), content);
   expect(() => readSettings(join(folder, name))).toThrow(cause);
+});
+
+it.each(refusedForms)('refuses a file in %s, and leaves it as it is', (_, save) => {
+  const [file, before] = [join(folder, 'c.json'), save('{"é":1}\n')];
+  writeFileSync(file, before);
+  const refusal = /c\.json is not changed: it is not UTF-8 text.*Save all of it as UTF-8/;
+  expect(() => readSettings(file)).toThrow(refusal);
+  expect(() => new SettingsFiles(join(folder, 'origins')).put(file, inJson('a', file), never)).toThrow(refusal);
+  expect(readFileSync(file)).toEqual(before);
 });

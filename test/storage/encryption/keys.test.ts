@@ -31,10 +31,10 @@ it.each(['hex', 'base64', 'base64url'] as const)('takes a key in %s, and prefers
   expect(keys?.unwrap(wrapped, 'test')).toMatchObject({ isStale: false });
 });
 
-it.each(['utf8', 'utf16le'] as const)('reads a key file that Windows has saved as %s', (encoding) => {
+it('reads a key file that Windows has saved', () => {
   using place = temporaryFolder();
   const file = join(place.folder, 'key');
-  writeFileSync(file, `\ufeff${other.toString('hex')}\r\n\r\n# until May\r\n${key.toString('base64')} \r\n`, encoding);
+  writeFileSync(file, `\ufeff${other.toString('hex')}\r\n\r\n# until May\r\n${key.toString('base64')} \r\n`);
   const found = readEncryptionKeys(undefined, { QUORATE_ENCRYPTION_KEY_FILE: file })?.unwrap(wrapped, 'test');
   expect(found?.isStale).toBe(true);
   expect(new EncryptionKeys(other).unwrap(found?.wrapped ?? wrapped, 'test')).toBeDefined();

@@ -82,8 +82,8 @@ const verifyArguments = v.object({
 });
 
 /**
- * Verifies the content of a file from `mesh.rounds.export`, and recomputes each decision of a built-in rule. Bytes may
- * be UTF-8 or UTF-16.
+ * Verifies the content of a file from `mesh.rounds.export`, and recomputes each decision of a built-in rule. Bytes must
+ * be UTF-8.
  *
  * Throws `CERTIFICATE_INVALID`. Its `data.reason` is `changed` if the content is not what was signed, `other-outcome` if
  * a decision does not follow from the answers, `forged` if a site has not signed its answer, `other-key` or `not-asked`

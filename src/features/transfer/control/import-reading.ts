@@ -80,9 +80,9 @@ function parse({ number, text }: NumberedText): Numbered | ImportProblem | undef
     // With a second argument, the hints for Python's types are read too.
     value = readValue(text, () => undefined);
   } catch (error) {
-    const fault = jsonFault(text);
+    const fault = error instanceof SyntaxError ? jsonFault(text) : undefined;
     if (fault === undefined) return invalid(messageOf(error));
-    return invalid(`It is not valid JSON: ${fault.cause}. Near: ${fault.near}`, number + fault.line - 1);
+    return invalid(`It is not valid JSON: ${fault.cause}.`, number + (fault.position?.line ?? 1) - 1);
   }
   if (!isFields(value)) return invalid("It is not a JSON object, as 'quorate export' writes them.");
   if (value['type'] === 'heartbeat' || value['type'] === 'end') return undefined;

@@ -1,7 +1,7 @@
 /** Reads and changes the settings files of coding agents, and remembers how each was, to give it back that way. */
-import { isUtf8 } from 'node:buffer';
 import { existsSync, lstatSync, mkdirSync, readdirSync, readFileSync, rmdirSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
+import { decodeUtf8 } from '../../../base/encoding/text.ts';
 import { messageOf, QuorateError } from '../../../base/errors.ts';
 import { realPath } from '../../sessions/checkout.ts';
 import { type Entry, readOwn, replace } from '../files.ts';
@@ -21,10 +21,7 @@ function textOf(file: string): string {
     return '';
   }
   if (!statSync(file).isFile()) throw new Error('it is not a regular file');
-  const bytes = readFileSync(file);
-  const isWide = ['fffe', 'feff'].includes(bytes.toString('hex', 0, 2));
-  if (!isUtf8(bytes)) throw new Error(`it is ${isWide ? 'UTF-16' : 'not valid UTF-8'}. Save it as UTF-8`);
-  return bytes.toString();
+  return decodeUtf8(readFileSync(file), 'it');
 }
 
 const withoutBom = (text: string): string => (text.startsWith(bom) ? text.slice(1) : text);
