@@ -94,7 +94,7 @@ def test_refuses_a_setting_that_would_be_passed_over(project):
 
 
 async def test_says_so_if_its_node_starts_a_second_mesh(quorate_machine, tmp_path, caplog):
-    program = """import { createMesh, serveControl } from 'quorate';
+    program = """import { createMesh } from 'quorate'; import { serveControl } from 'quorate/admin';
         await serveControl(await createMesh({ mode: 'cluster' })); console.log('started');"""
     async with running(program, QUORATE_STATE_DIR=str(tmp_path)), quorate.connect(start=True):
         assert "runs another mesh named 'default'" in caplog.text
