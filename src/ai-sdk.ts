@@ -13,14 +13,11 @@
  */
 
 export type { MeshToolsOptions } from './integrations/agent-tools.ts';
-export { chatAgent } from './integrations/ai-sdk/chat/chat-agent.ts';
 export { type DefineChatOptions, defineChat } from './integrations/ai-sdk/chat/define-chat.ts';
 export { chatsOf } from './integrations/ai-sdk/chat/serving.ts';
 export type { ChatMessage } from './integrations/ai-sdk/chat/stored-message.ts';
 export type { ChatDecision, SubAgentApproval, SubAgentStatus } from './integrations/ai-sdk/chat/sub-agent-status.ts';
 export type {
-  ChatAgent,
-  ChatAgentOptions,
   ChatApi,
   ChatAuthor,
   ChatCode,

@@ -54,7 +54,7 @@ export type {
   LocalContext,
   QueryContext,
 } from './agents/api/definition.ts';
-export { type DurableCalls, type DurableMethod, durable, type StartCallOptions } from './agents/api/durable.ts';
+export type { DurableCalls, DurableMethod, StartCallOptions } from './agents/api/durable.ts';
 // These two lines export nothing. They let the compiler name the types of those entries in a user's declarations.
 export type { AgentContext, AgentFactory, RunContext } from './agents/api/factory.ts';
 export type { AgentList, AgentLists } from './agents/api/lists.ts';

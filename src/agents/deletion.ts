@@ -1,5 +1,5 @@
 /**
- * Deletes agents with all that they own. A kind can gain or lose `idleMs` in a deploy, so one agent may have left both
+ * Deletes agents with all that they own. A deploy can make a kind durable or supervised, so one agent may have left both
  * a record and a spec.
  */
 

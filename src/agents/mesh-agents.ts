@@ -7,8 +7,7 @@ import { unlogged } from '../base/access/attribution.ts';
 import { reportUnless } from '../base/catching.ts';
 import { checkCall } from '../base/checks/arguments.ts';
 import { QuorateError } from '../base/errors.ts';
-import { deploys, type InvitedMethods, invitations } from '../base/forwarding.ts';
-import type { Rng } from '../base/runtime/clock.ts';
+import { deploys, forwarded, type HostForwarded } from '../base/forwarding.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import { kindOfId } from '../base/value.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
@@ -25,7 +24,6 @@ import type { OperationsLog } from '../work/operations-log/operations-log.ts';
 import { isAgentDefinition } from '../work/workflows/agent-definition.ts';
 import { agentNamed } from '../work/workflows/agent-named.ts';
 import type { HomeWorkflows } from '../work/workflows/home-workflows.ts';
-import type { MeshFlow } from '../work/workflows/mesh-flow.ts';
 import type {
   AgentDefinition,
   AgentDetails,
@@ -61,20 +59,18 @@ import {
   stopArguments,
 } from './arguments.ts';
 import { type DeletionParts, deleteAgent, deleteAgents } from './deletion.ts';
-import { invitedMethods } from './durable/calls/invited.ts';
-import { factsOf, hasMethod, kindOf } from './durable/definition/hosting.ts';
+import { factsOf, hasMethod, hostedDefinition } from './durable/definition/define-agent.ts';
+import { checkDefinition, type Definition } from './durable/definition/definition.ts';
 import type { Deploys } from './durable/deploys/deploys.ts';
 import { DurableAgents, type DurableAgentsParts } from './durable/durable-agents.ts';
 import { keyedRef, keyedTarget, type RefParts, withId } from './durable/keyed-ref.ts';
-import { KindWorkflows } from './durable/kind-workflows.ts';
 import type { AgentListings, LinkedAgents } from './durable/linked-agents.ts';
 import type { AgentSearch } from './durable/search/agent-search.ts';
 import type { SleepingKinds } from './durable/sleep/kinds.ts';
 import { isClaimOfWake } from './durable/sleep/requests.ts';
+import { notKeyed } from './durable/sleep/sleep.ts';
 import { KindHosts } from './shared/hosts/kind-hosts.ts';
-import type { PlainContext } from './shared/kinds/context.ts';
-import { HostedKinds, type HostedKindsParts } from './shared/kinds/hosted-kinds.ts';
-import { type HostedKind, type KindConfig, kindConfig } from './shared/kinds/kind-options.ts';
+import { type HostedKind, HostedKinds, type HostedKindsParts } from './shared/kinds/hosted-kinds.ts';
 import { byId } from './shared/placement/residents.ts';
 import {
   type MoveOptions,
@@ -83,13 +79,13 @@ import {
   type SupervisedAgentsParts,
   type WaitOptions,
 } from './supervised/supervised-agents.ts';
+import { type SupervisedKindParts, supervisedKind } from './supervised/supervised-kind.ts';
 import { makeTeam, type TeamTools } from './teams/make-team.ts';
 
 /** The parts that the constructor adds. */
-type Joints = 'hosts' | 'kinds' | 'startChild' | 'attachRunner' | 'mayWake' | 'isClaimOfWake' | 'supervised' | 'move';
+type Joints = 'hosts' | 'kinds' | 'agents' | 'mayWake' | 'isClaimOfWake' | 'supervised' | 'move';
 
 export interface MeshAgentsParts extends Omit<HostedKindsParts & DurableAgentsParts & SupervisedAgentsParts, Joints> {
-  readonly rng: Rng;
   readonly operationsLog: OperationsLog;
   readonly infrastructure: Infrastructure;
   readonly agentRows: DeletionParts['agentRows'];
@@ -112,12 +108,11 @@ export class MeshAgents implements Omit<Agents, keyof FeatureAgents> {
   /** The kinds that this node hosts. */
   readonly hostedKinds: HostedKinds['byName'];
   readonly [deploys]: Deploys;
-  readonly [invitations]: InvitedMethods<MeshFlow> = invitedMethods;
   readonly #parts: MeshAgentsParts;
   readonly #hosted: HostedKinds;
   readonly #supervised: SupervisedAgents;
   readonly #durable: DurableAgents;
-  readonly #kindWorkflows: KindWorkflows;
+  readonly #kindParts: SupervisedKindParts;
   readonly #refs: RefParts;
   readonly #deletion: DeletionParts;
 
@@ -125,17 +120,17 @@ export class MeshAgents implements Omit<Agents, keyof FeatureAgents> {
     this.#parts = parts;
     this.hosts = new KindHosts(parts.entries, parts.clock);
     this.#hosted = new HostedKinds({ ...parts, hosts: this.hosts });
-    const startChild: DurableAgentsParts['startChild'] = (parent) => (kind, options) =>
-      this.#start(kind, options, { parent });
-    const shared = { ...parts, hosts: this.hosts, kinds: this.#hosted.byName, startChild };
+    this.#kindParts = { ...parts, startChild: (parent) => (kind, options) => this.#start(kind, options, { parent }) };
+    const shared = { ...parts, hosts: this.hosts, kinds: this.#hosted.byName };
     const supervised = new SupervisedAgents({
       ...shared,
-      attachRunner: (...instance) => durable.attachRunner(...instance),
       mayWake: (id) => durable.kinds.mayWake(id),
       isClaimOfWake,
     });
     const durable: DurableAgents = new DurableAgents({
       ...shared,
+      // The features add their methods when they start.
+      agents: this as this & FeatureAgents,
       move: (id, options) => this.move(id, options),
       supervised: {
         runs: (id) => supervised.keeps(id),
@@ -147,7 +142,6 @@ export class MeshAgents implements Omit<Agents, keyof FeatureAgents> {
     this.#supervised = supervised;
     this.#durable = durable;
     this.#deletion = { ...parts, durable, supervised };
-    this.#kindWorkflows = new KindWorkflows(parts);
     this.#refs = {
       plugins: parts.plugins,
       messaging: parts.messaging,
@@ -196,72 +190,72 @@ export class MeshAgents implements Omit<Agents, keyof FeatureAgents> {
   }
 
   host<Api, View>(definition: AgentDefinition<Api, View>, options?: HostOptions): AgentKind<Api, View> {
-    const kind = kindOf(
-      definition,
-      this as this & FeatureAgents,
-      this.#parts.workflows.root.worker.verbs.ofActions,
-      options,
-    );
-    const hosted = this.define(...kind) as AgentKind<unknown> as AgentKind<Api, View>;
-    return { ...hosted, get: (key) => this.#get(hosted.name, key, definition) };
+    const stop = this.#hostDurable(hostedDefinition(definition, options));
+    return this.#handleOf(definition.name, stop, definition);
   }
 
-  define<Api extends AgentHandler, State = Value, Input = Value, View = unknown>(
-    kind: string,
+  readonly [forwarded]: HostForwarded = (options, watchClients) =>
+    this.#hostDurable(checkDefinition(options, { watchClients }));
+
+  define<Api extends AgentHandler, State = Value, Input = Value>(
+    name: string,
     factory: AgentFactory<Api, State, Input>,
-    options: AgentKindOptions<State, View> = {},
-  ): AgentKind<Api, View> {
-    const config = kindConfig(kind, options, () => this.#parts.rng.below(2 ** 30));
-    if (typeof factory !== 'function') {
-      throw new QuorateError('INVALID_ARGUMENT', `The factory of '${kind}' must be a function that returns an agent.`, {
-        fields: { factory: 'must be a function' },
-      });
-    }
-    const { features } = this.#parts;
-    const make = (plain: PlainContext) =>
-      (factory as unknown as AgentFactory<AgentHandler, Value, Value>)({ ...plain, ...features.membersOf(plain) });
-    const stopHosting = this[deploys].isCollecting ? undefined : this.#host(config, make);
-    const forget = this[deploys].define({ config, factory: factory as never });
-    const stopWorkflows = this.#kindWorkflows.define(config);
+    options: AgentKindOptions<State> = {},
+  ): AgentKind<Api> {
+    const kind = supervisedKind(name, factory as never, options, this.#kindParts);
+    const stop = this[deploys].isCollecting ? undefined : this.#host(kind);
+    this.#durable.forget(name);
+    return this.#handleOf(name, async () => stop?.());
+  }
+
+  #handleOf<Api, View>(name: string, stop: () => Promise<void>, definition?: AgentDefinition): AgentKind<Api, View> {
     return {
-      name: kind,
-      start: (startOptions) => this.start<Api>(kind, startOptions),
-      get: (key) => this.get<Api>(kind, key),
-      watch: (key, watchOptions) => this.watch<View>(this.get(kind, key).id, watchOptions),
-      [Symbol.asyncDispose]: async () => {
-        forget();
-        await Promise.all([stopHosting?.(), stopWorkflows()]);
-      },
+      name,
+      start: (options) => this.start<Api>(name, options),
+      get: (key) => this.#get<Api>(name, key, definition),
+      watch: (key, options) => this.watch<View>(this.get(name, key).id, options),
+      [Symbol.asyncDispose]: stop,
     };
   }
 
-  /** Returns the function that ends the hosting. Any kind may have supervised agents, such as the children of others. */
-  #host(config: KindConfig, factory: HostedKind['factory']): () => Promise<void> {
-    const { policies, homes, onError } = this.#parts;
+  /** Returns the function that ends the hosting. */
+  #hostDurable(definition: Definition): () => Promise<void> {
+    const { homes } = this.#parts;
+    const { sleep } = this.#durable;
+    const { name, home } = definition;
+    if (this[deploys].isCollecting) return this.#durable.define(definition);
+    if (!homes.hasRoot && (home ?? homes.schemeOf(name)) !== 'zone') throw needsRoot(name);
+    const kind = sleep.kindOf(definition);
+    const stopHosting = this.#host(kind, definition);
+    sleep.define(kind);
+    const undefine = this.#durable.define(definition);
+    return async () => {
+      await Promise.all([stopHosting(), undefine()]);
+    };
+  }
+
+  /** Returns the function that ends the hosting. The supervisor knows every kind, since a deploy may change its sort. */
+  #host(kind: HostedKind, policy?: Pick<Definition, 'hosts' | 'home'>): () => Promise<void> {
+    const { policies, onError } = this.#parts;
     const { supervisor } = this.#supervised;
     const { sleep } = this.#durable;
-    const { name, idleMs } = config;
-    if (!homes.hasRoot && idleMs !== undefined && (config.home ?? homes.schemeOf(name)) !== 'zone')
-      throw needsRoot(name);
-    const sleeping = idleMs === undefined ? undefined : sleep.kindOf(config, idleMs, factory);
-    const kind: HostedKind = sleeping ?? { config, factory };
+    const { name } = kind.config;
     const former = this.#hosted.byName.get(name);
     this.#hosted.add(kind);
-    const forgetDefinition = policies.define(name, config.hosts, config.home);
+    const forgetPolicy = policies.define(name, policy?.hosts, policy?.home);
     supervisor.onDefined(kind);
     if (former !== undefined) sleep.undefine(former).catch(reportUnless(onError, `replacing the kind '${name}'`));
-    if (sleeping !== undefined) sleep.define(sleeping);
     return async () => {
       await Promise.all([this.#hosted.remove(kind, () => supervisor.clear(name)), sleep.undefine(kind)]);
-      forgetDefinition();
+      forgetPolicy();
     };
   }
 
   #limitsOf(id: AgentId): KindLimits | undefined {
     const config = this.#hosted.byName.get(this.#parts.registry.lookup(id)?.kind ?? '')?.config;
     if (config === undefined) return undefined;
-    const { concurrency, mailboxSize, idleMs } = config;
-    return { concurrency, mailboxSize, admits: idleMs === undefined ? undefined : this.#durable.sleep.host.admits };
+    const { concurrency, mailboxSize, isDefined } = config;
+    return { concurrency, mailboxSize, admits: isDefined ? this.#durable.sleep.host.admits : undefined };
   }
 
   start<Api = AnyApi>(kind: string, options?: StartOptions): Promise<StartedAgent<Api>> {
@@ -279,10 +273,7 @@ export class MeshAgents implements Omit<Agents, keyof FeatureAgents> {
       await this.#durable.start(id, options);
       return keyedRef<Api>(this.#refs, kind, id);
     }
-    if (sleeps && !this.#supervised.keeps(id)) {
-      const text = `The kind '${kind}' has idleMs, so the ids of its agents are '${kind}/KEY', not '${id}'. Use agents.get('${kind}', key).`;
-      throw new QuorateError('INVALID_ARGUMENT', text, { id, kind });
-    }
+    if (sleeps && !this.#supervised.keeps(id)) throw notKeyed(kind, id);
     await this.#supervised.start(kind, id, options, wanted);
     return withId(this.#parts.messaging.ref<Api>(id), id);
   }

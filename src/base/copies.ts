@@ -1,6 +1,6 @@
 /**
  * Code that runs in clients has its concurrency once for each process that serves it. Under this key, the limits of an
- * agent have that number, and the code of a workflow or the factory of a kind has a `WatchCopies`.
+ * agent have that number, and the code of a workflow has a `WatchCopies`.
  */
 export const copies: unique symbol = Symbol('copies');
 

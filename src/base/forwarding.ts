@@ -1,18 +1,9 @@
 /** What a mesh offers beyond its public API: to adapters, to its operations, and to the proxies of code in clients. */
 
 import { agentInIds } from './access/owned-ids.ts';
+import type { WatchCopies } from './copies.ts';
 import type { LoadControl } from './load/load-control.ts';
 import type { Clock } from './runtime/clock.ts';
-
-/** A durable method has its code under this key, which all copies of this library share. */
-export const durableCode: unique symbol = Symbol.for('quorate.durable');
-
-/** The key under which a definition adds to the options of its kind. Applications cannot set it. */
-export const ofDefinition: unique symbol = Symbol('ofDefinition');
-
-/** The key of a kind's `onDelete` among its options. */
-export const onDeleteCode: unique symbol = Symbol('onDeleteCode');
-export type OnDelete<Flow> = (flow: Flow, agent: string, state: object) => unknown;
 
 /** Under this key, an adapter's definition has the code of the workflow `KIND.$background`, which its actions spawn. */
 export const backgroundCode: unique symbol = Symbol.for('quorate.background');
@@ -24,16 +15,22 @@ export const markStop = (signal: AbortSignal): AbortSignal => Object.assign(sign
 export const isMarkedStop = (signal: AbortSignal): boolean => stopMark in signal;
 
 /**
- * An adapter sets this in its definition of an agent if released programs run their callbacks inside its actions. Their
- * mistakes are then logged, and do not fail the call.
- */
-export const lenient: unique symbol = Symbol.for('quorate.lenient');
-
-/**
- * Marks the code of a workflow, or the factory of a kind, as a proxy. Each `Flow` has its `RunControl` under the same
- * key.
+ * Marks the code of a workflow as a proxy. Under the same key, each `Flow` has its `RunControl`, and `mesh.agents` has its
+ * `HostForwarded`.
  */
 export const forwarded: unique symbol = Symbol.for('quorate.forwarded');
+
+/**
+ * Hosts the argument of a `defineAgent` whose functions forward to serving clients. Returns the function that ends the
+ * hosting.
+ */
+export type HostForwarded = (options: object, watchClients: WatchCopies) => () => Promise<void>;
+
+export const hostForwardedOf = ({ agents }: { readonly agents: object }): HostForwarded =>
+  Reflect.get(agents, forwarded);
+
+/** A client sends its state whole. So the `local` of such a definition gets a function under this key that takes it. */
+export const replaceState: unique symbol = Symbol('replaceState');
 
 /**
  * Marks a streamed call that only watches work which was admitted before. With this key in its options, it passes no
@@ -71,8 +68,6 @@ export interface RunControl {
   inPlaceOf<T>(vacant: RecalledCall | undefined, call: () => T): T;
   /** Starts a child that the run does not wait for, unless it exists. It is no call of the run, so use it in a step. */
   spawn(workflow: string, input: unknown, id: string): Promise<void>;
-  /** Resolves with whether the run's subject was revoked while the run waited for this node. */
-  wasRevoked(): Promise<boolean>;
   /** Otherwise the keys of steps go by position, as in the runs that 0.2.0 began. */
   readonly hasNamedKeys: boolean;
   readonly client: ClientControl;
@@ -224,22 +219,6 @@ export type DefineFor = <T>(subject: string | undefined, define: () => T) => T;
 
 /** `mesh.coordination` lists its latest votes and auctions under this key. */
 export const latest: unique symbol = Symbol.for('quorate.latest');
-
-/** `mesh.agents` has its `InvitedMethods` under this key. */
-export const invitations: unique symbol = Symbol.for('quorate.invitations');
-
-/** `question` is the proposal, the resource or the question. `invitation` is the vote, the auction or the round. */
-type Invited<Flow> = (flow: Flow, question: unknown, invitation: object) => unknown;
-
-/** Makes the hidden methods with which an agent answers invitations and rounds. */
-export type InvitedMethods<Flow> = (code: {
-  readonly vote?: Invited<Flow>;
-  readonly bid?: Invited<Flow>;
-  readonly answers?: Readonly<Record<string, Invited<Flow>>>;
-}) => object;
-
-export const invitedMethodsOf = <Flow>({ agents }: { readonly agents: object }): InvitedMethods<Flow> =>
-  Reflect.get(agents, invitations);
 
 /** A handler throws it if its process is gone. The caller gets the error for a lost host. */
 export class HostLost extends Error {

@@ -136,7 +136,7 @@ type Methods<Api> = {
       : never]: Method<Api[Name]>;
 };
 
-/** The methods of an agent. `Of` is the type of a definition, of what `agents.define` returns, or of the methods. */
+/** The methods of an agent. `Of` is the type of a definition, of what `agents.host` or `agents.define` returns, or of the methods. */
 export type ClientAgent<Of = AnyApi> = Methods<
   Of extends AgentDefinition<infer Api> ? Api : Of extends AgentKind<infer Api> ? Api : Of
 >;

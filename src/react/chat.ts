@@ -28,7 +28,7 @@ export const chatTransport = (client: Client, kind: string, key: string): AgentC
   new Transport(() => client, `${kind}/${key}`) as unknown as AgentChatTransport;
 
 /**
- * Returns a transport to a chat of `defineChat` or `chatAgent`. The client needs the grant `agents: ['KIND/KEY']`.
+ * Returns a transport to a chat of `defineChat`. The client needs the grant `agents: ['KIND/KEY']`.
  *
  * @remarks
  * Sending, editing, `regenerate`, approvals and the page's own tools work as usual. The `headers` and `body` of a

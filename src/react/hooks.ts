@@ -53,7 +53,7 @@ export interface AgentView<Of = AnyApi> {
 const states: Source<unknown> = (client, id, signal) => client.agents.watch(id, { signal });
 
 /**
- * Follows what an agent publishes. `Of` is the type of its definition, or of what `agents.define` returns.
+ * Follows what an agent publishes. `Of` is the type of its definition.
  *
  * @example
  * const { state, call } = useAgent<typeof account>('account', 'ada');

@@ -1,4 +1,4 @@
-/** Carries the requests of `useChat` to a `chatAgent`, and knows when the page's messages are behind. */
+/** Carries the requests of `useChat` to a chat, and knows when the page's messages are behind. */
 import type { ChatTransport, UIMessage, UIMessageChunk } from 'ai';
 import { isOneOf } from '../base/catching.ts';
 import type { Client } from '../client/client.ts';

@@ -80,8 +80,7 @@ export async function checkDeploy(
       if (typeof one === 'function') await untilAborted(Promise.resolve(one(own)), options.signal);
       else own.agents.host(one);
     }
-    if (!deploys.hasCode)
-      throw invalid('Nothing can be checked', { code: 'defines no workflow and no kind with idleMs' });
+    if (!deploys.hasCode) throw invalid('Nothing can be checked', { code: 'defines no workflow and no durable agent' });
     return await deploys.check(readers, options);
   };
   if ('backup' in Object(of)) {

@@ -1,11 +1,14 @@
 /** Saved states of agents pass between the last release and today's code, in one mesh. */
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import type { AgentContext, Mesh } from '../../src/index.ts';
+import { type AgentContext, defineAgent, type Mesh } from '../../src/index.ts';
 import { add, hostCounters } from '../mesh/counters.ts';
 import { addressOf, directory, meet, node } from '../mesh/mesh-nodes.ts';
 import { noise, same } from '../protocols/store/values/samples.ts';
+import { defineSleeping, durableOf, type SleepingContext } from './earlier-agents.ts';
 import { released } from './released-mesh.ts';
-import { lastRelease } from './releases.ts';
+import { lastRelease, releasedPackage } from './releases.ts';
 import { addTally, hostTallies } from './tallies.ts';
 
 it('an agent moves between the versions, and goes on when its node stops', async () => {
@@ -100,6 +103,61 @@ describe.each([
     await one.stop();
     hostTallies(other, { idleMs: 20 });
     expect(await addTally(other)).toBe(3);
+  });
+});
+
+it('a definition goes on with the state, list, alarm and open calls of a factory with durable methods', async () => {
+  const durable = durableOf(
+    await import(pathToFileURL(join(await releasedPackage(lastRelease), 'dist/index.js')).href),
+  );
+  const present = await node({ coordination: { validators: ['self'], durable: false } });
+  const old = await released({ bootstrap: [addressOf(present)] });
+  type State = { paid: number; coupon?: string };
+  const initialState: State = { paid: 0, coupon: 'welcome' };
+  const charging = Promise.withResolvers<string>();
+  const factory = ({ state, lists, alarms }: SleepingContext<State>) => ({
+    pay: durable(async (flow, amount: number) => {
+      await flow.step('remind', () => alarms.set('remind', { delayMs: 3_600_000 }));
+      const charge = (key: string) => (amount === 1 ? 'old' : new Promise<string>(() => charging.resolve(key)));
+      lists.get('receipts').push(await flow.step('charge', ({ key }) => charge(key)));
+      delete state.coupon;
+      state.paid += amount;
+    }),
+    remind: () => undefined,
+  });
+  const options = { idleMs: 60_000, initialState, stopTimeoutMs: 50 };
+  const { pay } = defineSleeping(old, 'account', factory, options).get('ada');
+  await pay(1);
+  await pay.start(10, { idempotencyKey: 'running' });
+  await pay.start(100, { idempotencyKey: 'queued' });
+  const key = await charging.promise;
+
+  const account = defineAgent({
+    name: 'account',
+    state: { ...initialState, currency: 'EUR' },
+    actions: {
+      async pay({ flow, state, lists, alarms }, amount: number) {
+        await flow.step('remind', () => alarms.set('remind', { delayMs: 3_600_000 }));
+        lists.get('receipts').push(await flow.step('charge', (step) => (amount === 10 ? step.key : 'new')));
+        state.paid += amount;
+      },
+      remind: () => undefined,
+    },
+    queries: {
+      show: async ({ state, lists, alarms }) => ({
+        state: { ...state },
+        receipts: await lists.get('receipts').slice(),
+        alarms: (await alarms.list()).map(({ name }) => name),
+      }),
+    },
+  });
+  const ada = present.agents.host(account).get('ada');
+  await old.stop();
+  await ada.pay.attach('queued').result();
+  expect(await ada.show()).toEqual({
+    state: { paid: 111, currency: 'EUR' },
+    receipts: ['old', key, 'new'],
+    alarms: ['remind'],
   });
 });
 

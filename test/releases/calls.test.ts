@@ -207,7 +207,7 @@ each('the %s hub takes the messages of a site of the other version', async (vers
   const site = await start(other, { mode: 'hybrid', link, dataDir: await directory() });
   const till = versions[other].defineAgent({
     name: 'till',
-    home: 'zone',
+    home: 'byKey',
     actions: { sell: ({ flow }) => flow.call<typeof echo>('echo', 'a').say('sold') },
   });
   expect(await site.agents.host(till).get('shop').sell()).toBe('sold');

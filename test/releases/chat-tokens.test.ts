@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url';
 import type { UIMessageChunk } from 'ai';
 import { MockLanguageModelV4 } from 'ai/test';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { chatAgent } from '../../src/ai-sdk.ts';
+import { defineChat } from '../../src/ai-sdk.ts';
 import { connect } from '../../src/client.ts';
 import { serveClients } from '../../src/http.ts';
 import { createMesh, type Mesh } from '../../src/index.ts';
@@ -16,13 +16,14 @@ import { partsOf, says } from '../integrations/ai-sdk/scripted.ts';
 import { directory, quiet } from '../mesh/mesh-nodes.ts';
 import { lastRelease, releasedPackage } from './releases.ts';
 
-const today = { chatAgent, connect, serveClients, createMesh, chatTransport };
+const today = { connect, serveClients, createMesh, chatTransport };
 
 it('brings each token to a page once, while the model is still writing', { timeout: 900_000 }, async () => {
   const folder = await releasedPackage(lastRelease);
   const load = (name: string) => import(pathToFileURL(join(folder, `dist/${name}.js`)).href);
   const entries = await Promise.all(['index', 'ai-sdk', 'client', 'http', 'react'].map(load));
-  const earlier: typeof today = Object.assign({}, ...entries);
+  const earlier: typeof today & { chatAgent(mesh: Mesh, kind: string, settings: () => object): unknown } =
+    Object.assign({}, ...entries);
   let shown = Promise.withResolvers<void>();
   async function* parts() {
     for (const part of partsOf(says('one two three'))) {
@@ -32,8 +33,7 @@ it('brings each token to a page once, while the model is still writing', { timeo
     }
   }
   const model = new MockLanguageModelV4({ doStream: async () => ({ stream: ReadableStream.from(parts()) }) });
-  async function serve(release: typeof today, mesh: Mesh, kind: string): Promise<string> {
-    release.chatAgent(mesh, kind, () => ({ model }));
+  async function serve(release: typeof today, mesh: Mesh): Promise<string> {
     const server = createServer().listen(0, '127.0.0.1');
     onTestFinished(() => void server.close());
     await once(server, 'listening');
@@ -47,7 +47,9 @@ it('brings each token to a page once, while the model is still writing', { timeo
     coordination: { validators: ['self'] },
   });
   await using current = await createMesh({ ...common, bootstrap: old.status().addresses });
-  const urls = [await serve(earlier, old, 'old'), await serve(today, current, 'new')];
+  earlier.chatAgent(old, 'old', () => ({ model }));
+  current.agents.host(defineChat({ name: 'new', settings: () => ({ model }) }));
+  const urls = [await serve(earlier, old), await serve(today, current)];
   await vi.waitUntil(() => old.agents.messagingFor('new/ada') && current.agents.messagingFor('old/ada'), 60_000);
   const token = await old.access.grant({ subject: 'ada', agents: ['old/ada', 'new/ada'] });
 

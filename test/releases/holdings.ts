@@ -1,7 +1,8 @@
 /** One of everything that a process holds under a lease, for a node of 40d65591 or later. Names start with a tag. */
 import assert from 'node:assert/strict';
-import type { AgentContext, Mesh } from '../../src/index.ts';
+import type { Mesh } from '../../src/index.ts';
 import { hourMs, leave, longWait, type Node, until } from './contents.ts';
+import { isToday, type SleepingContext } from './earlier-agents.ts';
 import { now } from './history.ts';
 import { reportHeld } from './workload.ts';
 
@@ -27,12 +28,17 @@ function acquirers(mesh: Mesh, tag: string, leaseMs: number) {
 }
 
 /** Returns the ids of the instances that this process has started. */
-function defineAgents(mesh: Mesh, tag: string): string[] {
+function defineAgents({ mesh, quorate }: Node, tag: string): string[] {
   const started: string[] = [];
   for (const [kind, options] of Object.entries(agentKinds)) {
-    const notes = ({ id, state = [], save, keepAwake }: AgentContext<string[]>) => {
+    const name = `${tag}-${kind}`;
+    const onStart = ({ id, keepAwake }: Pick<SleepingContext<unknown>, 'id' | 'keepAwake'>): void => {
       started.push(id);
       if (kind === 'awake') keepAwake(new Promise(() => undefined));
+    };
+    const factory = (context: SleepingContext<string[] | undefined>) => {
+      const { state = [], save } = context;
+      onStart(context);
       return {
         async note(text: string) {
           state.push(text);
@@ -41,7 +47,23 @@ function defineAgents(mesh: Mesh, tag: string): string[] {
         },
       };
     };
-    mesh.agents.define(`${tag}-${kind}`, notes, options);
+    if ('idleMs' in options && isToday(quorate)) {
+      const definition = quorate.defineAgent({
+        name,
+        state: { notes: [] as string[] },
+        // A release has saved a bare list.
+        stateVersion: 2,
+        migrate: (notes: string[]) => ({ notes }),
+        local: (context) => onStart(context),
+        actions: {
+          note({ state }, text: string) {
+            state.notes.push(text);
+            return state.notes;
+          },
+        },
+      });
+      mesh.agents.host(definition, options);
+    } else mesh.agents.define(name, factory as never, options as object);
   }
   return started;
 }
@@ -68,7 +90,8 @@ interface HoldOptions {
 const releasers = new Map<string, () => Promise<void>>();
 
 /** Takes everything, and returns the tokens. */
-async function hold({ mesh }: Node, { tag, leaseMs }: HoldOptions) {
+async function hold(node: Node, { tag, leaseMs }: HoldOptions) {
+  const { mesh } = node;
   const { coordination } = mesh;
   const grants = await Array.fromAsync(Object.entries(acquirers(mesh, tag, leaseMs)), async ([name, acquire]) => ({
     name,
@@ -82,7 +105,7 @@ async function hold({ mesh }: Node, { tag, leaseMs }: HoldOptions) {
   const registration = await mesh.registry.register(`${tag}-id`, () => tag, { capabilities: [] }, strong);
   const writer = await streamOf(mesh, tag).open({ graceMs: hourMs });
   await writer.write('first');
-  const started = defineAgents(mesh, tag);
+  const started = defineAgents(node, tag);
   await expectNotes(mesh, tag, ['first']);
   await until(() => mesh.registry.lookup(`${tag}-asleep/0`) === undefined);
 
@@ -214,14 +237,15 @@ async function checkLeft({ mesh }: Node, { tag, tokens }: Holdings): Promise<voi
 }
 
 /** For the same process: it goes on with everything, and no holder or waiter of the killed one is in its way. */
-async function takeOver({ mesh }: Node, { tag, leaseMs, tokens, task: taskToken }: Holdings): Promise<void> {
+async function takeOver(node: Node, { tag, leaseMs, tokens, task: taskToken }: Holdings): Promise<void> {
+  const { mesh } = node;
   const { coordination } = mesh;
   for (const [name, acquire] of Object.entries(acquirers(mesh, tag, leaseMs))) {
     await using grant = await acquire();
     assert.ok(grant.token > Number(tokens[name]), name);
   }
   await mesh.registry.register(`${tag}-id`, () => tag, { capabilities: [] }, strong);
-  const started = defineAgents(mesh, tag);
+  const started = defineAgents(node, tag);
   defineRun(mesh, tag, 'successor', async () => 'successor');
   // All but the one that slept come back without a message.
   await until(() => started.length === 3);

@@ -1,6 +1,7 @@
 /** Messages in each state, an open round and the backlog of a site, for a node of da49738e or later. Keys are tags. */
 import assert from 'node:assert/strict';
 import { hourMs, longWait, type Node, until } from './contents.ts';
+import { byKeyIn } from './earlier-agents.ts';
 
 /** Its action fails for the item 'failed', until the map 'mended' has its key. */
 const inboxOf = ({ mesh, quorate }: Node) =>
@@ -46,7 +47,7 @@ const senderOf = (node: Node) =>
 const kioskOf = (node: Node) =>
   node.quorate.defineAgent({
     name: 'kiosk',
-    home: 'zone',
+    home: byKeyIn(node.quorate),
     actions: { sell: ({ send }, item: string) => send(inboxOf(node), 'sales').take(item) },
   });
 

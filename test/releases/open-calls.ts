@@ -1,24 +1,38 @@
 /** Durable calls that are open while their mesh is upgraded or restored, for a node of ca58568b or later. */
 import assert from 'node:assert/strict';
+import type { AgentKind, DurableMethod, MeshFlow } from '../../src/index.ts';
 import { longWait, type Node } from './contents.ts';
+import { defineSleeping, durableOf, isToday, type SleepingContext } from './earlier-agents.ts';
 
-const defineRefunds = ({ mesh, quorate }: Node) =>
-  mesh.agents.define(
-    'refunds',
-    ({ state }) => ({
-      refund: quorate.durable(async (flow, amount: number) => {
-        const receipt = await flow.step('check', () => crypto.randomUUID());
-        state.paid += amount;
-        await flow.approve('pay', receipt);
-        return { receipt, paid: state.paid };
-      }),
-    }),
-    { idleMs: 300, initialState: { paid: 0 } },
-  );
+async function refund(flow: MeshFlow, state: { paid: number }, amount: number) {
+  const receipt = await flow.step('check', () => crypto.randomUUID());
+  state.paid += amount;
+  await flow.approve('pay', receipt);
+  return { receipt, paid: state.paid };
+}
 
-let refunds: ReturnType<typeof defineRefunds> | undefined;
+type Refunds = { refund: DurableMethod<number, Awaited<ReturnType<typeof refund>>> };
 
-export function hostRefunds(node: Node): ReturnType<typeof defineRefunds> {
+function defineRefunds({ mesh, quorate }: Node): AgentKind<Refunds> {
+  const [idleMs, initialState] = [300, { paid: 0 }];
+  if (!isToday(quorate)) {
+    const factory = ({ state }: SleepingContext<typeof initialState>) => ({
+      refund: durableOf(quorate)((flow, amount: number) => refund(flow, state, amount)),
+    });
+    return defineSleeping(mesh, 'refunds', factory, { idleMs, initialState });
+  }
+  const definition = quorate.defineAgent({
+    name: 'refunds',
+    idleMs,
+    state: initialState,
+    actions: { refund: ({ flow, state }, amount: number) => refund(flow, state, amount) },
+  });
+  return mesh.agents.host(definition);
+}
+
+let refunds: AgentKind<Refunds> | undefined;
+
+export function hostRefunds(node: Node): AgentKind<Refunds> {
   refunds ??= defineRefunds(node);
   return refunds;
 }

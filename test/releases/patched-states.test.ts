@@ -1,12 +1,23 @@
 /** A node of the last release joins a mesh that has patched states already. */
 import { expect, it } from 'vitest';
-import type { AgentContext, Mesh } from '../../src/index.ts';
+import { type AgentContext, defineAgent, type Mesh } from '../../src/index.ts';
 import { watchSaves } from '../agents/shared/states/watch-saves.ts';
 import { addressOf, directory, meet, node } from '../mesh/mesh-nodes.ts';
-import { released } from './released-mesh.ts';
+import { defineSleeping } from './earlier-agents.ts';
+import { isReleased, released } from './released-mesh.ts';
 
-const kinds = { sleeping: { idleMs: 60_000 }, strong: { consistency: 'strong' } } as const;
-const agents = Object.keys(kinds).flatMap((kind) => [10_000, 100_000].map((length) => ({ kind, length })));
+const agents = ['sleeping', 'strong'].flatMap((kind) => [10_000, 100_000].map((length) => ({ kind, length })));
+
+const sleeping = defineAgent({
+  name: 'sleeping',
+  state: { views: 0, text: '' },
+  actions: {
+    view({ state }, length: number) {
+      state.text = 'x'.repeat(length);
+      return ++state.views;
+    },
+  },
+});
 
 function host(mesh: Mesh): Mesh {
   const book = ({ state = { views: 0, text: '' }, save }: AgentContext<{ views: number; text: string }>) => ({
@@ -16,7 +27,9 @@ function host(mesh: Mesh): Mesh {
       return state.views;
     },
   });
-  for (const [kind, options] of Object.entries(kinds)) mesh.agents.define(kind, book, options);
+  mesh.agents.define('strong', book, { consistency: 'strong' });
+  if (isReleased(mesh)) defineSleeping(mesh, 'sleeping', book, { idleMs: 60_000 });
+  else mesh.agents.host(sleeping, { idleMs: 60_000 });
   return mesh;
 }
 

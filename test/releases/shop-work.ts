@@ -1,5 +1,7 @@
 /** What an office and its shop do in `member-to-site.test.ts`. */
 import type * as Quorate from '../../src/index.ts';
+import { byKeyIn } from './earlier-agents.ts';
+import { outboxOf } from './outbox-work.ts';
 
 interface Node {
   readonly mesh: Quorate.Mesh;
@@ -19,7 +21,7 @@ const booksOf = ({ quorate }: Node) =>
 const tillOf = (node: Node) =>
   node.quorate.defineAgent({
     name: 'till',
-    home: 'zone',
+    home: byKeyIn(node.quorate),
     state: { sold: 0 },
     actions: {
       async sell({ state, flow, agents }, item: string) {
@@ -40,8 +42,8 @@ export const shopSteps = {
   beginSale: async (node: Node, item: string) => (await node.mesh.agents.get(tillOf(node), 'shop').sell.start(item)).id,
   endOfSale: ({ mesh }: Node, id: string) => mesh.workflows.get(id).result(),
   async keepInOutbox({ mesh }: Node, item: string) {
-    await mesh.outbox.cast('books/all', item, { method: 'count' });
-    await mesh.outbox.addTask('orders', { input: item });
+    await outboxOf(mesh).cast('books/all', item, { method: 'count' });
+    await outboxOf(mesh).addTask('orders', { input: item });
   },
   booked: (node: Node) => node.mesh.agents.get(booksOf(node), 'all').items(),
   takeOrder: async ({ mesh }: Node) => (await mesh.coordination.tasks('orders').take())?.input,

@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
 import { hourMs, longWait, type Node, until } from './contents.ts';
+import { byKeyIn } from './earlier-agents.ts';
 
 const clerkOf = ({ quorate }: Node) =>
   quorate.defineAgent({
     name: 'clerk',
-    home: 'zone',
+    home: byKeyIn(quorate),
     idleMs: 1_000,
     state: { sold: 0 },
     vote: ({ flow, key }) => key.endsWith('quick') || flow.approve('ballot', key).then(() => true),

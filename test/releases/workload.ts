@@ -1,7 +1,8 @@
-/** A steady load on everything that the validators keep, for a node of ca58568b or later. `history.ts` checks it. */
+/** A steady load on everything that the validators keep, for the last release and today's code. `history.ts` checks it. */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { AgentContext, Mesh } from '../../src/index.ts';
+import type { AgentContext, Mesh, MeshFlow } from '../../src/index.ts';
 import { longWait, type Node, until } from './contents.ts';
+import { defineSleeping, durableOf, isToday, type SleepingContext } from './earlier-agents.ts';
 import { type Fact, now, type Operation, operations, type Remains } from './history.ts';
 import { hostRefunds } from './open-calls.ts';
 
@@ -45,23 +46,46 @@ const tallyOf = ({ agents }: Mesh, kind: string) => agents.get<ReturnType<typeof
 const stopping = new AbortController();
 let running: Promise<unknown> | undefined;
 
+async function add(flow: MeshFlow, state: { sum: number }): Promise<number> {
+  await flow.step('work', (step) => use(`call ${flow.id}`, step));
+  return ++state.sum;
+}
+
+/** The last release hosts the kind from a factory, beside today's nodes with a definition. */
+function hostDurable({ mesh, quorate }: Node): void {
+  const [idleMs, initialState] = [300, { sum: 0 }];
+  if (isToday(quorate)) {
+    const definition = quorate.defineAgent({
+      name: 'durable',
+      idleMs,
+      state: initialState,
+      actions: { add: ({ flow, state }) => add(flow, state), get: ({ state }) => state.sum },
+    });
+    mesh.agents.host(definition);
+    return;
+  }
+  const durable = durableOf(quorate);
+  const factory = ({ state }: SleepingContext<typeof initialState>) => ({
+    add: durable((flow) => add(flow, state)),
+    get: durable(() => state.sum),
+  });
+  defineSleeping(mesh, 'durable', factory, { idleMs, initialState });
+}
+
 /** Hosts the agents, and works on the tasks and runs. */
 async function serve(node: Node): Promise<void> {
   const { mesh, quorate } = node;
   hostRefunds(node);
-  mesh.agents.define(
-    'durable',
-    ({ state }) => ({
-      add: quorate.durable(async (flow) => {
-        await flow.step('work', (step) => use(`call ${flow.id}`, step));
-        return ++state.sum;
-      }),
-      get: quorate.durable(() => state.sum),
-    }),
-    { idleMs: 300, initialState: { sum: 0 } },
-  );
+  hostDurable(node);
   mesh.agents.define('strong', tally, { consistency: 'strong', concurrency: 1 });
-  mesh.agents.define('sleeper', tally, { idleMs: 300, concurrency: 1 });
+  const sleeper = quorate.defineAgent({
+    name: 'sleeper',
+    idleMs: 300,
+    state: { sum: 0 },
+    actions: { add: ({ state }) => ++state.sum },
+    queries: { get: ({ state }) => state.sum },
+  });
+  mesh.agents.host(sleeper);
   mesh.workflows.define('two-steps', async (flow) => {
     for (const name of ['first', 'second']) await flow.step(name, (step) => use(`run ${flow.id}`, step));
     return flow.id;

@@ -12,6 +12,7 @@ from types import FunctionType
 from . import Mesh, connect
 from ._definition import Definition, _own_definition
 from ._values import loads
+from .serving._defining import agent
 from .serving._serving import key_of
 from .serving._state import State
 
@@ -45,7 +46,7 @@ async def _serve(opener: str, definitions: list[Definition], ready: int) -> None
     async with connect() as mesh:
         for definition in definitions:
             mesh._definitions.setdefault(key_of(definition), definition)
-        mesh.agent(opener)(problem_of)
+        mesh.host(agent(opener)(problem_of))
         async with mesh.serving(drain_timeout=0):
             os.write(ready, b"ready\n")
             await asyncio.to_thread(sys.stdin.read)  # It ends with the command.

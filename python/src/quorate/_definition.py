@@ -21,10 +21,9 @@ class Definition:
     kind: type | None = None
     state_type: Any = Any
     migrate: Callable[[Any, int], Any] | None = None
-    is_durable: bool = False  # Only durable calls change the state, and each call has its own copy.
     plain_class: type | None = None
     receiver: tuple[object, ...] = ()  # The instance of `plain_class`, once it is hosted.
-    is_lenient: bool = False  # It has the rules of `mesh.agent` and `mesh.workflow`.
+    is_lenient: bool = False  # It has the rules of `mesh.workflow`.
 
     @property
     def name(self) -> str:

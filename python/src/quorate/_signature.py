@@ -46,7 +46,7 @@ class Signature:
         every = parameters_of(function)
         if len(every) < skip:
             raise TypeError(
-                f"{function} has too few parameters. Begin with self in a method, then flow if it is durable."
+                f"{function} has too few parameters. Begin with self in a method, then flow in a voter or bidder."
             )
         self.function = function
         inner = inspect.unwrap(function)

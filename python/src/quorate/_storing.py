@@ -8,7 +8,7 @@ from numbers import Number
 from typing import Any
 
 from ._hints import Hinted, is_array
-from ._parts import ATOMS, ROWS, change_parts, declared_fields, is_model, is_record, parts_of
+from ._parts import ATOMS, ROWS, declared_fields, is_model, is_record, parts_of
 from ._types import Unresolved, convert, invalid
 from ._values import Exact, Refusal, dumps, loads, with_types
 from .errors import InvalidArgumentError
@@ -54,15 +54,6 @@ def _check(compare: Callable[[Any, Any], None], value: object, restored: object,
     except Refusal as refusal:
         refusal.args = (f"{refusal}{why}",)
         raise invalid(refusal, name) from None
-
-
-def adopt(value: Any, restored: Any) -> Any:
-    """Replace the parts of a value that were restored as another type. The rest stays, since code may refer to it."""
-    if _class_of(value) is not _class_of(restored) or is_array(value):
-        return restored
-    fields = declared_fields(type(value)) or {}
-    others = {at: one for at, one in parts_of(restored).items() if not getattr(fields.get(at), "exclude", False)}
-    return change_parts(value, lambda at, part: adopt(part, others[at]) if at in others else part)
 
 
 def _class_of(record: object) -> type:

@@ -34,10 +34,10 @@ export interface AgentKind<Api = AnyApi, View = unknown> extends AsyncDisposable
 
 /** Sends to one agent, as the reference of `Agents.get` does. */
 export interface KeyedMessaging extends Pick<Messaging, 'call' | 'stream'> {
-  /** Whether its kind has the options that durable methods need. */
+  /** Whether its kind may have actions. */
   readonly mayBeDurable: boolean;
-  /** Whether a caller's mistake is an error, as for the kinds of `defineAgent`. */
-  readonly isStrict?: boolean;
+  /** Whether its kind is known to come from `defineAgent`. */
+  readonly isDefined?: boolean;
   /** Whether the method is among the `retryQueries` of its kind. */
   isRepeatable?(method: string): boolean;
   /** Whether the agent is across a link. */
@@ -88,7 +88,7 @@ export interface KeyedAgent {
 export interface AgentError {
   /** Milliseconds since 1970. */
   readonly at: number;
-  /** The method that threw. Empty if the agent failed as a whole, as when its factory throws. */
+  /** The method that threw. Empty if the agent failed as a whole, as when its `local` throws. */
   readonly where: string;
   readonly message: string;
 }
@@ -107,7 +107,7 @@ export interface AgentDetails extends FeatureAgentDetails, Pick<KeyedAgent, 'id'
   readonly keptBy?: string;
   /** The length of each list. */
   readonly lists: Readonly<Record<string, number>>;
-  /** What its factory or a plain method last threw, while that host runs. A failed durable call is a failed run. */
+  /** What its `local` or a query last threw, while that host runs. A failed action is a failed run. */
   readonly lastError: AgentError | undefined;
   /**
    * The first 50 delayed messages that it has sent, or that wait for it in its own home, if there are any. A message
@@ -178,22 +178,22 @@ export interface Agents extends FeatureAgents {
    */
   host<Api, View>(definition: AgentDefinition<Api, View>, options?: HostOptions): AgentKind<Api, View>;
   /**
-   * Declares that this process can host agents of a kind. Use it for agents that always run, and otherwise `host`.
+   * Declares that this process can host the supervised agents of a kind, which always run. For durable ones, see `host`.
    * Throws `INVALID_ARGUMENT`, and `ALREADY_EXISTS` if this process already hosts the kind, unless `replace` is set.
    *
    * @example
    * mesh.agents.define('researcher', ({ id, state }) => new Researcher(id, state), { capabilities: ['research'] });
    */
-  define<Api extends AgentHandler, State extends object, Input = Value, View = unknown>(
+  define<Api extends AgentHandler, State extends object, Input = Value>(
     kind: string,
     factory: (context: Omit<AgentContext<State, Input>, 'state'> & { readonly state: State }) => Api | Promise<Api>,
-    options: AgentKindOptions<State, View> & { readonly initialState: State },
-  ): AgentKind<Api, View>;
-  define<Api extends AgentHandler, State = Value, Input = Value, View = unknown>(
+    options: AgentKindOptions<State> & { readonly initialState: State },
+  ): AgentKind<Api>;
+  define<Api extends AgentHandler, State = Value, Input = Value>(
     kind: string,
     factory: AgentFactory<Api, State, Input>,
-    options?: AgentKindOptions<State, View>,
-  ): AgentKind<Api, View | undefined>;
+    options?: AgentKindOptions<State>,
+  ): AgentKind<Api>;
   /**
    * Starts an agent on a node that hosts the kind, and resolves when it can be called.
    * If an agent with that id and kind is already running, resolves with that agent.
@@ -201,7 +201,7 @@ export interface Agents extends FeatureAgents {
    * `TIMED_OUT` and `INVALID_ARGUMENT`.
    *
    * @remarks
-   * An agent with `idleMs` is woken, and keeps the `input` of its first start until it is deleted.
+   * A durable agent is woken, and keeps the `input` of its first start until it is deleted.
    *
    * An agent never starts without its saved state. While that is out of reach, `list` shows it as `waiting`, and health
    * warns after 10 s. See `resume`.
@@ -213,7 +213,7 @@ export interface Agents extends FeatureAgents {
   start<Api = AnyApi>(kind: string, options?: StartOptions): Promise<StartedAgent<Api>>;
   /**
    * Ends an agent and its children, wherever they run. Resolves when the agent can no longer be called.
-   * Resolves with false if there is no such agent. An agent with `idleMs` falls asleep, and its next message wakes it.
+   * Resolves with false if there is no such agent. A durable agent falls asleep, and its next message wakes it.
    */
   stop(id: AgentId, options?: Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<boolean>;
   /**
@@ -223,7 +223,7 @@ export interface Agents extends FeatureAgents {
    *
    * @remarks
    * It also deletes the agent's lists, alarms, streams, documents, and durable calls with their child workflows. No
-   * steps are undone. With `idleMs`, messages in its mailbox are refused, and a later one creates a new agent. For an
+   * steps are undone. Messages in the mailbox of a durable agent are refused, and a later one creates a new agent. For an
    * hour, a repeat of a deleted durable call is refused, so that no retry brings the agent back.
    *
    * Documents go only if the agent exists, or if the id is `KIND/KEY` of a defined kind. `deleteAll` takes only those of
@@ -231,7 +231,7 @@ export interface Agents extends FeatureAgents {
    */
   delete(id: AgentId, options?: Pick<StartOptions, 'signal' | 'timeoutMs'> & DeleteAgentOptions): Promise<boolean>;
   /**
-   * Yields the agents of a kind with `idleMs` or `consistency: 'strong'` whose ids are `KIND/KEY`, ordered by key. It reads
+   * Yields the agents of a durable kind, or of one with `consistency: 'strong'`, whose ids are `KIND/KEY`, ordered by key. It reads
    * them in pages, and wakes none. `after` continues behind a key. A `prefix` such as `shop-7/` asks only the home of
    * those keys. Throws `NO_QUORUM`.
    *
@@ -259,7 +259,7 @@ export interface Agents extends FeatureAgents {
   find(criteria?: Criteria, options?: FindOptions): Promise<FoundAgents>;
   /** Reads what the validators keep of an agent, without waking it. Resolves with undefined if they have no record. */
   inspect(id: AgentId, options?: InspectOptions): Promise<AgentDetails | undefined>;
-  /** Counts the agents of each kind with `idleMs`. It takes the same time for any number. */
+  /** Counts the agents of each durable kind. It takes the same time for any number. */
   kinds(options?: Pick<StartOptions, 'signal' | 'timeoutMs'> & AcrossHomes): Promise<readonly KindCount[]>;
   /**
    * Deletes the agents of a kind whose ids are `KIND/KEY`, like `delete`. Resolves with their number. If a home that may
@@ -280,12 +280,12 @@ export interface Agents extends FeatureAgents {
    *
    * @remarks
    * Calls wait for at most `startTimeoutMs` plus ten seconds. Streamed calls end, and one that has not begun fails with
-   * `REJECTED` and can be opened again. An agent with `idleMs` can be moved only while it is awake.
+   * `REJECTED` and can be opened again. A durable agent can be moved only while it is awake.
    */
   move(id: AgentId, options?: { readonly to?: NodeId } & Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<void>;
   /**
-   * Returns the agents that the mesh keeps running and those that ended or failed recently, ordered by id. Of those with
-   * `idleMs`, it has the awake ones. Of those with `home`, it has only this node's: `all` lists the others.
+   * Returns the agents that the mesh keeps running and those that ended or failed recently, ordered by id. Of the durable
+   * ones, it has the awake ones. Of those with `home`, it has only this node's: `all` lists the others.
    */
   list(): readonly AgentStatus[];
   /**
@@ -323,7 +323,7 @@ export interface Agents extends FeatureAgents {
   messagingFor(id: AgentId): KeyedMessaging | undefined;
   /**
    * Yields what the kind's `publish` makes of the stored state: now, and whenever that changes. It wakes no agent, and
-   * may skip to the latest view. A new or deleted agent has the view of `initialState`, or else undefined.
+   * may skip to the latest view. A new or deleted agent has the view of the definition's `state`.
    * Throws `INVALID_ARGUMENT` without `publish`, `NOT_FOUND` for an unknown kind, and `HANDLER_FAILED` if `publish` throws.
    * Without a host or a quorum, it waits.
    */
@@ -357,7 +357,7 @@ export interface Agents extends FeatureAgents {
    * Moves agents to better nodes: first agents whose placement rules are violated, then agents on crowded nodes.
    * Resolves with the planned moves; `dryRun` only plans them. In a balanced mesh nothing moves.
    * An agent that has just started or moved stays where it is, so call this again later.
-   * Agents with `idleMs` are not moved.
+   * Durable agents are not moved.
    */
   rebalance(options?: RebalanceOptions): Promise<Rebalancing>;
   /**

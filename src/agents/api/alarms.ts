@@ -51,7 +51,7 @@ export type AlarmStatus = ScheduleTiming & {
  *
  * If the method throws or times out, or the agent has no host or was stopped, the call is retried after 1, 2, 4 …
  * seconds, and eventually hourly. The validators' health then has the finding `alarms`, and the fifth failure is
- * logged. A call fails for good with a `NonRetryableError`, or when the run of a durable method fails. From its fifth
+ * logged. A call fails for good with a `NonRetryableError`, or when the run of an action fails. From its fifth
  * attempt on, a recurring alarm's call also fails if the next tick comes before the next attempt.
  *
  * A deploy ends the long pauses: when a host defines the kind or leaves, the calls that have failed six times or more
@@ -70,7 +70,7 @@ export interface AgentAlarms {
    *
    * @remarks
    * Replacing an alarm drops its call if the method has not begun, so a handler may set its own alarm again. A `set` in
-   * the factory drops no call, since that call may be what woke the agent. A recurring alarm skips its ticks until the
+   * the factory or in `local` drops no call, since that call may be what woke the agent. A recurring alarm skips its ticks until the
    * previous call, or its durable run, has ended.
    *
    * With a `method`, the name may be any text, such as the id of a tool call. Beyond 100 characters, `list` shows a hash in

@@ -1,6 +1,7 @@
 /** The types of `defineAgent`. */
 
 import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type { ChainLimits } from '../../base/chain.ts';
 import type { MethodMetadata } from '../../crdt/registry/record.ts';
 import type { FeatureContext } from '../../features/api.ts';
 import type { AuctionState, Ballot, Proposal } from '../../protocols/coordination/coordination.ts';
@@ -10,7 +11,7 @@ import type { Agents } from './agents.ts';
 import type { AgentAlarms } from './alarms.ts';
 import type { DurableMethod } from './durable.ts';
 import type { AgentContext } from './factory.ts';
-import type { AgentList } from './lists.ts';
+import type { AgentList, AgentLists } from './lists.ts';
 import type { AgentKindOptions, HostOptions } from './options.ts';
 
 /** `T`, read-only at every depth. */
@@ -22,27 +23,33 @@ export type Frozen<T> = T extends string | number | bigint | boolean | null | un
       ? { readonly [Name in keyof T]: Frozen<T[Name]> }
       : T;
 
-interface CommonContext extends Pick<AgentContext, 'id' | 'kind' | 'input' | 'keepAwake'> {
+interface CommonContext extends Pick<AgentContext, 'id' | 'kind' | 'input'> {
   /** The key that was given to `get`. The agent's `id` is `KIND/KEY`. */
   readonly key: string;
   /** The agents of the mesh. An action queries them inside a step, and calls their actions with `flow.call`. */
   readonly agents: Agents;
+  /**
+   * Keeps the agent awake until the promise settles. Use it for work that outlasts its method. A rejection is logged. If
+   * the node drains or stops meanwhile, the agent wakes on another host, or when one is back.
+   */
+  keepAwake(work: PromiseLike<unknown>): void;
 }
 
 /** The argument of `local`. `signal` aborts when the agent falls asleep or moves. */
-export interface LocalContext<State>
-  extends CommonContext,
-    Pick<AgentContext, 'lists' | 'alarms' | 'streams' | 'signal'> {
+export interface LocalContext<State> extends CommonContext, Pick<AgentContext, 'alarms' | 'streams' | 'signal'> {
   readonly state: Frozen<State>;
+  readonly lists: AgentLists;
 }
 
 /** The first argument of an action. */
 export interface ActionContext<State, Local = unknown>
   extends CommonContext,
     FeatureContext,
-    Pick<AgentContext, 'lists' | 'streams'> {
+    Pick<AgentContext, 'streams'> {
   /** Change it freely, outside of steps. It is stored with the lists when the action returns, and not if it throws. */
   readonly state: State;
+  /** For what keeps growing, such as the messages of a chat. */
+  readonly lists: AgentLists;
   /** The steps and waits of this call. After a crash or a sleep the action runs again, and skips its finished steps. */
   readonly flow: MeshFlow;
   /** Outside of a step, each call is a step of its own. So it takes effect at once, even if the action throws later. */
@@ -137,7 +144,7 @@ export type AgentApi<Actions, Queries> = {
 /** The argument of `defineAgent`. `Action` and `Query` are the names of its methods. */
 export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action extends string, Query extends string>
   extends Omit<HostOptions, 'replace'>,
-    Pick<AgentKindOptions, 'description' | 'stateVersion' | 'patches' | 'chain'> {
+    Pick<AgentKindOptions, 'description'> {
   /** The name of the kind. The ids of its agents are `NAME/KEY`. */
   readonly name: string;
   /**
@@ -155,11 +162,29 @@ export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action
    * Returns what an agent keeps only while it is awake, such as a connection or a cache. It runs at each wake, and the
    * result's `[Symbol.asyncDispose]` or `[Symbol.dispose]` at each sleep. Write it above the methods, so that they get
    * its type.
+   *
+   * @remarks
+   * If it throws, the host emits `agentFailed`, and waiting messages fail with `REJECTED`, whose cause is `AGENT_FAILED`.
+   * The next message tries again, after a pause that grows from 0.1 to 30 s. It fails at once if more than a second of
+   * that pause is left.
    */
   readonly local?: (context: LocalContext<NoInfer<State>>) => Local | Promise<Local>;
   /**
    * Methods that change the agent. Each takes its context and at most one message. Calls are stored, run one at a time
    * in order, and go on elsewhere after a crash. All side effects belong in `flow.step`.
+   *
+   * @remarks
+   * - The host cannot be a browser.
+   * - Calls run in the order in which they were stored, unless `order` lets users take turns. The calls that one node or
+   *   client makes for one subject are stored in the order in which they were made, also through a crash.
+   * - Callers also get `start` and `attach`. To pass options without a message, write `start(undefined, options)`.
+   * - The agent can sleep while a call waits for an approval, an event, a time or a child.
+   * - A rerun and `continueAsNew` go to the end of the queue. A rerun sees the current state with the old results of its
+   *   steps, so compute from the state outside of steps.
+   * - A call that waits for itself, directly or through other agents or a child workflow, fails with `CONFLICT` after
+   *   about 0.2 s. A cycle of queries with `concurrency: 1` is logged, and ends at its timeout.
+   * - When a host stops, running steps get 40 s to finish, and the call continues elsewhere. It is stuck if its action no
+   *   longer exists there.
    */
   readonly actions?: Actions & Record<Action, Method<ActionContext<State, Local>>>;
   /** Methods that only read. They answer at once, even while an action waits. An async generator streams its reply. */
@@ -258,8 +283,25 @@ export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action
    * A caller who gives up while the agent wakes may get `UNKNOWN_OUTCOME` instead of `NOT_DELIVERED`.
    */
   readonly eager?: boolean;
-  /** As for {@link AgentKindOptions.order}, but the default is `turns`. */
-  readonly order?: 'turns' | 'arrival';
+  /**
+   * The order of the calls of an agent's actions. With `arrival`, they run as they were stored. With `turns`, subjects take
+   * turns, so that the many calls of one user do not hold up the others. The calls of one subject still keep their order,
+   * and a call without a subject neither overtakes nor is overtaken.
+   *
+   * @defaultValue `turns`
+   */
+  readonly order?: 'arrival' | 'turns';
+  /**
+   * The names of all changes that the actions have or had behind `flow.patched`. A call that has taken another
+   * patch is `stuck` until a host lists it. Write `[]` from the first release on, so that a rollback to it is safe.
+   * Default: no list, and any call goes on whose steps match.
+   */
+  readonly patches?: readonly string[];
+  /**
+   * Limits the chains of calls that pass through these agents, so that a loop ends by itself. A run beyond a limit fails
+   * with a `NonRetryableError` whose `code` is `CHAIN_LIMIT`, before its code runs. Default: a `maxDepth` of 10,000.
+   */
+  readonly chain?: ChainLimits;
   /** By method: its description, and a Standard Schema that checks each message before it is stored. Tools show both. */
   readonly methods?: NoInfer<{
     readonly [Name in Action | Query]?: Omit<MethodMetadata, 'input'> & {
@@ -268,14 +310,38 @@ export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action
   }>;
   /**
    * Returns the fields by which `agents.find` and calls by criteria find the agent, also while it sleeps. Criteria name
-   * them as `custom`. See {@link AgentKindOptions.metadata}.
+   * them as `custom`. They are indexed by the commit that stores the state. Any host may call it, so use only the state.
+   *
+   * @remarks
+   * - If it throws, or returns more than 64 values or 4 KiB, the action fails with `INVALID_METADATA`. An agent
+   *   whose stored state has that effect still wakes, without these fields.
+   * - When its source text, `version` or `stateVersion` changes, in a deploy or a rollback, the newest host indexes all
+   *   stored states in the background, and wakes no agent. Raise `version` if only a function that it calls changes.
+   * - Each change of the result is also sent to every registry, so leave out what changes with every call.
    */
   readonly metadata?: (state: NoInfer<State>) => Readonly<Record<string, unknown>>;
-  /** Returns what watchers may see of the state. Any host may call it without waking the agent. */
+  /**
+   * Returns what watchers may see of the state. Any host may call it without waking the agent, so use only the state.
+   *
+   * @remarks
+   * A host reads the whole state for each change, so keep bulk data in lists. A new `publish` also applies to sleeping
+   * agents. A client needs `read` on the agent, and sees nothing else of its state.
+   */
   readonly publish?: (state: NoInfer<State>) => View;
+  /**
+   * Raise it when a field of the state changes its name or its meaning. Once an agent has accepted a call of an action
+   * under this version, it wakes only on hosts that have it too. `flow.version` is the version under which a call was
+   * accepted. Default 1.
+   */
+  readonly stateVersion?: number;
   /**
    * Returns a state of the earlier version `from` in today's shape. Needed from `stateVersion` 2 on. A new field needs
    * neither.
    */
   readonly migrate?: (state: never, from: number) => NoInfer<Partial<State>>;
+  /**
+   * For a kind that was supervised and eventual: combines the states that both sides of a partition had saved, when the
+   * agent next wakes. See {@link AgentKindOptions.merge}. Default: the state of the larger side is kept.
+   */
+  readonly merge?: (state: NoInfer<State> | undefined, other: NoInfer<State>) => NoInfer<State>;
 }

@@ -1,25 +1,17 @@
-/** The factory of an agent, and what it receives. */
+/** The factory of a supervised agent, and what it receives. */
 
 import type { AgentId, Value } from '../../base/value.ts';
 import type { AgentHandler } from '../../protocols/messaging/messaging.ts';
 import type { AgentStreams } from '../../work/streams/streams.ts';
 import type { AgentAlarms } from './alarms.ts';
-import type { AgentLists } from './lists.ts';
 import type { AnyApi, StartedAgent, StartOptions } from './starting.ts';
 
 /** The argument of an agent's factory. Its functions can be destructured. */
 export interface AgentContext<State = Value, Input = Value> extends RunContext<State, Input> {
-  /**
-   * Keeps an agent with `idleMs` awake until the promise settles. Use it for work that outlasts its handler. A
-   * rejection is logged. If the node drains or stops meanwhile, the agent wakes on another host, or when one is back.
-   */
-  keepAwake(work: PromiseLike<unknown>): void;
   /** Calls of the agent's own methods at later times. They outlast its process, and wake it. */
   readonly alarms: AgentAlarms;
-  /** The agent's durable streams. It stays awake while it has one open. */
+  /** The agent's durable streams. A durable agent stays awake while it has one open. */
   readonly streams: AgentStreams;
-  /** For what keeps growing, such as the messages of a chat. Needs `idleMs`. */
-  readonly lists: AgentLists;
 }
 
 /** The part of the context that describes one run of the agent. */
@@ -33,9 +25,6 @@ export interface RunContext<State = Value, Input = Value> {
   /**
    * Saves the state that the agent receives at its next start, on any node. Pass the whole state, of up to 64 MiB: only
    * the changed parts are sent. The state is kept until `agents.delete`, even if the agent ends.
-   *
-   * An agent with durable methods needs no `save`. Inside those methods it replaces the state, and elsewhere it throws
-   * `NOT_PERMITTED`.
    *
    * @remarks
    * It takes one commit, and resolves when a quorum has the state on disk.
@@ -61,20 +50,14 @@ export interface RunContext<State = Value, Input = Value> {
    * Send it with each write, so that a database can reject an older run.
    */
   readonly token: number | undefined;
-  /**
-   * Ends the agent because its work is done. With `restart: 'permanent'` it starts again. With `idleMs` it falls asleep
-   * once its mailbox is empty.
-   */
+  /** Ends the agent because its work is done. With `restart: 'permanent'` it starts again. */
   done(): void;
-  /**
-   * Ends the agent with an error. It starts again, unless `restart` is `temporary`. With `idleMs`, `agentFailed` is
-   * emitted, and waiting messages go to a new instance.
-   */
+  /** Ends the agent with an error. It starts again, unless `restart` is `temporary`. */
   fail(error: unknown): void;
   /**
    * Starts a child agent, which ends when this agent ends. Give each child an id: the factory runs again after each
    * restart or move, and then finds the same child instead of starting another.
-   * An agent with `idleMs` cannot have children, because they would end at each sleep. Use `agents.get` there.
+   * The child must be of a supervised kind. For a durable agent, use `agents.get`.
    */
   startChild<Api = AnyApi>(kind: string, options?: StartOptions): Promise<StartedAgent<Api>>;
 }
@@ -82,11 +65,6 @@ export interface RunContext<State = Value, Input = Value> {
 /**
  * Creates the agent: a function, an object of methods, or an instance of a class.
  * The mesh calls the agent's `[Symbol.asyncDispose]`, if it has one, when the agent ends on this node.
- *
- * @remarks
- * If the factory of an agent with `idleMs` throws, the host emits `agentFailed`, and waiting messages fail with
- * `REJECTED`, whose cause is `AGENT_FAILED`. The next message tries again, after a pause that grows from 0.1 to 30 s.
- * It fails at once if more than a second of that pause is left.
  */
 export type AgentFactory<Api extends AgentHandler, State, Input> = (
   context: AgentContext<State, Input>,

@@ -1,6 +1,6 @@
-/** Memory that grows: a save stores only what was added to a list, and a wake loads none of it. */
+/** Memory that grows: an action stores only what was added to a list, and a wake loads none of it. */
 
-/** Changes are stored together with the state: by the next `save`, or when the durable method ends. */
+/** Changes are stored together with the state, when the action returns. */
 export interface AgentList<T> extends AsyncIterable<T> {
   readonly length: number;
   /** Appends copies of the items, and returns the new length. Throws `UNSUPPORTED_VALUE` and `LIMIT_EXCEEDED`. */
@@ -16,7 +16,7 @@ export interface AgentList<T> extends AsyncIterable<T> {
   slice(start?: number, end?: number): Promise<T[]>;
 }
 
-/** The lists of one agent with `idleMs`: up to 64, with names of 1 to 64 characters. */
+/** The lists of one durable agent: up to 64, with names of 1 to 64 characters. */
 export interface AgentLists {
   /** Returns a handle. A list that was never written is empty. `T` is not checked. */
   get<T = unknown>(name: string): AgentList<T>;

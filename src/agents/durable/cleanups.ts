@@ -1,52 +1,50 @@
 /** The host's side of `onDelete`: the workflow of a kind's cleanups (`work/workflows/journal/cleanups.ts`). */
 
 import * as v from 'valibot';
+import { copies } from '../../base/copies.ts';
 import { withPatches } from '../../base/encoding/patch.ts';
 import { QuorateError } from '../../base/errors.ts';
-import type { OnDelete } from '../../base/forwarding.ts';
+import { forwarded } from '../../base/forwarding.ts';
 import type { Runtime } from '../../base/runtime/runtime.ts';
 import type { Value } from '../../base/value.ts';
 import type { Homes } from '../../work/homes/homes.ts';
 import { entriesOf } from '../../work/workflows/handles/journal-pages.ts';
 import { cleanupInput, stateNote } from '../../work/workflows/journal/cleanups.ts';
 import type { MeshFlow } from '../../work/workflows/mesh-flow.ts';
-import type { KindConfig } from '../shared/kinds/kind-options.ts';
+import type { Agents } from '../api/agents.ts';
 import { openState } from '../shared/states/stored-form.ts';
+import type { Definition, RunCode } from './definition/definition.ts';
 
 export interface CleanupParts extends Pick<Runtime, 'onError'> {
   readonly homes: Homes;
+  readonly agents: Agents;
 }
 
 /** About ten minutes, in which a deploy can replace a host whose code is too old for the state. */
 const readRetries = 15;
 
-export function cleanupCodeOf(
-  parts: CleanupParts,
-  config: KindConfig,
-): ((flow: MeshFlow, input: unknown) => Promise<void>) | undefined {
-  const { onDelete } = config;
+export function cleanupCodeOf(parts: CleanupParts, definition: Definition): RunCode | undefined {
+  const { onDelete, watchClients } = definition;
   if (onDelete === undefined) return undefined;
-  // The marks of a client's code say how it is replayed.
-  return Object.assign((flow: MeshFlow, input: unknown) => cleanUp(parts, config, onDelete, flow, input), onDelete);
+  const code: RunCode = (flow, input) => cleanUp(parts, definition, flow, input);
+  // `workflows.define` knows the code of clients by these keys.
+  return watchClients === undefined ? code : Object.assign(code, { [forwarded]: true, [copies]: watchClients });
 }
 
-async function cleanUp(
-  parts: CleanupParts,
-  config: KindConfig,
-  onDelete: OnDelete<MeshFlow>,
-  flow: MeshFlow,
-  input: unknown,
-): Promise<void> {
+async function cleanUp(parts: CleanupParts, definition: Definition, flow: MeshFlow, input: unknown): Promise<void> {
+  const { name: kind, onDelete } = definition;
   if (!v.is(cleanupInput, input))
     throw new QuorateError('NOT_PERMITTED', 'onDelete cannot continue as new. Move the loop into a child workflow.');
   const read = async ({ signal }: { readonly signal: AbortSignal }): Promise<Value> => {
     const stored = await storedState(parts, input.run, signal);
-    openState(config, stored); // A state that this code cannot open fails the attempt, and not the run.
+    openState(definition, stored); // A state that this code cannot open fails the attempt, and not the run.
     return stored;
   };
   try {
     const stored = await flow.step('last state', read, { retries: readRetries });
-    await onDelete(flow, input.agent, openState(config, stored).state as object);
+    const { agent: id } = input;
+    const { state } = openState(definition, stored);
+    await onDelete?.({ id, kind, key: id.slice(kind.length + 1), state, flow, agents: parts.agents });
   } catch (error) {
     // Nobody waits for the result, and an erasure deletes the failed run.
     parts.onError(error, `onDelete in run '${flow.id}'`);

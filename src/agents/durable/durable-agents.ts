@@ -1,5 +1,5 @@
 /**
- * The agents of the kinds with `idleMs`. Such an agent is a record with the validators. A message wakes it, and it is in
+ * The agents of `defineAgent`. Such an agent is a record with the validators. A message wakes it, and it is in
  * the registry only while it is awake. Its durable calls are runs in the journal of its home.
  */
 
@@ -21,12 +21,12 @@ import { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
 import type { AgentDetails, AgentStatus, Agents, KindCount } from '../api/agents.ts';
 import type { StartOptions } from '../api/starting.ts';
 import type { KindHost } from '../shared/hosts/kind-hosts.ts';
-import type { AgentFeatures } from '../shared/kinds/context.ts';
-import type { HostedKind } from '../shared/kinds/kind-options.ts';
 import { refusalInWords } from '../shared/placement/explain.ts';
 import { CallCycles } from './calls/call-cycles.ts';
 import { DurableHost } from './calls/durable-host.ts';
+import type { Definition } from './definition/definition.ts';
 import { Deploys } from './deploys/deploys.ts';
+import { KindWorkflows } from './kind-workflows.ts';
 import { AgentSearch } from './search/agent-search.ts';
 import type { SleepingKinds } from './sleep/kinds.ts';
 import { awakeAnswer, type awakeRequest, hostId, type SleepOptions } from './sleep/requests.ts';
@@ -37,12 +37,10 @@ import { defaultTimeoutMs } from './sleep/waker.ts';
 import { serveViews } from './views/view-host.ts';
 import { ViewWatches } from './views/view-watches.ts';
 
-export interface DurableAgentsParts extends Omit<SleepParts, 'durable' | 'attachRunner'> {
+export interface DurableAgentsParts extends Omit<SleepParts, 'durable' | 'verbs'> {
   readonly client: CommandClient;
-  readonly features: AgentFeatures;
   readonly deadlocks: Deadlocks;
   readonly workflows: HomeWorkflows;
-  readonly kinds: ReadonlyMap<string, HostedKind>;
   /** As `Agents.move`, which also moves an agent that runs under a spec. */
   readonly move: Agents['move'];
 }
@@ -57,13 +55,13 @@ const countMs = 1_000;
 export class DurableAgents {
   /** Durable calls go on until their agents have left, which is after the node's workflows have stopped. */
   readonly runs: HomeWorkflows;
-  readonly attachRunner: SleepParts['attachRunner'];
   readonly sleep: Sleep;
   readonly kinds: SleepingKinds;
   readonly deploys: Deploys;
   readonly views: ViewWatches;
   readonly search: AgentSearch;
   readonly #parts: DurableAgentsParts;
+  readonly #workflows: KindWorkflows;
 
   constructor(parts: DurableAgentsParts) {
     const { homes, messaging, workflows } = parts;
@@ -72,16 +70,32 @@ export class DurableAgents {
     const durable = new DurableHost(homes, this.runs, messaging);
     messaging.dispatcher.durable = durable;
     messaging.watchCall = new CallCycles({ ...parts, workflows: this.runs }).watch;
-    this.attachRunner = (...instance) => durable.attach(...instance);
-    this.sleep = new Sleep({ ...parts, durable, attachRunner: this.attachRunner });
+    this.sleep = new Sleep({ ...parts, durable, verbs: workflows.root.worker.verbs.ofActions });
     const { kinds } = this.sleep;
     this.kinds = kinds;
     messaging.unheard = new StoredKinds({ ...parts, kinds });
     const workers = [workflows.root.worker, this.runs.root.worker] as const;
     this.deploys = new Deploys({ ...parts, workers, kinds, take: (id) => this.#bringHere(id) });
-    serveViews(parts, parts.kinds);
+    this.#workflows = new KindWorkflows(parts);
+    serveViews(parts, this.sleep.hosted);
     this.views = new ViewWatches({ ...parts, kinds });
     this.search = new AgentSearch({ ...parts, kinds });
+  }
+
+  /** Gives dry runs and the workflows of a kind its definition. Returns the function that ends that. */
+  define(definition: Definition): () => Promise<void> {
+    const forget = this.deploys.define(definition);
+    const stopWorkflows = this.#workflows.define(definition);
+    return () => {
+      forget();
+      return stopWorkflows();
+    };
+  }
+
+  /** Forgets the definition of a kind that is supervised from now on. */
+  forget(kind: string): void {
+    this.deploys.forget(kind);
+    this.#workflows.forget(kind);
   }
 
   drain(mustEnd: boolean): Promise<void> {

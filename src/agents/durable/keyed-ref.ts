@@ -48,10 +48,11 @@ import type { KeyedMessaging } from '../api/agents.ts';
 import type { DurableCalls, StartCallOptions } from '../api/durable.ts';
 import type { StartedAgent } from '../api/starting.ts';
 import { type KeyedCall, obstacleIn } from './calls/obstacles.ts';
+import type { DefinedFacts } from './definition/define-agent.ts';
 import type { LinkedAgents } from './linked-agents.ts';
 import type { AgentPlugin } from './plugins.ts';
 import { HeldUp } from './sleep/held-up.ts';
-import { type DefinedFacts, mayBeDurableMethod, type SleepingKinds } from './sleep/kinds.ts';
+import { mayBeDurableMethod, type SleepingKinds } from './sleep/kinds.ts';
 
 export interface RefParts {
   readonly messaging: LocalMessaging;
@@ -60,7 +61,7 @@ export interface RefParts {
   readonly plugins: readonly AgentPlugin[];
   /** Set once this mesh has a link. */
   links?: LinkedAgents;
-  /** Starts an agent that no message wakes, because its kind has no `idleMs`, and then calls `send`. */
+  /** Starts an agent that no message wakes, because its kind is supervised, and then calls `send`. */
   readonly startAndSend: <Options extends CastOptions, Result>(
     kind: string,
     id: AgentId,
@@ -128,7 +129,7 @@ export function keyedTarget(
     mayBeDurable: kinds.mayBeDurable(kind) || isLinked(),
     isLinked: isLinked(),
     runIdOf: (method, key) => runIdAt(callee, id, method, key),
-    isStrict: kinds.hosts.definitionOf(kind)?.isStrict === true,
+    isDefined: kinds.hosts.definitionOf(kind) !== undefined,
     isRepeatable: (method) => messaging.sendQueues.isRepeatable(id, method),
     membersOf: (method) => durableCalls(callee, method),
     call: <Reply>(_: unknown, message: unknown, options: CallOptions = {}) =>

@@ -5,7 +5,7 @@ import type { CallOptions } from '../../protocols/messaging/call-options.ts';
 import type { LinkRoutes } from '../../protocols/messaging/router.ts';
 import type { AcrossHomes } from '../../work/homes/listing-options.ts';
 import type { Agents } from '../api/agents.ts';
-import type { KindFacts } from './sleep/kinds.ts';
+import type { KindFacts } from '../shared/hosts/kind-hosts.ts';
 
 export interface StoredAgent {
   readonly id: AgentId;

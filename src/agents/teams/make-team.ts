@@ -28,7 +28,7 @@ export interface TeamTools {
   readonly self: NodeId;
   readonly agents: Pick<Agents, 'define' | 'list' | 'start' | 'stop'>;
   readonly search: Pick<AgentSearch, 'wakeable'>;
-  readonly kinds: Pick<SleepingKinds, 'hosts' | 'mayWake'>;
+  readonly kinds: Pick<SleepingKinds, 'has' | 'mayWake'>;
   readonly startHere: Agents['start'];
   readonly registry: Pick<Registry, 'lookup' | 'query' | 'resolve'>;
   readonly messaging: Pick<Messaging, 'callAll'>;
@@ -123,20 +123,12 @@ interface Asleep {
   readonly spare: readonly AgentId[];
 }
 
-/** Returns whether a child has failed because it has durable methods, which need an id `KIND/KEY`. */
-const needsRecord = (error: unknown, kind: string): boolean =>
-  isQuorateError(error, 'AGENT_FAILED') &&
-  isQuorateError(error.cause, 'INVALID_ARGUMENT') &&
-  error.cause.data['kind'] === kind;
-
 /** Which agents have which role. */
 class Members implements Disposable {
   readonly #tools: TeamTools;
   readonly #config: TeamConfig;
   readonly #byRole = new Map<string, readonly AgentId[]>();
   readonly #started = new Set<AgentId>();
-  /** The kinds of `agents.define` that have turned out to have durable methods. */
-  readonly #durable = new Set<string>();
   readonly #breakers = new Map<AgentId, Disposable>();
   #hasEnded = false;
   // Set by `assemble`.
@@ -212,7 +204,7 @@ class Members implements Disposable {
   async #startFor(name: string, count: number, ended: ReadonlySet<AgentId>): Promise<readonly AgentId[]> {
     const { kind } = this.#config.roles[name] as Required<TeamRole>;
     const { agents, kinds } = this.#tools;
-    const isDurable = count > 0 && (this.#durable.has(kind) || kinds.hosts.definitionOf(kind) !== undefined);
+    const isDurable = kinds.has(kind);
     const taken = this.#taken();
     const ids: AgentId[] = [];
     for (let number = 1; ids.length < count; number++) {
@@ -223,16 +215,8 @@ class Members implements Disposable {
       await (isDurable ? agents.start(kind, { id }) : this.#start(kind, { id }));
       this.#started.add(id);
     };
-    try {
-      await Promise.all(ids.map(startOne));
-      return ids;
-    } catch (error) {
-      // Only an instance shows whether a kind of `agents.define` is durable. Any other stays a child, as in 0.2.0.
-      if (isDurable || !kinds.mayWake(`${kind}/*`) || !needsRecord(error, kind)) throw error;
-      this.#durable.add(kind);
-      await Promise.all(ids.map((id) => agents.stop(id)));
-      return this.#startFor(name, count, ended);
-    }
+    await Promise.all(ids.map(startOne));
+    return ids;
   }
 
   /** Returns the agents that already have a role. An agent has at most one. */

@@ -34,9 +34,9 @@ const immutable = new WeakSet<object>();
  * Returns a snapshot that is safe to hand out. Bytes and open dates can be changed in place, which would hide a
  * later change from the comparison, so a snapshot that contains them is copied.
  */
-export function readOnly(value: Value, withDates: boolean): Value {
+export function readOnly(value: Value): Value {
   if (!isObject(value) || immutable.has(value)) return value;
-  if (hasOpenPart(value)) return freezeAll(copyPayload(value) as Value, withDates);
+  if (hasOpenPart(value)) return freezeAll(copyPayload(value) as Value, true);
   immutable.add(value);
   return value;
 }

@@ -310,7 +310,7 @@ function linkOptions({ agent, method }: Input<typeof ofOne>, { client, dependent
 
 function messagingOf({ agents }: Mesh, { agent, method = '', extraArgument: hasExtra }: Input<typeof ofOne>) {
   const ofKind = agent === undefined ? undefined : agents.messagingFor(agent);
-  if (hasExtra && ofKind?.isStrict) throw extraArgument(method);
+  if (hasExtra && ofKind?.isDefined) throw extraArgument(method);
   return ofKind;
 }
 

@@ -42,7 +42,7 @@ export const keyedAgents: readonly Operation[] = [
     isReading: true,
     summary: 'list durable agents by key prefix, without waking them',
     input: {
-      kind: option('--kind <kind>', 'only this kind (default: all kinds with idleMs)', text),
+      kind: option('--kind <kind>', 'only this kind (default: all durable kinds)', text),
       prefix: option('--prefix <text>', 'only keys with this prefix; without --kind, it also matches KIND/KEY', text),
       after: option('--after <key>', 'with --kind: only keys after this one, for the next page', text),
       limit,

@@ -1,4 +1,4 @@
-/** Forwards calls to serving clients: those of a registered agent, and those of a kind's non-durable methods. */
+/** Forwards calls to serving clients: those of a registered agent, and those of a kind's queries. */
 
 import { setTimeout } from 'node:timers/promises';
 import { ignoring, warnUnless, whenSettled } from '../../base/catching.ts';
@@ -47,7 +47,7 @@ async function* streamed(message: object, signal: AbortSignal, invoke: Invoke): 
 export const describedMethods = (methods: Manifest<'agent'>['methods']) =>
   Object.fromEntries(Object.entries(methods).map(([name, { streams: _, durable: __, ...rest }]) => [name, rest]));
 
-export class Running {
+class Running {
   readonly #calls = new Set<Promise<void>>();
 
   get size(): number {

@@ -1,19 +1,9 @@
 /** Forwards the calls of a kind's agents to serving clients. An agent keeps its worker while the worker serves. */
 import { warnUnless } from '../../base/catching.ts';
-import { copies } from '../../base/copies.ts';
 import { QuorateError } from '../../base/errors.ts';
-import {
-  durableCode,
-  forwarded,
-  HostLost,
-  type InvitedMethods,
-  invitedMethodsOf,
-  ofDefinition,
-  onDeleteCode,
-  type RunControl,
-} from '../../base/forwarding.ts';
+import { forwarded, HostLost, hostForwardedOf, type RunControl, replaceState } from '../../base/forwarding.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { describedMethods, type Invoke, methodProxy, Running } from './agent-proxy.ts';
+import { describedMethods, type Invoke, methodProxy } from './agent-proxy.ts';
 import { migrationOf, stateForClient } from './client-state.ts';
 import type { Manifest } from './manifests.ts';
 import type { Undefine, Workers } from './pool.ts';
@@ -21,9 +11,30 @@ import { forwardRun } from './run-proxy.ts';
 import type { Flow } from './verb-calls.ts';
 import { errorIn, type Scope, type Worker } from './worker.ts';
 
-type Context = Omit<Parameters<Parameters<Mesh['agents']['define']>[1]>[0], 'save'> & {
-  save(state: never): Promise<void>;
-};
+/** What this file reads of the argument of a definition's `local`. */
+interface Context
+  extends Pick<Parameters<Parameters<Mesh['agents']['define']>[1]>[0], 'id' | 'signal' | 'alarms' | 'streams'> {
+  readonly state: State;
+  readonly lists: { get(name: string): List };
+  [replaceState](state: unknown): void;
+}
+interface List {
+  readonly length: number;
+  push(...items: unknown[]): number;
+  truncate(length: number): void;
+  slice(start: number, end?: number): Promise<unknown[]>;
+}
+/** What this file reads of the contexts of the other functions. Each sort of function has only some of these. */
+interface Call {
+  readonly id: string;
+  readonly state: State;
+  readonly local: Instance;
+  readonly flow: Flow;
+  readonly signal: AbortSignal;
+  readonly invitation: object;
+  readonly round: object;
+}
+type Code = (call: Call, input: unknown) => unknown;
 type Writer = Awaited<ReturnType<ReturnType<Context['streams']['get']>['open']>>;
 type State = Record<string, unknown>;
 
@@ -35,67 +46,87 @@ const fieldsIn =
       Object.entries(defaults).map(([field, usual]) => [field, Object.hasOwn(state, field) ? state[field] : usual]),
     );
 
+const codeOf = (names: readonly string[], make: (name: string) => Code): Record<string, Code> =>
+  Object.fromEntries(names.map((name) => [name, make(name)]));
+
+/** Hosts a definition whose functions forward to the clients. */
 export function defineKind(mesh: Mesh, manifest: Manifest<'kind'>, workers: Workers): Undefine {
   const {
     type: _,
-    answers: _answers,
-    votes: _votes,
-    bids: _bids,
+    answers = [],
+    votes,
+    bids,
     onDelete,
-    name,
     methods,
     access,
-    retryQueries = [],
+    home,
     publish,
     metadata,
-    initialState = {},
+    initialState,
     ...options
   } = manifest;
-  if (access === undefined && retryQueries.length > 0) {
-    const text = `The kind '${name}' has no queries to retry: without access, any method may write. Add access to its offer.`;
-    throw new QuorateError('INVALID_ARGUMENT', text);
+  const { name } = manifest;
+  const names = Object.keys(methods);
+  const actions = names.filter((method) => methods[method]?.durable);
+  const queries = names.filter((method) => !actions.includes(method));
+  if (access === undefined && actions.length + answers.length === 0 && !votes && !bids && !onDelete) {
+    const text = `The kind '${name}' has neither actions nor access, so its plain methods would change its state, and only an action may. In Python, define it with @quorate.agent instead of @mesh.agent.`;
+    throw new QuorateError('INVALID_ARGUMENT', text, { kind: name });
   }
-  const factory = (context: Context) => new Instance(manifest, workers, context).handler(invitedMethodsOf(mesh));
-  const actions = Object.keys(methods).filter((method) => methods[method]?.durable);
-  const marks = { [forwarded]: true, [copies]: workers.watchCopies };
-  const cleanUp = (flow: Flow, agent: string, state: State) =>
+  const vote: Code = ({ local, flow, invitation }, input) => local.run(flow, { method: '$vote', input, invitation });
+  // A language without undefined passes or abstains with null.
+  const bid: Code = async ({ local, flow, invitation }, input) =>
+    (await local.run(flow, { method: '$bid', input, invitation })) ?? undefined;
+  const cleanUp: Code = ({ flow, id: agent, state }) =>
     Instance.cleanUp(flow, workers.pick(flow.id), { name, agent, state: stateForClient(state) });
-  const kind = mesh.agents.define(name, Object.assign(factory, marks), {
+  const definition = {
+    retryQueries: false,
+    rebalance: false,
     ...options,
     ...migrationOf(manifest),
-    initialState,
+    ...(access ?? { clients: names, order: 'arrival' }),
+    home: home === 'zone' ? 'byKey' : home,
+    state: initialState,
     methods: describedMethods(methods),
-    ...(access && { order: 'turns', [ofDefinition]: { ...access, actions, retryQueries, isStrict: true } }),
-    ...(publish && { publish: fieldsIn(publish) }),
-    ...(metadata && { metadata: fieldsIn(metadata) }),
-    ...(onDelete && { [onDeleteCode]: Object.assign(cleanUp, marks) }),
-  });
-  return () => kind[Symbol.asyncDispose]();
+    publish: publish && fieldsIn(publish),
+    metadata: metadata && fieldsIn(metadata),
+    local: (context: Context) => new Instance(name, workers, context),
+    actions: codeOf(
+      actions,
+      (method) =>
+        ({ local, flow }, input) =>
+          local.run(flow, { method, input }),
+    ),
+    queries: codeOf(
+      queries,
+      (method) => (call, input) => methodProxy(manifest, method, call.local.invoke)(input, call),
+    ),
+    answers: codeOf(
+      answers,
+      (answer) =>
+        async ({ local, flow, round }, input) =>
+          (await local.run(flow, { method: `$answers.${answer}`, input, round })) ?? undefined,
+    ),
+    ...(votes && { vote }),
+    ...(bids && { bid }),
+    ...(onDelete && { onDelete: cleanUp }),
+  };
+  return hostForwardedOf(mesh)(definition, workers.watchCopies);
 }
 
+/** An agent that is awake. */
 class Instance {
   static #count = 0;
   readonly #number = ++Instance.#count;
-  readonly #manifest: Manifest<'kind'>;
+  readonly #kind: string;
   readonly #workers: Workers;
   readonly #context: Context;
-  readonly #isDurable: boolean;
-  readonly #running = new Running();
   #worker: Worker | undefined;
-  /** The saved length of each list that has changed since, or -1 if it was truncated. */
-  readonly #unsaved = new Map<string, number>();
 
-  constructor(manifest: Manifest<'kind'>, workers: Workers, context: Context) {
-    this.#manifest = manifest;
+  constructor(kind: string, workers: Workers, context: Context) {
+    this.#kind = kind;
     this.#workers = workers;
     this.#context = context;
-    this.#isDurable =
-      manifest.access !== undefined ||
-      manifest.answers !== undefined ||
-      manifest.votes ||
-      manifest.bids ||
-      manifest.onDelete ||
-      Object.values(manifest.methods).some(({ durable }) => durable);
     context.signal.addEventListener('abort', () => this.#worker?.send({ type: 'sleep', instance: this.#number }));
   }
 
@@ -107,92 +138,37 @@ class Instance {
     return forwardRun(flow, worker, { of: 'kind', start: { ...fields, method: '$onDelete', instance } });
   }
 
-  handler(invitedMethods: InvitedMethods<Flow>) {
-    const { answers: rounds, votes, bids } = this.#manifest;
-    const invited = (method: string) => (flow: Flow, input: unknown, invitation: object) =>
-      this.#run(flow, { method, input, invitation });
-    const methods = Object.fromEntries(
-      Object.entries(this.#manifest.methods).map(([method, { durable }]) => {
-        const proxy = methodProxy(this.#manifest, method, this.#invoke);
-        const code = (flow: Flow, input: unknown) => this.#run(flow, { method, input });
-        return [method, durable ? Object.assign(proxy, { [durableCode]: code }) : proxy];
-      }),
-    );
-    // A language without undefined passes or abstains with null.
-    const bid = async (...given: [Flow, unknown, object]) => (await invited('$bid')(...given)) ?? undefined;
-    const answer = (name: string) => async (flow: Flow, input: unknown, round: object) =>
-      (await this.#run(flow, { method: `$answers.${name}`, input, round })) ?? undefined;
-    const answers = rounds && Object.fromEntries(rounds.map((name) => [name, answer(name)]));
-    return {
-      ...methods,
-      ...invitedMethods({
-        ...(answers && { answers }),
-        ...(votes && { vote: invited('$vote') }),
-        ...(bids && { bid }),
-      }),
-    };
-  }
-
-  get #mustMove(): boolean {
-    return this.#worker === undefined || !this.#workers.has(this.#worker);
-  }
-
-  /**
-   * Chooses the worker, and returns the fields that tell it about this agent. The worker keeps the state of an agent
-   * without durable methods between calls, so that state is sent only after a move.
-   */
+  /** Chooses the worker, and returns the fields that tell it about this agent. */
   #place(): object {
     const { id: agent, state } = this.#context;
-    const moves = this.#mustMove;
+    const worker = this.#worker;
     // The last worker answers queries while it drains, because the agent stays here until its steps have ended.
-    const draining = this.#isDurable && this.#worker?.isLost === false ? this.#worker : undefined;
-    if (moves) this.#worker = this.#workers.pick(agent) ?? draining;
-    return {
-      agent,
-      instance: this.#number,
-      ...((moves || this.#isDurable) && { state: stateForClient(state as State) }),
-    };
+    if (worker === undefined || !this.#workers.has(worker))
+      this.#worker = this.#workers.pick(agent) ?? (worker?.isLost === false ? worker : undefined);
+    return { agent, instance: this.#number, state: stateForClient(state) };
   }
 
-  readonly #invoke: Invoke = async (message, signal, more) => {
-    // The draining worker may still save state, so the agent moves only after its calls have ended.
-    while (this.#mustMove && !this.#isDurable && this.#running.size > 0) await this.#running.ended();
+  readonly invoke: Invoke = async (message, signal, more) => {
     signal.throwIfAborted();
     const place = this.#place();
     if (this.#worker === undefined) throw new HostLost(false);
     const scope = this.#scope();
     const services = { ...scope.services, ...more };
-    try {
-      return await this.#running.add(
-        this.#worker.invoke('kind', { ...message, ...place }, signal, { ...scope, services }),
-      );
-    } catch (error) {
-      if (error instanceof HostLost || this.#running.size <= 1) this.#restoreLists(error);
-      throw error;
-    }
+    return this.#worker.invoke('kind', { ...message, ...place }, signal, { ...scope, services });
   };
 
-  /** Rolls the lists back to the last save, because the worker has done the same with the state. */
-  #restoreLists(error: unknown): void {
-    for (const [name, length] of this.#unsaved) {
-      if (length < 0) this.#context.fail(error);
-      else this.#context.lists.get(name).truncate(length);
-    }
-    this.#unsaved.clear();
-  }
-
-  #run(flow: Flow, call: object): Promise<unknown> {
-    const start = { name: this.#manifest.name, ...call, ...this.#place() };
+  run(flow: Flow, call: object): Promise<unknown> {
+    const start = { name: this.#kind, ...call, ...this.#place() };
     return forwardRun(flow, this.#worker, {
       of: 'kind',
       start,
       scope: () => this.#scope(flow.token),
-      save: this.#context.save,
+      replaceState: this.#context[replaceState],
     });
   }
 
   #scope(token?: number): Scope {
-    const { save, lists, alarms, streams } = this.#context;
+    const { lists, alarms, streams } = this.#context;
     const writers = new Map<string, Writer>();
     let isClosed = false;
     const close = (): void => {
@@ -205,24 +181,9 @@ class Instance {
       if (found === undefined) throw new QuorateError('INVALID_ARGUMENT', 'This stream is not open. Open it first.');
       return found;
     };
-    const changed = (name: string, before = this.#unsaved.get(name)) => {
-      const list = lists.get(name);
-      if (!this.#isDurable) this.#unsaved.set(name, before ?? list.length);
-      return list;
-    };
     const services = {
-      save: async (state: never) => {
-        this.#unsaved.clear();
-        try {
-          await save(state);
-        } catch (error) {
-          // Only a new instance knows what is stored.
-          this.#context.fail(error);
-          throw error;
-        }
-      },
-      'list.push': (name: string, items: unknown[]) => changed(name).push(...items),
-      'list.truncate': (name: string, length: number) => changed(name, -1).truncate(length),
+      'list.push': (name: string, items: unknown[]) => lists.get(name).push(...items),
+      'list.truncate': (name: string, length: number) => lists.get(name).truncate(length),
       'list.length': (name: string) => lists.get(name).length,
       'list.slice': (name: string, start: number, end: number | null) => lists.get(name).slice(start, end ?? undefined),
       'alarm.set': (name: string, alarm: never) => alarms.set(name, alarm),

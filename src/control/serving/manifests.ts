@@ -46,6 +46,7 @@ export const manifestSchema = v.variant('type', [
     keepMs: number,
     rebalance: flag,
     retryMessages: v.exactOptional(v.strictObject({ retries: v.number(), backoffMs: number })),
+    /** Clients of 0.6.0 may say `zone` for `byKey`. */
     home: v.exactOptional(v.picklist(['byKey', 'spread', 'zone'])),
     stateVersion: number,
     chain,
@@ -55,7 +56,7 @@ export const manifestSchema = v.variant('type', [
     publish: v.exactOptional(fields),
     /** The state fields by which the agents are found, likewise. */
     metadata: v.exactOptional(fields),
-    /** With this, the kind has the rules of `defineAgent`, whose options these are. */
+    /** These options of `defineAgent`. A client of 0.6.0 may leave them out, which opens all methods. */
     access: v.exactOptional(v.strictObject(v.entriesFromList(['clients', 'serverOnly', 'sharedCalls'], v.array(name)))),
     retryQueries: v.exactOptional(v.array(name)),
     /** The names of the rounds that its agents answer. */

@@ -1,5 +1,5 @@
 /**
- * Takes the place of the code of a workflow or a durable method. The client answers the start and each outcome with a *turn*:
+ * Takes the place of the code of a workflow or an action. The client answers the start and each outcome with a *turn*:
  * the calls that its code has made in reaction. The run gets no further outcome before that, so every replay numbers
  * the calls alike, however slow the client is.
  */
@@ -23,7 +23,7 @@ interface Target {
   /** The fields that name the code, and its input. */
   readonly start: object;
   readonly scope?: () => Scope;
-  readonly save?: (state: never) => Promise<void>;
+  readonly replaceState?: (state: unknown) => void;
 }
 
 export function forwardRun(flow: Flow, worker: Worker | undefined, target: Target): Promise<unknown> {
@@ -122,7 +122,7 @@ class RunProxy {
     const replayed: (readonly [call: number, marks: string, MarkedCall])[] = [];
     for (const one of calls) {
       const fields = 'made' in one ? one.made : one;
-      if ('state' in fields) await this.#target.save?.(fields.state as never);
+      if ('state' in fields) this.#target.replaceState?.(fields.state);
       if ('made' in one) {
         const { call, name, marks } = one.made;
         const make = () =>

@@ -1,5 +1,7 @@
 /** Reads the errors of providers by their fields, which `APICallError`, the gateway's errors and error parts share. */
 
+import { parseRetryAfter } from '../../base/moments.ts';
+
 interface ProviderError {
   readonly statusCode?: unknown;
   readonly name?: unknown;
@@ -48,11 +50,8 @@ export function toldPauseMs(error: unknown, now: number): number | undefined {
   const { responseHeaders, cause } = fieldsOf(error);
   const given = Object.entries(responseHeaders ?? cause?.responseHeaders ?? {});
   const headers = new Map(given.map(([name, value]) => [name.toLowerCase(), String(value).trim()]));
-  const numberIn = (name: string): number => Number(/^\d+(\.\d+)?$/.exec(headers.get(name) ?? '')?.[0]);
-  // Date.parse takes even '-5' for a date.
-  const dateIn = (name: string): number => Date.parse(/^[a-z]{3}.*\d:\d\d.*/i.exec(headers.get(name) ?? '')?.[0] ?? '');
+  const ms = headers.get('retry-after-ms') ?? '';
+  if (/^\d+(\.\d+)?$/.test(ms)) return Number(ms);
   // The provider's clock may differ from ours.
-  const untilDate = dateIn('retry-after') - (dateIn('date') || now);
-  const told = [numberIn('retry-after-ms'), numberIn('retry-after') * 1_000, untilDate].find((ms) => !Number.isNaN(ms));
-  return told === undefined ? undefined : Math.max(0, told);
+  return parseRetryAfter(headers.get('retry-after') ?? '', Date.parse(headers.get('date') ?? '') || now);
 }

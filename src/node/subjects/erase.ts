@@ -27,7 +27,7 @@ async function inPortions<T>(all: AsyncIterable<T> | Iterable<T>, act: (one: T) 
 function withdrawCalls(inventory: Inventory): Promise<void> {
   return inPortions(inventory.things('openRun'), async ([id]) => {
     const agent = agentOfRun(id);
-    if (agent === undefined || !inventory.parts.definitions?.isStrict(agent)) return;
+    if (agent === undefined || !inventory.parts.definitions?.isDefined(agent)) return;
     const answer = await inventory.home.store.client.repeat({ kind: 'journal.withdraw', id }, inventory.options);
     if (!answer.ok && answer.code !== 'NOT_FOUND') unwrap(answer);
   });
@@ -35,7 +35,7 @@ function withdrawCalls(inventory: Inventory): Promise<void> {
 
 /**
  * Resolves when the work is cancelled. With `unstored`, that is only the waiting actions of `defineAgent`: the callers of
- * any other durable method, workflow or queue were promised that what is stored will run.
+ * a workflow or a queue were promised that what is stored will run.
  */
 export async function cancelWork(inventory: Inventory, scope: Scope): Promise<void> {
   await endInOrder(inventory, scope);

@@ -32,8 +32,8 @@ const isTooLate = (error: unknown): boolean =>
   isQuorateError(error, 'HANDLER_FAILED') && ['NOT_FOUND', 'NOT_PERMITTED'].includes(`${error.data['code']}`);
 
 /**
- * An invitation starts the durable method `$vote` or `$bid`. An agent of `agents.define` only wakes, and its factory
- * answers. One of `defineAgent` that lacks the method is invited again whenever the hosts of its kind change.
+ * An invitation starts the run `$vote` or `$bid`. An agent whose definition lacks that function is invited again
+ * whenever the hosts of its kind change. On a host of 0.6.0, an agent without a definition only wakes.
  */
 export function sleepersOver<Custom>(
   { messaging, entries, homes }: { messaging: LocalMessaging; entries: SharedEntries; homes: () => Homes },

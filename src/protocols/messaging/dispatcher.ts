@@ -17,9 +17,9 @@ import { OwnContext } from '../../base/runtime/own-context.ts';
 import type { AgentId } from '../../base/value.ts';
 import { AgentQueues, type AgentQueuesOptions } from './agent-queues.ts';
 import {
+  actionNamed,
   answerDurably,
   type DurableRuns,
-  durableNameIn,
   isBindingKey,
   isOnlyStart,
   ResultWaits,
@@ -126,7 +126,7 @@ export class Dispatcher implements RunHost {
   submit(invocation: Invocation, direct: boolean): void {
     const handler = this.#handlers.get(invocation.agent);
     const method = handler && findMethod(handler, invocation.method);
-    const durable = handler && durableNameIn(handler, invocation.method, method);
+    const durable = handler && actionNamed(handler, invocation.method);
     if (durable === undefined && isBindingKey(invocation.idempotencyKey) && this.keyed.take(invocation, direct)) return;
     if (this.#draining && !invocation.nested) {
       this.#refuse(invocation, rejected(invocation.agent, 'draining'));
@@ -155,7 +155,7 @@ export class Dispatcher implements RunHost {
       this.#refuse(invocation, rejected(invocation.agent, 'agent-gone'));
       return;
     }
-    if (durable !== undefined && queue.isOfKind) this.#admit(invocation, durable);
+    if (durable !== undefined) this.#admit(invocation, durable);
     else this.#tryAdd(queue, invocation, direct);
   }
 

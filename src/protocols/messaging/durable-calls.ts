@@ -10,8 +10,8 @@ import type { QuorateError } from '../../base/errors.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
 import { type Invocation, senderOf } from './invocation.ts';
-import type { AgentHandler, MethodHandler } from './messaging.ts';
-import { durableCodeOf, findMethod } from './methods.ts';
+import type { AgentHandler } from './messaging.ts';
+import { hasAction } from './methods.ts';
 import { readTicket } from './receipts.ts';
 import { awaitsResult, laneOf, type OpenCall } from './waiting-calls.ts';
 
@@ -68,15 +68,10 @@ export interface DurableRuns {
   committing(agent: AgentId): Promise<boolean> | undefined;
 }
 
-/** Returns the durable method that a message names, if any. `found` is the method of that very name. */
-export function durableNameIn(
-  handler: AgentHandler,
-  name: string,
-  found: MethodHandler | undefined,
-): string | undefined {
-  if (found !== undefined) return found !== handler && durableCodeOf(found) ? name : undefined;
-  const started = name.slice(0, -startSuffix.length);
-  return name.endsWith(startSuffix) && durableCodeOf(findMethod(handler, started)) ? started : undefined;
+/** Returns the action that a message names, if any. */
+export function actionNamed(handler: AgentHandler, name: string): string | undefined {
+  const action = name.endsWith(startSuffix) ? name.slice(0, -startSuffix.length) : name;
+  return hasAction(handler, action) ? action : undefined;
 }
 
 interface AnswerParts {

@@ -3,7 +3,6 @@
  * not.
  */
 import { EventEmitter } from 'node:events';
-import { durableCode } from '../../base/forwarding.ts';
 import { isPlainObject } from '../../crdt/registry/record.ts';
 import type { AgentHandler, MethodHandler } from './messaging.ts';
 
@@ -33,35 +32,43 @@ function methodsOfClass(prototype: object | null): ReadonlySet<string> {
   return names;
 }
 
-type Code = (...given: unknown[]) => unknown;
-export const durableCodeOf = (method: unknown): Code | undefined =>
-  typeof method === 'function' ? (method as { [durableCode]?: Code })[durableCode] : undefined;
+/** The handler of a durable agent. It only names the actions, because their calls are stored, and executed as runs. */
+export class DurableHandler implements AsyncDisposable {
+  readonly queries: Readonly<Record<string, MethodHandler>>;
+  readonly actions: readonly string[];
+  readonly #dispose: (() => unknown) | undefined;
 
-/** An instance of a class has its durable methods in fields. */
-const isDurableField = (handler: object, name: string): boolean =>
-  isPublic(name) && durableCodeOf(Object.getOwnPropertyDescriptor(handler, name)?.value) !== undefined;
+  constructor(queries: DurableHandler['queries'], actions: readonly string[], dispose: (() => unknown) | undefined) {
+    this.queries = queries;
+    this.actions = actions;
+    this.#dispose = dispose;
+  }
 
-export const hasDurableMethods = (handler: unknown): boolean =>
-  typeof handler === 'object' && handler !== null && Object.keys(handler).some((name) => isDurableField(handler, name));
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#dispose?.();
+  }
+}
+
+export const hasAction = (handler: AgentHandler | undefined, name: string): boolean =>
+  handler instanceof DurableHandler && handler.actions.includes(name);
 
 /** Returns the callable method names of a handler object. */
 export function methodNames(handler: object): string[] {
+  if (handler instanceof DurableHandler) return [...handler.actions, ...Object.keys(handler.queries)];
   return isPlainObject(handler)
     ? Object.keys(handler).filter((name) => isPublic(name) && typeof handler[name] === 'function')
-    : [
-        ...methodsOfClass(Object.getPrototypeOf(handler)),
-        ...Object.keys(handler).filter((name) => isDurableField(handler, name)),
-      ];
+    : [...methodsOfClass(Object.getPrototypeOf(handler))];
 }
 
 /** Returns the function for a method. A function handler receives all methods, and finds the name in its context. */
 export function findMethod(handler: AgentHandler, name: string): MethodHandler | undefined {
   if (typeof handler === 'function') return handler;
+  if (handler instanceof DurableHandler) return findMethod(handler.queries, name);
   // Checking the constructor first is faster, and this runs for every call.
   const isMethod =
     handler.constructor === Object || isPlainObject(handler)
       ? isPublic(name) && Object.hasOwn(handler, name)
-      : methodsOfClass(Object.getPrototypeOf(handler)).has(name) || isDurableField(handler, name);
+      : methodsOfClass(Object.getPrototypeOf(handler)).has(name);
   const found = isMethod ? (handler as Record<string, unknown>)[name] : undefined;
   return typeof found === 'function' ? (found as MethodHandler) : undefined;
 }

@@ -13,7 +13,7 @@ import {
   unknownFields,
 } from '../../crdt/registry/record-fields.ts';
 import type { AgentHandler, InputSchemas } from '../messaging/messaging.ts';
-import { methodNames } from '../messaging/methods.ts';
+import { DurableHandler, methodNames } from '../messaging/methods.ts';
 import { splitMetadata } from './method-metadata.ts';
 
 /** Validates and optionally transforms `custom`. Any Standard Schema works, synchronous or asynchronous. */
@@ -125,7 +125,8 @@ async function withCheckedCustom(
 
 /** Reports whether the value is a function, a non-empty object of functions, or a class instance with methods. */
 function isHandler(handler: unknown): boolean {
-  if (typeof handler === 'function') return true;
+  // A durable agent may only answer rounds.
+  if (typeof handler === 'function' || handler instanceof DurableHandler) return true;
   if (typeof handler !== 'object' || handler === null) return false;
   if (isPlainObject(handler) && !Object.values(handler).every((method) => typeof method === 'function')) return false;
   return methodNames(handler).length > 0;

@@ -8,7 +8,7 @@ import { didYouMean } from '../../base/checks/known-names.ts';
 import { messageOf } from '../../base/errors.ts';
 import { isPlainObject, type JsonSchema, type Problems } from '../../crdt/registry/record.ts';
 import type { AgentHandler, InputSchemas } from '../messaging/messaging.ts';
-import { findMethod, methodNames } from '../messaging/methods.ts';
+import { findMethod, hasAction, methodNames } from '../messaging/methods.ts';
 
 const isSchema = (given: unknown): boolean =>
   ((typeof given === 'object' && given !== null) || typeof given === 'function') && '~standard' in given;
@@ -64,7 +64,7 @@ export function splitMetadata(
   if (methods !== undefined) {
     const entries = Object.entries(methods);
     for (const [name] of entries) {
-      if (typeof handler !== 'object' || findMethod(handler, name) !== undefined) continue;
+      if (typeof handler !== 'object' || findMethod(handler, name) !== undefined || hasAction(handler, name)) continue;
       problems.set(`methods.${name}`, `is not a method of the handler${didYouMean(name, methodNames(handler))}`);
     }
     const hidden: readonly string[] = Reflect.get(metadata, unpublished) ?? [];

@@ -12,7 +12,7 @@
  */
 export type HomeScheme = 'zone' | 'spread';
 
-export const schemeOfOption = (option: HomeScheme | 'byKey'): HomeScheme => (option === 'byKey' ? 'zone' : option);
+export const schemeOfOption = (option: 'byKey' | 'spread'): HomeScheme => (option === 'byKey' ? 'zone' : option);
 
 /** Returns the option that asks for a scheme, for messages. */
 export const homeOption = (scheme: HomeScheme): string => `home: '${scheme === 'zone' ? 'byKey' : scheme}'`;

@@ -4,12 +4,14 @@ import { setTimeout } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { tool } from 'ai';
 import * as z from 'zod';
+import type { Chats } from '../../../src/ai-sdk.ts';
 import { calls, says, scripted } from '../../integrations/ai-sdk/scripted.ts';
 
 const [folder = '', dataDir = ''] = process.argv.slice(2);
 const load = (name: string) => import(pathToFileURL(join(folder, `dist/${name}.js`)).href);
 const { createMesh }: typeof import('../../../src/index.ts') = await load('index');
-const { chatAgent, stepOf }: typeof import('../../../src/ai-sdk.ts') = await load('ai-sdk');
+const { stepOf }: typeof import('../../../src/ai-sdk.ts') = await load('ai-sdk');
+const { chatAgent }: { chatAgent(mesh: unknown, kind: string, settings: () => object): Chats } = await load('ai-sdk');
 
 const mesh = await createMesh({ mode: 'cluster', dataDir, discover: false, coordination: { validators: ['self'] } });
 const hanging = Promise.withResolvers<unknown>();

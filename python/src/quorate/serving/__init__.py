@@ -1,6 +1,6 @@
 """Agents, workflows and task workers in Python (docs/guide/python.md). The node keeps all that must last."""
 
-from ._agents import Agent, action, answers, bidder, durable, on_delete, query, voter
+from ._agents import Agent, action, answers, bidder, on_delete, query, voter
 from ._allocation import AcceptedAward, Allocation, Award, Bid, UnawardedLot
 from ._defining import agent, worker, workflow
 from ._flow import Approval, Flow
@@ -35,7 +35,6 @@ __all__ = [
     "answers",
     "bidder",
     "current",
-    "durable",
     "on_delete",
     "query",
     "send",

@@ -34,16 +34,12 @@ class _RunningFlow:
 class Agent(Generic[T]):
     """One agent for each key. Its type parameter is its state: a dataclass, a pydantic model or a dict.
 
-    Under `quorate.agent`, an `action` commits when it returns, and a `query` only reads. Any other change fails its
+    An `action` commits when it returns, and a `query` only reads. Any other change fails its
     call, as does a state or list item that does not fit its type. Each call fetches the state from the node, so keep
     large data in lists. Use streams inside steps. Other attributes last only until the agent sleeps or moves.
 
-    Under `mesh.agent`, all public methods can be called. The rules above hold if the class has `durable` methods, a
-    `voter` or a `bidder`. Otherwise calls run one at a time, and changes are stored before the reply. An exception
-    drops unsaved changes, unless a higher `concurrency` lets another call run.
-
-    A value of a `default_factory` such as `uuid4` is stored by the first call that may change the state, and can differ
-    until then. A durable call journals it as the step `state defaults`, so let running calls end before you add such a
+    A value of a `default_factory` such as `uuid4` is stored by the first action, and can differ
+    until then. That action journals it as the step `state defaults`, so let running calls end before you add such a
     field. An empty collection needs no step.
     """
 
@@ -64,30 +60,12 @@ class Agent(Generic[T]):
 
     @property
     def state(self) -> T:
-        """What a method changes here is stored when it returns."""
+        """What an action changes here is stored when it returns."""
         return cast(T, own_state().value)
 
     @state.setter
     def state(self, value: T) -> None:
         writable_state().value = value
-
-    async def save(self) -> None:
-        """Store the state and lists now. In a durable method this does nothing, since its end stores them."""
-        await save_changes()
-
-
-async def save_changes() -> None:
-    state = writable_state()
-    if not state.is_durable and (state.has_made_defaults or state.has_changed()):
-        stored = state.to_store()
-        # Before the answer, because the save counts also if this call is cancelled meanwhile.
-        before, state.known, state.has_list_changes = state.known, state.text(), False
-        try:
-            await current()._ask("save", stored)
-        except Exception:
-            state.known = before
-            raise
-        state.has_made_defaults = False
 
 
 def require_async(function: object) -> None:
@@ -155,27 +133,24 @@ def query(method: Callable[..., Any]) -> TypedMethod:
     return StreamingQuery(method) if streams else Query(method)
 
 
-def durable[Coroutines: Callable[..., Awaitable[Any]]](method: Coroutines) -> Coroutines:
-    """Like `action`, under `mesh.agent`. The method gets its `Flow` before its message."""
-    require_async(method)
-    vars(method)["_is_durable"] = True
-    return method
-
-
 def voter[Coroutines: Callable[..., Awaitable[Any]]](method: Coroutines) -> Coroutines:
     """Make a method answer the invitations to votes, which wake the agent. It returns a bool or a `Ballot`.
 
-    It gets a `Flow` and the proposed value, and survives its process as a durable method does. But it only reads the
+    It gets a `Flow` and the proposed value, and survives its process as an action does. But it only reads the
     state, as that was at the invitation, and runs beside the agent's other calls. If it raises, the agent rejects. It
     is cancelled if the vote is decided without it. Callers cannot reach it.
     """
-    vars(durable(method))["_answers"] = "$vote"
-    return method
+    return _invited(method, "$vote")
 
 
 def bidder[Coroutines: Callable[..., Awaitable[Any]]](method: Coroutines) -> Coroutines:
     """Like `voter`, for auctions. It gets the resource, and returns the most that it would pay, or None to pass."""
-    vars(durable(method))["_answers"] = "$bid"
+    return _invited(method, "$bid")
+
+
+def _invited[Coroutines: Callable[..., Awaitable[Any]]](method: Coroutines, name: str) -> Coroutines:
+    require_async(method)
+    vars(method).update(_takes_flow=True, _answers=name)
     return method
 
 
@@ -204,10 +179,10 @@ def is_action(method: object) -> bool:
 
 
 def is_durable(method: object) -> bool:
-    return hasattr(method, "_is_durable") or is_action(method)
+    return hasattr(method, "_takes_flow") or is_action(method)
 
 
-def methods_of(kind: type, *, only_marked: bool) -> dict[str, Signature]:
+def methods_of(kind: type) -> dict[str, Signature]:
     """A voter has the name `$vote`, a bidder `$bid`, and a method that answers a round `$answers.NAME`."""
     methods: dict[str, Signature] = {}
     for own_name, member in inspect.getmembers_static(kind):
@@ -224,11 +199,9 @@ def methods_of(kind: type, *, only_marked: bool) -> dict[str, Signature]:
             if name in methods:
                 job = name.replace(ANSWERS, "answer ").replace(ON_DELETE, "clean up").removeprefix("$")
                 raise TypeError(f"{kind.__name__} has two methods that {job}. Keep one.")
-            if is_invited(name) or not (only_marked or name.startswith("_") or member is Agent.save):
-                methods[name] = Signature(member, 1 if is_action(member) else 1 + is_durable(member))
-            elif only_marked and is_durable(member):
-                raise TypeError(f"{kind.__name__}.{name} cannot be called. Write @quorate.action, and use self.flow.")
-    if only_marked and not methods:
+            if is_invited(name):
+                methods[name] = Signature(member, 1 if is_action(member) else 2)
+    if not methods:
         raise TypeError(f"{kind.__name__} has nothing to call. Mark a method with @quorate.action or @quorate.query.")
     return methods
 

@@ -41,7 +41,7 @@ class AgentOptions(TypedDict, total=False):
     idle: Duration | None
     delete_after_idle: Duration | None
     keep: Duration | None
-    home: Literal["byKey", "spread", "zone"] | None
+    home: Literal["byKey", "spread"] | None
     rebalance: bool
     retry_messages: MessageRetries | None
     initial_state: object
@@ -122,8 +122,8 @@ def agent(
             run several times, and must give the same. Watchers and searches see its result after the next action.
     """
     access = {"clients": clients, "serverOnly": server_only, "sharedCalls": shared_calls}
-    check_agent(name, options, *access.values())
-    return lambda code: marked(code, _with_retries(define_agent(name, code, options, access), retry_queries))
+    _check_agent(name, options, *access.values())
+    return lambda code: marked(code, _with_retries(_define_agent(name, code, options, access), retry_queries))
 
 
 def workflow(name: str, **options: Unpack[WorkflowOptions]) -> Callable[[Coroutines], Coroutines]:
@@ -164,10 +164,10 @@ def check_name(name: object) -> None:
         raise TypeError('This decorator needs a name. Write it as in @quorate.agent("name").')
 
 
-def check_agent(name: str, options: AgentOptions, *lists: Sequence[str]) -> None:
+def _check_agent(name: str, options: AgentOptions, *lists: Sequence[str]) -> None:
     check_name(name)
     refuse_unknown("agent", options, AgentOptions)
-    if (home := options.get("home")) not in (None, "byKey", "spread", "zone"):
+    if (home := options.get("home")) not in (None, "byKey", "spread"):
         raise ValueError(f"home cannot be {home!r}. Pass 'byKey' or 'spread', and name the home in the key.")
     for names in (*lists, *map(options.get, ("capabilities", "publish", "metadata"))):
         if isinstance(names, str):
@@ -205,12 +205,11 @@ def define_worker(queue: str, code: Callable[..., Any], concurrency: int) -> Def
     return Definition({"type": "queue", "name": queue, "concurrency": concurrency}, {"": Signature(code)})
 
 
-def define_agent(
-    name: str, code: Callable[..., Any], options: AgentOptions, access: Mapping[str, Sequence[str]] | None
+def _define_agent(
+    name: str, code: Callable[..., Any], options: AgentOptions, access: Mapping[str, Sequence[str]]
 ) -> Definition:
-    """Without `access`, the rules are those of `mesh.agent`: each public method is open, and may change the state."""
     kind = code if inspect.isclass(code) else None
-    methods = methods_of(kind, only_marked=access is not None) if kind else {"": Signature(code)}
+    methods = methods_of(kind) if kind else {"": Signature(code)}
     summary = kind and inspect.cleandoc(kind.__doc__ or "").partition("\n\n")[0]
     offer = given(
         type="agent",
@@ -225,18 +224,15 @@ def define_agent(
             if not is_invited(key)
         },
     )
-    has_durable = any(is_durable(one.function) for one in methods.values())
     if kind and issubclass(kind, Agent):
-        definition = Definition(
-            offer, methods, kind, state_type(kind), options.get("migrate"), is_lenient=access is None
-        )
-        definition.is_durable = has_durable or access is not None
-        offer |= _kind_fields(definition, options) | given(access=access and _checked_access(offer, access))
+        definition = Definition(offer, methods, kind, state_type(kind), options.get("migrate"))
+        offer |= _kind_fields(definition, options) | {"access": _checked_access(offer, access)}
         return definition
-    of_kinds = [value for key, value in {**options, **(access or {})}.items() if key not in _OF_ANY_AGENT]
+    has_durable = any(is_durable(one.function) for one in methods.values())
+    of_kinds = [value for key, value in {**options, **access}.items() if key not in _OF_ANY_AGENT]
     if has_durable or any(value not in (None, (), []) for value in of_kinds):
         raise TypeError(
-            "Actions, durable methods, answers, voters, bidders and all options but "
+            "Actions, answers, voters, bidders and all options but "
             f"{', '.join(sorted(_OF_ANY_AGENT))} need an agent for each key. "
             f"Make '{name}' a subclass of quorate.Agent."
         )
@@ -272,7 +268,6 @@ def _kind_fields(definition: Definition, options: AgentOptions) -> dict[str, Any
         home=options.get("home"),
         rebalance=options.get("rebalance") or None,
         retryMessages=_message_retries(options.get("retry_messages")),
-        concurrency=definition.offer.get("concurrency", None if definition.is_durable else 1),
         initialState=None if initial is None else ordered(initial, [*publish, *metadata]),
         patches=_patch_list(options.get("patches")),
         chain=_chain_limits(options.get("chain")),

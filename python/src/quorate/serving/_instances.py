@@ -9,7 +9,7 @@ from typing import Any
 
 from .._definition import Definition
 from ..votes import Ballot, ballot_fields
-from ._agents import is_action, is_invited, save_changes
+from ._agents import is_action, is_invited
 from ._flow import Flow
 from ._link import Message
 from ._resources import misplaced_change
@@ -19,10 +19,7 @@ from ._work import current, in_thread, invoke
 
 @dataclass
 class _Instance:
-    stored: object
-    state: State | None = None
     agent: object = None
-    calls: int = 0
 
 
 class Instances:
@@ -35,8 +32,7 @@ class Instances:
     def receive(self, message: Message) -> None:
         if "state" in message:
             # Here, because the call that brings it may be cancelled before it begins.
-            known = self._instances.setdefault(message["instance"], _Instance(None))
-            known.stored, known.state = message["state"], None
+            self._instances.setdefault(message["instance"], _Instance())
         elif message["type"] == "sleep":
             self._instances.pop(message["instance"], None)
 
@@ -71,14 +67,11 @@ class Instances:
         definition = self._definition(message)
         receiver = definition.receiver
         if definition.kind:
-            instance, durable = self._instances[message["instance"]], definition.is_durable
-            # With durable methods, each call has a copy of its own.
-            if durable or instance.state is None:
-                stored = message.get("state", instance.stored)
-                is_read_only = is_invited(message["method"])
-                instance.state = State(message["agent"], stored, definition, is_read_only=is_read_only)
-            current()._state = instance.state
-            current()._is_query = "access" in definition.offer and not flow
+            instance = self._instances[message["instance"]]
+            # Each call has a copy of its own.
+            is_read_only = is_invited(message["method"])
+            current()._state = State(message["agent"], message["state"], definition, is_read_only=is_read_only)
+            current()._is_query = not flow
             if instance.agent is None:
                 instance.agent = definition.kind()
             receiver = (instance.agent,)
@@ -93,26 +86,10 @@ class Instances:
     async def call(self, message: Message) -> object:
         handler = self._bound(message)
         perform = _stream if self._definition(message).methods[message["method"]].streams else invoke
-        state = current()._state
-        if state is None:
-            return await perform(handler)
-        instance = self._instances[message["instance"]]
-        instance.calls += 1
-        try:
-            result = await perform(handler)
-            if not state.is_durable:
-                await save_changes()
-            elif state.has_changed():
-                raise misplaced_change(state, in_step=False)
-            return result
-        except BaseException:
-            if instance.calls == 1:
-                state.restore()
-            raise
-        finally:
-            instance.calls -= 1
-            if not instance.calls:
-                state.on_idle()
+        result = await perform(handler)
+        if (state := current()._state) and state.has_changed():
+            raise misplaced_change(state, in_step=False)
+        return result
 
 
 async def _stream(handler: Callable[[], Any]) -> None:

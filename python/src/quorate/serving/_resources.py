@@ -36,14 +36,13 @@ def misplaced_change(state: State, *, in_step: bool) -> NotPermittedError:
             {"reason": "called-in-step"},
         )
     return NotPermittedError(
-        f"Agent '{state.agent}' has durable methods, so only those can change its state and lists. "
-        f"Mark this method with @quorate.{'action' if state.is_strict else 'durable'}."
+        f"A query of agent '{state.agent}' only reads its state and lists. Mark this method with @quorate.action."
     )
 
 
 def writable_state() -> State:
     state, place = own_state(), current()._type
-    if state.is_read_only or (state.is_durable and place != "run"):
+    if state.is_read_only or place != "run":
         raise misplaced_change(state, in_step=place != "call")
     return state
 
@@ -74,7 +73,7 @@ class AgentList(Generic[T]):
 
     def _checked(self, item: T) -> object:
         annotation: Any = self._of or Any
-        if own_state().is_strict and annotation is not Any:
+        if annotation is not Any:
             return lossless(item, annotation, "item")
         check_storable(item, annotation, "item")
         return item
@@ -96,8 +95,7 @@ class AgentList(Generic[T]):
                 yield item
 
     async def _change(self, what: str, argument: object) -> None:
-        state = writable_state()
-        state.has_list_changes = not state.is_durable
+        writable_state()
         await current()._ask(what, self._name, argument)
 
 

@@ -17,15 +17,7 @@ from .._forking import children_obey_signals
 from .._requests import Requests
 from ..errors import AlreadyExistsError, InvalidArgumentError, QuorateError
 from ._agents import Coroutines
-from ._defining import (
-    AgentOptions,
-    WorkflowOptions,
-    check_agent,
-    check_name,
-    define_agent,
-    define_worker,
-    define_workflow,
-)
+from ._defining import WorkflowOptions, check_name, define_worker, define_workflow
 from ._jobs import Jobs
 from ._link import log
 from ._session import Session
@@ -51,15 +43,6 @@ class Serving:
             known = self._definitions.get(key_of(definition))
             if known is None or known.offer is not definition.offer:
                 self._define(definition)
-
-    def agent(self, name: str, **options: Unpack[AgentOptions]) -> Callable[[Code], Code]:
-        """Define and host an agent, with the options of `quorate.agent`.
-
-        Unlike there, each public method can be called, by any client whose grant covers the agent. For a subclass of
-        `Agent` without durable methods, `concurrency` defaults to 1.
-        """
-        check_agent(name, options)
-        return lambda code: self._hosting(code, define_agent(name, code, options, None))
 
     def workflow(self, name: str, **options: Unpack[WorkflowOptions]) -> Callable[[Coroutines], Coroutines]:
         """Define and host a workflow, with the options of `quorate.workflow`."""

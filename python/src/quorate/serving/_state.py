@@ -1,20 +1,16 @@
 """One copy of an agent's state, which knows whether it has changed."""
 
-import logging
 from typing import Any
 
 from .._definition import Definition
 from .._hints import revived
 from .._parts import ATOMS, UnknownFields, is_record, parts_of
-from .._storing import adopt, check_classes, check_same, has_made_defaults
+from .._storing import check_classes, check_same, has_made_defaults
 from .._types import convert
 from .._values import Exact, Refusal, Whole, dumps, has_types, loads, ordered, with_types
 from ..errors import InvalidArgumentError
 
-log = logging.getLogger("quorate")
-
 _UNMIGRATED = "quorate.unmigrated"
-_warned_kinds: set[str] = set()
 
 
 class State:
@@ -22,10 +18,7 @@ class State:
         """Raises if the definition cannot open or migrate what is stored."""
         offer = definition.offer
         self.agent = agent
-        self.is_durable = definition.is_durable
         self.is_read_only = is_read_only
-        # Programs of `mesh.agent` rely on saving what wakes as something else, so those get a warning.
-        self.is_strict = not definition.is_lenient
         self._definition = definition
         self._version = offer.get("stateVersion", 1)
         self._annotation = dict if definition.state_type is Any else definition.state_type
@@ -36,7 +29,7 @@ class State:
         if old:
             stored = self._migrated(old["state"], old["from"])
         self._load(stored)
-        self.has_made_defaults = has_made_defaults(self.value, stored) or bool(old and not self.is_durable)
+        self.has_made_defaults = has_made_defaults(self.value, stored)
 
     def _migrated(self, stored: object, version: int) -> object:
         if version == self._version or not self._definition.migrate:
@@ -55,14 +48,13 @@ class State:
         self._load(self._migrated(stored, version))
 
     def _load(self, stored: object) -> None:
-        self._has_types = self.is_strict and has_types(stored)
+        self._has_types = has_types(stored)
         self._unknown = UnknownFields()
         self.value = self._read(stored, self._unknown)
         self._unknown_at_top = self._unknown.of(self.value)
         self._records = self._records_now()
-        self.has_list_changes = self._wakes_changed = False
         self.known = self.text()
-        # `known` has a UUID in an `Any` field as text. Only actions change a strict state, and each loads its own.
+        # `known` has a UUID in an `Any` field as text. Only actions change a state, and each loads its own.
         self._loaded = dumps(self._with_types()) if self._has_types else None
 
     def _read(self, stored: object, unknown: UnknownFields | None = None) -> Any:
@@ -88,25 +80,14 @@ class State:
         woken = self._read(loads(dumps(sent)))
         try:
             check_same(self.value, woken, "state")
-        except InvalidArgumentError as error:
+        except InvalidArgumentError:
             check_classes(self.value, woken, "state")
             if self._has_types:
                 raise
-            if self.is_strict:
-                self._has_types = True
-                return self.to_store()
-            if self._definition.name not in _warned_kinds:
-                _warned_kinds.add(self._definition.name)
-                log.warning("Agent '%s' has saved a state that @quorate.agent would refuse: %s", self.agent, error)
-            self._wakes_changed = True
+            self._has_types = True
+            return self.to_store()
         self._check_unknown()
         return ordered(sent, self._published)
-
-    def on_idle(self) -> None:
-        """Give the next call what it would find after a sleep, so that a quick test shows the difference."""
-        if self._wakes_changed and not self.has_changed():
-            self.value = adopt(self.value, self._read(loads(self.known), self._unknown))
-            self.known, self._wakes_changed = self.text(), False
 
     def _records_now(self) -> dict[tuple[Any, ...], object]:
         """Return the records within the state by their paths, if a dataclass has unknown fields."""
@@ -138,7 +119,4 @@ class State:
         return dumps(self._sent)
 
     def has_changed(self) -> bool:
-        return self.has_list_changes or self.text() != self.known
-
-    def restore(self) -> None:
-        self._load(loads(self._loaded or self.known))
+        return self.text() != self.known

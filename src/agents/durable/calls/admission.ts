@@ -24,7 +24,7 @@ import { isLargeValue } from '../../../work/workflows/journal/commands.ts';
 import { foundSchema } from '../../../work/workflows/journal/replies.ts';
 import { inputStep } from '../../../work/workflows/run/core/beginning.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
-import type { KindConfig } from '../../shared/kinds/kind-options.ts';
+import type { Definition } from '../definition/definition.ts';
 
 /** A message waits this long for a limit before it lets other callers pass. Milliseconds. */
 const patienceMs = 1_000;
@@ -37,7 +37,7 @@ const maxFirstPauseMs = 30_000;
 const maxHeldBackMs = 300_000;
 
 export interface Receiver {
-  readonly config: KindConfig;
+  readonly definition: Definition;
   readonly agent: AgentId;
   readonly method: string;
   /** The breakers and limits of this node, if it has any. A dry run does not ask them. */
@@ -72,8 +72,8 @@ export async function admit(receiver: Receiver, execution: Execution, flow: Flow
 }
 
 /** A link stores a message even while its kind has no host, and so before anybody can tell that it is `serverOnly`. */
-async function keepFromLinks({ config, agent, method }: Receiver, execution: Execution, flow: Flow): Promise<void> {
-  if (!config.serverOnly.includes(method) || peerIn(flow.subject) === undefined) return;
+async function keepFromLinks({ definition, agent, method }: Receiver, execution: Execution, flow: Flow): Promise<void> {
+  if (!definition.serverOnly.includes(method) || peerIn(flow.subject) === undefined) return;
   // An agent of this mesh may pass the subject of a link on, so only the sender tells.
   const asked = { kind: 'journal.get', id: execution.id, details: true, links: true };
   const answer = await execution.run.store.client.query(asked).catch(ignoring(isQuorateError));
@@ -83,11 +83,11 @@ async function keepFromLinks({ config, agent, method }: Receiver, execution: Exe
 }
 
 /** Returns whether a breaker or a limit decides about the message. It must then know the outcomes of all earlier ones. */
-export const isRegulated = ({ agent, method, policy }: Omit<Receiver, 'config'>): boolean =>
+export const isRegulated = ({ agent, method, policy }: Omit<Receiver, 'definition'>): boolean =>
   policy?.mayRefuse({ agent, method, deadlineAt: Number.POSITIVE_INFINITY, signal: undefined }) === true;
 
-export async function checkInput({ config, agent, method }: Receiver, message: unknown): Promise<Verdict> {
-  const { methods } = config.metadata as { methods?: Record<string, { input?: StandardSchemaV1 }> };
+export async function checkInput({ definition, agent, method }: Receiver, message: unknown): Promise<Verdict> {
+  const { methods } = definition.metadata as { methods?: Record<string, { input?: StandardSchemaV1 }> };
   const schema = methods?.[method]?.input;
   if (schema === undefined) return { value: message };
   try {
@@ -102,11 +102,11 @@ export async function checkInput({ config, agent, method }: Receiver, message: u
 
 /** Resolves with undefined if breakers and limits let the message pass, and else with the time that they ask for. */
 async function passPolicy(receiver: Receiver, execution: Execution): Promise<number | undefined> {
-  const { config, agent, method, policy } = receiver;
+  const { definition, agent, method, policy } = receiver;
   if (policy === undefined || execution.halted.aborted) return undefined;
   const { clock } = execution.run.store;
   const beganAt = clock.now();
-  const { timeoutMs = defaultMessagingLimits.defaultTimeoutMs } = config.metadata as { timeoutMs?: number };
+  const { timeoutMs = defaultMessagingLimits.defaultTimeoutMs } = definition.metadata as { timeoutMs?: number };
   const deadlineAt = beganAt + timeoutMs;
   using patience = new Deadline(clock, patienceMs);
   for (;;) {

@@ -8,8 +8,6 @@ import { Semaphore } from '../../../base/runtime/semaphore.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import type { Value } from '../../../base/value.ts';
 import type { DurableCall } from '../../../protocols/messaging/durable-calls.ts';
-import type { AgentHandler } from '../../../protocols/messaging/messaging.ts';
-import { durableCodeOf, findMethod } from '../../../protocols/messaging/methods.ts';
 import { rejected, unknownOutcome } from '../../../protocols/messaging/outcome.ts';
 import { type Answer, maxValueBytes } from '../../../protocols/store/declare.ts';
 import { encodeInput, parseReply, type Sent } from '../../../protocols/store/store.ts';
@@ -26,16 +24,17 @@ import type { WaitKind } from '../../../work/workflows/wait-kind.ts';
 import type { Assignment, OwnedRuns } from '../../../work/workflows/worker/owned-runs.ts';
 import type { WorkflowWorker } from '../../../work/workflows/worker/workflow-worker.ts';
 import { type Commit, drafts, type Memory } from '../../shared/instance/memory.ts';
-import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import { type FencedStore, resentUntil } from '../../shared/states/fenced-store.ts';
+import type { Definition } from '../definition/definition.ts';
 import { admit, isRegulated, type Receiver } from './admission.ts';
-import { admitQuestion, answersMethod } from './answers.ts';
+import { admitQuestion } from './answers.ts';
+import type { AwakeAgent } from './awake-agent.ts';
 import type { Begun } from './batch.ts';
 import { BesideRuns } from './beside-runs.ts';
 import { BriefCalls } from './brief-calls.ts';
 import { changesIn, newDraft, withCheckedSteps } from './drafts.ts';
 import { type Arrival, Intake, startOf, termsOf } from './intake.ts';
-import { type InvitedInput, invitationFor } from './invited.ts';
+import { type InvitedInput, invitedRunFor, isInvitation } from './invited.ts';
 import { retryOf } from './retries.ts';
 import { StoredCalls } from './stored-calls.ts';
 
@@ -48,8 +47,8 @@ interface RunnerParts {
   readonly waitKinds: readonly WaitKind[];
   readonly owned: OwnedRuns;
   readonly context: OwnContext;
-  readonly config: KindConfig;
-  readonly handler: AgentHandler;
+  readonly definition: Definition;
+  readonly awake: AwakeAgent;
   readonly memory: Memory;
   readonly record: FencedStore;
   readonly habits: Habits;
@@ -60,13 +59,6 @@ interface RunnerParts {
 
 /** The end of a call, or a function that waits for this node to write it. Without an end, ask the validators. */
 export type Ending = RunEnd | (() => Promise<RunEnd | undefined>) | undefined;
-
-/** What `durable` and `defineAgent` say of a method. */
-interface Traits {
-  readonly optimistic?: boolean;
-  readonly eager?: boolean;
-  readonly mayLookAhead?: () => boolean;
-}
 
 /** The most steps of one call that run at once: the default of a workflow. */
 const maxSteps = 100;
@@ -106,7 +98,7 @@ export class AgentRunner {
   constructor(parts: RunnerParts) {
     this.#parts = parts;
     this.#briefCalls = new BriefCalls({
-      config: parts.config,
+      definition: parts.definition,
       record: parts.record,
       isBrief: (workflow) => this.#isBrief(workflow),
       mayChange: () => this.committing !== undefined || this.#calls.length > 0,
@@ -198,7 +190,7 @@ export class AgentRunner {
   }
 
   #add({ id, input, call, attends, isNew }: Omit<Arrival, 'workflow' | 'stored'>): Promise<RunEnd | undefined> {
-    const { name, order } = this.#parts.config;
+    const { name, order } = this.#parts.definition;
     const workflow = `${name}.${call.method}`;
     const stored = Promise.withResolvers<RunEnd | undefined>();
     this.events += 1;
@@ -223,11 +215,11 @@ export class AgentRunner {
     return parseReply(foundSchema, accepted(answer)).head.state === 'waiting';
   }
 
-  /** Returns undefined unless the call is an invitation. Resolves with the id of its run. */
-  acceptInvitation(call: DurableCall): Promise<string> | undefined {
-    const { homes, handler, memory, record } = this.#parts;
+  /** Resolves with the id of the invitation's run. */
+  acceptInvitation(call: DurableCall): Promise<string> {
+    const { homes, memory, record } = this.#parts;
     const { method, trace, beganAt } = call;
-    return invitationFor(findMethod(handler, method), call, homes, record.store)?.then(async (run) => {
+    return invitedRunFor(call, homes, record.store).then(async (run) => {
       await this.committing;
       const input = encodeInput('An invitation', { ...run.input, state: memory.stored } satisfies InvitedInput);
       const invitation = { method, trace, beganAt, isKeyless: true };
@@ -239,13 +231,13 @@ export class AgentRunner {
   /** See `BriefCallsParts.start`. */
   async #start(arrivals: readonly Arrival[], at: number | undefined): Promise<boolean> {
     const { id, input } = arrivals[0] as Arrival;
-    const { worker, owned, config, memory, record } = this.#parts;
+    const { worker, owned, definition, memory, record } = this.#parts;
     const { id: agent, signal } = record;
     if (this.#isDeleted) throw rejected(agent, 'agent-deleted');
     if (this.#end !== undefined || !record.isHeld) throw rejected(agent, 'agent-gone');
     const firstRun = this.#adoptFirstRun();
     if (firstRun?.id === id && Buffer.compare(firstRun.input, input) === 0) return true;
-    const calls = arrivals.map((arrival) => ({ start: startOf(config, record, arrival, at) }));
+    const calls = arrivals.map((arrival) => ({ start: startOf(definition, record, arrival, at) }));
     const only = calls.length === 1 ? calls[0]?.start : undefined;
     const command = only ?? { kind: 'journal.queue', calls };
     let answer: Answer;
@@ -290,16 +282,16 @@ export class AgentRunner {
   }
 
   #methodOf(workflow: string): string {
-    return workflow.slice(this.#parts.config.name.length + 1);
+    return workflow.slice(this.#parts.definition.name.length + 1);
   }
 
   #isBrief(workflow: string): boolean {
-    const { worker, habits, handler, record } = this.#parts;
+    const { worker, habits, definition, awake, record } = this.#parts;
     if (habits.get(workflow) !== 'brief') return false;
     // An audit replays the journal of each call before its end is sent.
     if (this.#begins !== 'all' || this.#end !== undefined || worker.isAudited) return false;
-    const traits = findMethod(handler, this.#methodOf(workflow)) as Traits | undefined;
-    return traits?.eager === true && traits.mayLookAhead?.() === true && !record.signal.aborted;
+    const isAction = Object.hasOwn(definition.actions, this.#methodOf(workflow));
+    return definition.eager && isAction && awake.mayLookAhead() && !record.signal.aborted;
   }
 
   /** See `OwnedRunsParts.tentativeOf`. */
@@ -312,15 +304,15 @@ export class AgentRunner {
     const { memory, record } = this.#parts;
     if (this.#end !== undefined || assignment.agent?.token !== record.token || !record.isHeld) return undefined;
     const isQuestion = assignment.round !== undefined;
-    const isInvitation = isQuestion || this.#methodOf(assignment.workflow).startsWith('$');
-    if (this.#begins === 'none' || (this.#begins === 'invitations' && !isInvitation)) return undefined;
+    const isBeside = isQuestion || isInvitation(this.#methodOf(assignment.workflow));
+    if (this.#begins === 'none' || (this.#begins === 'invitations' && !isBeside)) return undefined;
     const begun = this.#prepare(assignment, undefined, async () => {
       // A read may bring this run before the answer to the previous one's end is here.
       await this.#briefCalls.batch;
       await record.saving;
       if (!isQuestion) await memory.storeVersion();
     });
-    if (isInvitation) {
+    if (isBeside) {
       this.#invitations ??= new BesideRuns(record.store.clock);
       this.#invitations.add(begun.execution);
     } else {
@@ -332,8 +324,8 @@ export class AgentRunner {
 
   /** The run's token and mark come with its start. Until then it has the record's token, which is older. */
   #prepareTentative({ id, workflow, call: { subject, chain } }: Arrival, after: Commit | undefined): Begun {
-    const { config, record: agent } = this.#parts;
-    const version = config.stateVersion;
+    const { definition, record: agent } = this.#parts;
+    const version = definition.stateVersion;
     return this.#prepare(
       { id, workflow, version, token: agent.token, mark: 0, hasNamedKeys: true, subject, agent, standing: chain },
       after,
@@ -341,10 +333,10 @@ export class AgentRunner {
   }
 
   #prepareFollower(call: WaitingCall, after: Commit | undefined): Begun | undefined {
-    const { record: agent, policy, config } = this.#parts;
+    const { record: agent, policy, definition } = this.#parts;
     const { id, workflow, version, number: mark, hasNamedKeys, subject, standing } = call;
     const isMessage = call.isMessage || undefined;
-    if (!this.#isBrief(workflow) || (standing && needsCount(standing, config.chain))) return undefined;
+    if (!this.#isBrief(workflow) || (standing && needsCount(standing, definition.chain))) return undefined;
     if (isMessage && isRegulated({ agent: agent.id, method: this.#methodOf(workflow), policy: policy() }))
       return undefined;
     return this.#prepare(
@@ -355,7 +347,7 @@ export class AgentRunner {
 
   #needStoredCalls(): StoredCalls {
     this.#storedCalls ??= new StoredCalls({
-      config: this.#parts.config,
+      definition: this.#parts.definition,
       record: this.#parts.record,
       prepare: (call, after) => this.#prepareFollower(call, after),
       commit: (command, changes) => this.#record(command, changes),
@@ -364,26 +356,26 @@ export class AgentRunner {
   }
 
   #prepare(assignment: Assignment, after: Commit | undefined, untilReady?: () => Promise<void>): Begun {
-    const { worker, owned, context, config, handler, memory, habits, record, policy } = this.#parts;
+    const { worker, owned, context, definition, awake, memory, habits, record, policy } = this.#parts;
     const { workflow, isMessage, round } = assignment;
     const { clock } = worker.store;
     const method = this.#methodOf(workflow);
-    const found = findMethod(handler, round === undefined ? method : answersMethod);
-    const traits = found as Traits | undefined;
-    const code = durableCodeOf(found);
+    const code = awake.codeOf(method);
+    // A client's code reacts to a step in a turn of its own, which cannot share the step's commit.
+    const looksAhead = definition.watchClients === undefined && !isInvitation(method);
     const draft = newDraft(memory, () => execution, after);
     const rested = Promise.withResolvers<Written | undefined>();
-    const versioned = assignment.version === 0 ? { ...assignment, version: config.stateVersion } : assignment;
-    const retries = isMessage && config.retryMessages;
+    const versioned = assignment.version === 0 ? { ...assignment, version: definition.stateVersion } : assignment;
+    const retries = isMessage && definition.retryMessages;
     const execution: Execution = worker.executionOf(versioned, owned, {
-      terms: isMessage && termsOf(config),
+      terms: isMessage && termsOf(definition),
       retryOf: retries && ((error) => retryOf(execution, this.#parts.waitKinds, retries, error)),
-      kind: config.name,
+      kind: definition.name,
       slots: this.#slots,
-      patches: config.patches,
-      limits: config.chain,
-      optimistic: traits?.optimistic === true,
-      mayLookAhead: traits?.mayLookAhead,
+      patches: definition.patches,
+      limits: definition.chain,
+      optimistic: false,
+      mayLookAhead: looksAhead ? awake.mayLookAhead : undefined,
       context: context.run(() => drafts.run(draft, () => new OwnContext()), undefined),
       agreedNow: () => clock.now() + this.#offsetMs,
       onEntry: ({ at }) => {
@@ -393,14 +385,14 @@ export class AgentRunner {
       code: async (flow, stored: Value) => {
         if (code === undefined && round === undefined) return execution.lacksCode(method);
         await untilReady?.();
-        const receiver = { config, agent: record.id, method, policy: isMessage && policy() };
+        const receiver = { definition, agent: record.id, method, policy: isMessage && policy() };
         if (isMessage && worker.store.telemetry) traceReceiver(worker.store.telemetry, execution, receiver);
         if (round !== undefined) {
-          const answer = await admitQuestion({ ...receiver, handler, round, draft, execution }, flow);
+          const answer = await admitQuestion({ ...receiver, awake, round, draft, execution }, flow);
           return answer(stored);
         }
         const input = isMessage ? await admit(receiver, execution, flow, stored) : stored;
-        return code?.call(handler, withCheckedSteps(flow, draft, execution), input);
+        return code?.(withCheckedSteps(flow, draft, execution), input);
       },
       onFirstRest: (end) => {
         if (round !== undefined) return;
@@ -419,7 +411,7 @@ export class AgentRunner {
       sendEnd: (command) => this.#sendEnd(begun, command),
       passOn: () => context.run(this.#parts.passOn, undefined),
       onNext: round === undefined ? this.#onNext : undefined,
-      preview: traits?.eager ? this.#needStoredCalls().previewLength : undefined,
+      preview: looksAhead && definition.eager ? this.#needStoredCalls().previewLength : undefined,
     });
     const begun: Begun = { execution, draft, rested: rested.promise };
     this.#executions.add(execution);

@@ -19,8 +19,8 @@ import { needsCount } from '../../../work/workflows/run/chain-limits.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import { releaseField } from '../../../work/workflows/run/own-journal.ts';
 import type { Commit } from '../../shared/instance/memory.ts';
-import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import type { FencedStore } from '../../shared/states/fenced-store.ts';
+import type { Definition } from '../definition/definition.ts';
 import { Batch, type Begun, batchBytes, batchMs, finish, hasEnded, mayGoOn, type Tentative } from './batch.ts';
 import { type Arrival, startOf } from './intake.ts';
 
@@ -29,7 +29,7 @@ interface Unstored extends Tentative {
 }
 
 export interface BriefCallsParts {
-  readonly config: KindConfig;
+  readonly definition: Definition;
   readonly record: FencedStore;
   /** Returns whether this action is likely to be brief, and may begin here now. */
   readonly isBrief: (workflow: string) => boolean;
@@ -134,7 +134,7 @@ export class BriefCalls {
   }
 
   #mayRunFirst({ call, workflow, input, isNew }: Arrival): boolean {
-    if (call.chain !== undefined && needsCount(call.chain, this.#parts.config.chain)) return false;
+    if (call.chain !== undefined && needsCount(call.chain, this.#parts.definition.chain)) return false;
     return call.isAwaited === true && isNew !== false && input.length <= batchBytes && this.#parts.isBrief(workflow);
   }
 
@@ -239,10 +239,10 @@ export class BriefCalls {
 
   /** Stores brief calls with one command, and settles them. Returns false if the validators have refused it. */
   async #record(brief: readonly (Unstored & { readonly end: BriefEnd })[]): Promise<boolean> {
-    const { config, record, commit } = this.#parts;
+    const { definition, record, commit } = this.#parts;
     const { clock } = record.store;
     const calls = brief.map(({ arrival, at, end, execution }) => ({
-      start: startOf(config, record, arrival, at),
+      start: startOf(definition, record, arrival, at),
       ...end,
       ...releaseField(execution),
     }));

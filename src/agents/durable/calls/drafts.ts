@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { attempt } from '../../../base/catching.ts';
 import { isChangeOfFrozen } from '../../../base/collections/frozen.ts';
-import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import { isQuorateError } from '../../../base/errors.ts';
 import { NonRetryableError } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
 import type { StepContext } from '../../../work/workflows/calls.ts';
@@ -31,8 +31,7 @@ export function changesIn({ state, lists }: Draft): Value {
 
 /**
  * A step sees a frozen state, but may hold a reference into the draft from before. A replay would lose what it changes
- * there, so the step of an action fails. The method's own code could have made the change by such a reference while the
- * step ran, so older kinds only log it.
+ * there, so such a step fails.
  */
 export function withCheckedSteps(flow: MeshFlow, draft: Draft, execution: Execution): MeshFlow {
   const copy = (): unknown => attempt(() => draft.state?.snapshot(), isQuorateError);
@@ -48,22 +47,17 @@ export function withCheckedSteps(flow: MeshFlow, draft: Draft, execution: Execut
   const checked = (name: string, work: (context: StepContext) => unknown) => async (context: StepContext) => {
     const before = copy();
     const began = progress();
-    const result = await (memory.isStrict ? explained(work, context) : work(context));
+    const result = await explained(work, context);
     if (progress() === began && !isDeepStrictEqual(before, copy())) {
-      const text = `Step '${name}' seems to have changed the state of its agent. A replay skips the step, and loses that. Return its result, and make the change after the step.`;
-      if (memory.isStrict)
-        throw new NonRetryableError(`${text} Code that runs beside a step must begin each change with 'state.'.`);
-      execution.warn(new QuorateError('NOT_PERMITTED', text, { reason: 'called-in-step' }));
+      throw new NonRetryableError(
+        `Step '${name}' seems to have changed the state of its agent. A replay skips the step, and loses that. Return its result, and make the change after the step. Code that runs beside a step must begin each change with 'state.'.`,
+      );
     }
     return result;
   };
   const { step } = flow;
   const checkedStep: MeshFlow['step'] = (name, work, options) =>
-    step(
-      name,
-      (draft.state || memory.isStrict) && typeof work === 'function' ? (checked(name, work) as typeof work) : work,
-      options,
-    );
+    step(name, typeof work === 'function' ? (checked(name, work) as typeof work) : work, options);
   // V8 allocates a function in the old generation if it is written in place here, and it would keep the whole run there.
   flow.step = checkedStep;
   return flow;

@@ -1,4 +1,4 @@
-/** The host's side of durable methods: it passes calls and assigned runs to the runners of this node's agents. */
+/** The host's side of actions: it passes calls and assigned runs to the runners of this node's agents. */
 
 import { isLimitReached, limitReached } from '../../../base/access/limit-reached.ts';
 import { isGeneratedKey, runIdOf } from '../../../base/access/owned-ids.ts';
@@ -10,8 +10,6 @@ import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { DurableCall, DurableRuns, StoredCall } from '../../../protocols/messaging/durable-calls.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
-import type { AgentHandler } from '../../../protocols/messaging/messaging.ts';
-import { hasDurableMethods } from '../../../protocols/messaging/methods.ts';
 import { handlerFailed, rejected, unknownOutcome } from '../../../protocols/messaging/outcome.ts';
 import { newAscendingId } from '../../../protocols/store/store.ts';
 import { type Homes, PerHome } from '../../../work/homes/homes.ts';
@@ -19,10 +17,10 @@ import { decoded, isUnstorable, resultOf } from '../../../work/workflows/failure
 import type { HomeWorkflows } from '../../../work/workflows/home-workflows.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import type { Assignment } from '../../../work/workflows/worker/owned-runs.ts';
-import type { Memory } from '../../shared/instance/memory.ts';
-import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import type { Receiver } from './admission.ts';
 import { AgentRunner, type Ending, type Habits } from './agent-runner.ts';
+import type { AwakeAgent } from './awake-agent.ts';
+import { isInvitation } from './invited.ts';
 
 /** The most early assignments that are kept. The periodic check of `OwnedRuns` brings the others again. */
 const maxEarly = 1_000;
@@ -39,7 +37,7 @@ export class DurableHost implements DurableRuns {
   readonly #messaging: Pick<LocalMessaging, 'policy'>;
   readonly #context = new OwnContext();
   readonly #runners = new Map<AgentId, AgentRunner>();
-  /** The runs that were assigned before their agent's factory had returned. */
+  /** The runs that were assigned before their agent had woken. */
   readonly #early = new Map<AgentId, Map<string, Assignment>>();
   /** The ids of the latest calls. */
   readonly #recent = new Map<string, true>();
@@ -73,17 +71,11 @@ export class DurableHost implements DurableRuns {
     return this.#runners.get(agent);
   }
 
-  /** Returns a runner if the instance needs one, until it gives up its record. */
-  attach(config: KindConfig, handler: AgentHandler, memory: Memory): AgentRunner | undefined {
+  /** Returns the runner of an agent, which lasts until the agent gives up its record. Undefined if it has done so. */
+  attach(awake: AwakeAgent): AgentRunner | undefined {
+    const { definition, memory } = awake;
     const { record } = memory;
-    const isDurable = hasDurableMethods(handler);
-    if (isDurable && (record === undefined || config.initialState === undefined)) {
-      const text = `The kind '${config.name}' has durable methods, so it needs the options idleMs and initialState, as in { idleMs: 30_000, initialState: {} }, and ids from agents.get.`;
-      throw new QuorateError('INVALID_ARGUMENT', text, { kind: config.name });
-    }
-    // A run whose method has been removed must be told so.
-    if (record?.isHeld !== true || !(isDurable || record.isDue)) return undefined;
-    if (isDurable) memory.seal();
+    if (!record.isHeld) return undefined;
     const home = this.#homes.at(record.store.home);
     const { worker, waitKinds } = this.#workflows.at(home);
     const { id } = record;
@@ -95,8 +87,8 @@ export class DurableHost implements DurableRuns {
       waitKinds,
       owned,
       context,
-      config,
-      handler,
+      definition,
+      awake,
       memory,
       record,
       habits: this.#habits,
@@ -132,8 +124,7 @@ export class DurableHost implements DurableRuns {
     const runner = this.#runners.get(agent);
     if (runner === undefined) throw rejected(agent, 'agent-gone');
     try {
-      const invited = method.startsWith('$') ? runner.acceptInvitation(call) : undefined;
-      if (invited !== undefined) return this.#storedCall(call, await invited);
+      if (isInvitation(method)) return this.#storedCall(call, await runner.acceptInvitation(call));
       const id = runIdOf(agent, method, key ?? newAscendingId(this.#homes.root.store));
       return this.#storedCall(call, id, await runner.accept(id, call, this.#isNew(id, key)));
     } catch (error) {

@@ -10,8 +10,8 @@ import type { RunEnd } from '../../../work/workflows/failures.ts';
 import { forEver } from '../../../work/workflows/journal/commands.ts';
 import { dependentField } from '../../../work/workflows/journal/retention.ts';
 import type { Terms } from '../../../work/workflows/journal/rows/message.ts';
-import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import type { FencedStore } from '../../shared/states/fenced-store.ts';
+import type { Definition } from '../definition/definition.ts';
 
 /** A call that is not stored yet. */
 export interface Arrival {
@@ -29,13 +29,13 @@ export interface Arrival {
 
 /** Returns the `journal.start` of a call. `at` is the date that its code was told, if that has begun. */
 export function startOf(
-  config: KindConfig,
+  definition: Definition,
   { id: agent, token, store }: Pick<FencedStore, 'id' | 'token' | 'store'>,
   { id, workflow, input, call, attends }: Omit<Arrival, 'isNew' | 'stored'>,
   at?: number,
 ): Sent {
   const { trace, subject, hasBegun, isKeyless, cause, dependent, chain, beganAt } = call;
-  const hasChain = (chain ?? config.chain) !== undefined;
+  const hasChain = (chain ?? definition.chain) !== undefined;
   const command = {
     kind: 'journal.start',
     id,
@@ -43,27 +43,27 @@ export function startOf(
     input,
     trace,
     claim: true,
-    agent: [agent, token, config.stateVersion],
+    agent: [agent, token, definition.stateVersion],
     ...(subject !== undefined && { subject }),
     namedKeys: true,
     ...(isKeyless && { generated: true }),
-    ...(config.keepMs !== undefined && { keepMs: Math.min(config.keepMs, forEver) }),
+    ...(definition.keepMs !== undefined && { keepMs: Math.min(definition.keepMs, forEver) }),
     ...(hasBegun && { hasBegun }),
     ...(subject !== undefined && {
       cause,
       waitedMs: Math.floor(store.clock.now() - beganAt),
-      isRevocable: config.isStrict || undefined,
+      isRevocable: true,
     }),
-    ...(subject !== undefined && config.order === 'turns' && { takesTurns: true }),
+    ...(subject !== undefined && definition.order === 'turns' && { takesTurns: true }),
     ...(dependent !== undefined && dependentField(store, dependent)),
-    ...(hasChain && { chain, limits: config.chain }),
+    ...(hasChain && { chain, limits: definition.chain }),
     ...(attends !== undefined && { attends }),
     ...(at !== undefined && { at }),
   };
   return command;
 }
 
-export const termsOf = ({ stateVersion, keepMs, order }: KindConfig): Terms => ({
+export const termsOf = ({ stateVersion, keepMs, order }: Definition): Terms => ({
   version: stateVersion,
   ...(keepMs !== undefined && { keepMs: Math.min(keepMs, forEver) }),
   takesTurns: order === 'turns',

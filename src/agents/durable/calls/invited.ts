@@ -1,7 +1,7 @@
 /**
- * The durable methods `$vote` and `$bid`, which an invitation starts. Their runs go on beside the agent's other calls, so
- * an agent can take part while an action waits, even in a vote that this action has opened. That is sound because they
- * change nothing, and because their input has the state that they see.
+ * The runs `$vote` and `$bid`, in which the `vote` or `bid` of a definition answers an invitation. They go on beside the
+ * agent's other calls, so an agent can take part while an action waits, even in a vote that this action has opened. That
+ * is sound because they change nothing, and because their input has the state that they see.
  */
 
 import * as v from 'valibot';
@@ -9,7 +9,6 @@ import { checked } from '../../../base/checks/arguments.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { Value } from '../../../base/value.ts';
 import type { DurableCall } from '../../../protocols/messaging/durable-calls.ts';
-import type { MethodHandler } from '../../../protocols/messaging/messaging.ts';
 import { givenName, type Sent, type Store } from '../../../protocols/store/store.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
 import { rootName } from '../../../work/homes/names.ts';
@@ -24,12 +23,12 @@ import {
   type Invitation,
 } from '../../../work/workflows/proxies/invitations.ts';
 import { invitedRunOf } from '../../../work/workflows/waits/proxied.ts';
-import { durable } from '../../api/durable.ts';
 import { type Draft, drafts } from '../../shared/instance/memory.ts';
-import { type Answers, answersIn, answersMethod, carrierOf, refuseCallOfAnswers } from './answers.ts';
 
-type Fetch = (store: Store, id: string) => Promise<Invitation>;
-const fetching = Symbol('fetching');
+export const invitationMethods = ['$vote', '$bid'] as const;
+type InvitationMethod = (typeof invitationMethods)[number];
+
+export const isInvitation = (method: string): method is InvitationMethod => method === '$vote' || method === '$bid';
 
 export interface InvitedInput {
   readonly content: unknown;
@@ -42,48 +41,27 @@ export interface InvitedInput {
 }
 
 /** `question` is the proposed value, or the resource. `invitation` is the `Proposal` or the `AuctionState`. */
-export type Invited = (flow: MeshFlow, question: Value, invitation: object) => unknown;
+type Decide = (question: Value, invitation: object) => unknown;
 
-function invited<Content>(
-  fetch: Fetch,
-  answer: (parts: Answering, content: Content, flow: MeshFlow) => Promise<unknown>,
-): MethodHandler {
-  const method = durable((flow, { content, state, elsewhere, isInvitee = false }: InvitedInput) => {
-    const draft = drafts.getStore() as Draft;
-    draft.memory.showOnly(draft, 'invited', state);
-    const run = runOf(flow);
-    const own = run.store;
-    const [home, longestMs] = elsewhere ?? [];
-    // A dry run has no services, but begins no step either.
-    const other = home === undefined ? undefined : own.services?.homes.at(home).store;
-    const store = other ?? { ...own, home: home ?? own.home };
-    const answering = answer({ run, store, agent: draft.memory.id, isInvitee }, content as Content, flow);
-    // The deadline must also end the run while the other home is cut off.
-    return longestMs === undefined ? answering : flow.race([answering, flow.sleep(longestMs)]);
-  });
-  return Object.assign(method, { [fetching]: fetch }) as MethodHandler;
-}
+const answering: Record<InvitationMethod, (parts: Answering, content: never, decide: Decide) => Promise<unknown>> = {
+  $vote: (parts, record, decide) => answerProposal(parts, record, (proposal) => decide(proposal.proposal, proposal)),
+  $bid: (parts, view, decide) => answerAuction(parts, view, (auction) => decide(auction.terms.resource, auction)),
+};
 
-interface InvitedCode {
-  readonly vote?: Invited | undefined;
-  readonly bid?: Invited | undefined;
-  readonly answers?: Answers | undefined;
-}
-
-/** Returns the methods to add to the handler of an agent that votes, bids or answers rounds. */
-export function invitedMethods({ vote, bid, answers = {} }: InvitedCode): Record<string, MethodHandler> {
-  type Content<Answer extends (...given: never) => unknown> = Parameters<Answer>[1];
-  const methods: Record<string, MethodHandler> = {};
-  if (vote !== undefined)
-    methods['$vote'] = invited<Content<typeof answerProposal>>(fetchProposal, (parts, record, flow) =>
-      answerProposal(parts, record, (proposal) => vote(flow, proposal.proposal, proposal)),
-    );
-  if (bid !== undefined)
-    methods['$bid'] = invited<Content<typeof answerAuction>>(fetchAuction, (parts, view, flow) =>
-      answerAuction(parts, view, (auction) => bid(flow, auction.terms.resource, auction)),
-    );
-  if (Object.keys(answers).length > 0) methods[answersMethod] = carrierOf(answers);
-  return methods;
+/** The code of an invitation's run. */
+export function answerInvitation(method: InvitationMethod, flow: MeshFlow, input: unknown, decide: Decide): unknown {
+  const { content, state, elsewhere, isInvitee = false } = input as InvitedInput;
+  const draft = drafts.getStore() as Draft;
+  draft.memory.showOnly(draft, 'invited', state);
+  const run = runOf(flow);
+  const own = run.store;
+  const [home, longestMs] = elsewhere ?? [];
+  // A dry run has no services, but begins no step either.
+  const other = home === undefined ? undefined : own.services?.homes.at(home).store;
+  const store = other ?? { ...own, home: home ?? own.home };
+  const answered = answering[method]({ run, store, agent: draft.memory.id, isInvitee }, content as never, decide);
+  // The deadline must also end the run while the other home is cut off.
+  return longestMs === undefined ? answered : flow.race([answered, flow.sleep(longestMs)]);
 }
 
 const messageSchema = v.union(
@@ -105,16 +83,9 @@ interface InvitedRun {
   readonly attends: Sent | undefined;
 }
 
-/** Returns undefined unless the method answers invitations. `own` is the store of the agent. */
-export function invitationFor(
-  method: unknown,
-  call: DurableCall,
-  homes: Homes,
-  own: Store,
-): Promise<InvitedRun> | undefined {
-  if (answersIn(method) !== undefined) refuseCallOfAnswers();
-  const fetch = (method as { [fetching]?: Fetch } | undefined)?.[fetching];
-  if (fetch === undefined) return undefined;
+/** `call` is an invitation, and `own` is the store of its agent. */
+export function invitedRunFor(call: DurableCall, homes: Homes, own: Store): Promise<InvitedRun> {
+  const fetch = call.method === '$vote' ? fetchProposal : fetchAuction;
   const { id, home } = checked(v.object({ id: messageSchema }), { id: call.message }).id;
   return fetch(homes.at(home).store, id).then((invitation) => runFor(invitation, call, own));
 }

@@ -17,7 +17,7 @@ import { Batch, type Begun, finish, hasEnded, mayGoOn, type Tentative } from './
 import type { BriefCallsParts } from './brief-calls.ts';
 import { termsOf } from './intake.ts';
 
-interface StoredCallsParts extends Pick<BriefCallsParts, 'config' | 'record' | 'commit'> {
+interface StoredCallsParts extends Pick<BriefCallsParts, 'definition' | 'record' | 'commit'> {
   /** Returns an execution that has not started, or undefined if the call must wait until it is assigned. */
   readonly prepare: (call: WaitingCall, after: Commit | undefined) => Begun | undefined;
 }
@@ -119,12 +119,12 @@ export class StoredCalls {
   }
 
   #send(leader: Begun, command: Sent, calls: readonly Following[]): Promise<Answer | undefined> {
-    const { config, commit } = this.#parts;
+    const { definition, commit } = this.#parts;
     const brief = calls.filter(hasEnded);
     const shared = {
       ...command,
       ...(leader.commit && { commits: true }),
-      terms: termsOf(config),
+      terms: termsOf(definition),
       followers: brief.map(({ number, end, commits }) => ({ number, ...end, ...(commits && { commits }) })),
       preview: Math.min(maxFollowers, previewPerEnd * (1 + brief.length)),
     };

@@ -28,8 +28,8 @@ export interface Definitions {
   kinds(): Iterable<string>;
   /** Returns undefined if this node knows neither the agent nor its kind. */
   methodsOf(agent: AgentId): KindMethods | undefined;
-  /** False for `chatAgent`, which keeps the rules that it had before it was a definition. */
-  isStrict(agent: AgentId): boolean;
+  /** Whether the agent's kind is known to come from `defineAgent`. */
+  isDefined(agent: AgentId): boolean;
   /** Returns undefined unless the kind has hosts, and each of them names its actions. */
   actions(agent: AgentId): readonly string[] | undefined;
 }
@@ -52,8 +52,8 @@ export function checkCallers({ hosts, registry, membership, messaging, warn, pol
     // Only a function takes a call without a method.
     return described === undefined ? defined : { clients: ['', ...described], serverOnly: [], sharedCalls: [] };
   };
-  const isStrict = (id: AgentId): boolean => definitionOf(id)?.isStrict === true;
-  messaging.checkSend = sendCheck(isStrict, warn);
+  const isDefined = (id: AgentId): boolean => definitionOf(id) !== undefined;
+  messaging.checkSend = sendCheck(isDefined, warn);
   // The node that serves a client checks its grant. If that node cannot know the definition, the host must refuse.
   messaging.dispatcher.refusalOfSubject = ({ agent, callerNode }, method) => {
     const sender: NodeId = senderOf(callerNode);
@@ -70,7 +70,7 @@ export function checkCallers({ hosts, registry, membership, messaging, warn, pol
   return {
     kinds: () => hosts.definedKinds(),
     methodsOf,
-    isStrict,
+    isDefined,
     actions(id) {
       const lists = hosts.of(registry.lookup(id)?.kind ?? kindNamedIn(id)).map(({ actions }) => actions);
       return lists.length > 0 && lists.every((list) => list !== undefined) ? lists.flat() : undefined;

@@ -1,42 +1,30 @@
-/** `defineAgent`: checks a definition at once, so that no mistake in it waits for the first call. */
+/**
+ * `defineAgent`, and what hosts and callers read from its result. A definition holds only what its author wrote, so the
+ * copy of this library that hosts it need not be the one that made it.
+ */
 
+import type { StandardSchemaV1 } from '@standard-schema/spec';
 import * as v from 'valibot';
-import { checkOptions, custom, functionOf, type Problems } from '../../../base/checks/arguments.ts';
-import { didYouMean } from '../../../base/checks/known-names.ts';
-import { copyPayload } from '../../../base/encoding/payload-copy.ts';
-import { isQuorateError } from '../../../base/errors.ts';
-import { backgroundCode, lenient } from '../../../base/forwarding.ts';
-import { isPlainObject } from '../../../crdt/registry/record.ts';
-import { durableCodeOf } from '../../../protocols/messaging/methods.ts';
-import { type AgentDefinition, definitionMark } from '../../../work/workflows/agent-definition.ts';
-import { maxMethodLength } from '../../../work/workflows/journal/rows/message.ts';
+import { checkCall, invalid } from '../../../base/checks/arguments.ts';
+import { schemeOfOption } from '../../../work/homes/names.ts';
+import { type AgentDefinition, definitionMark, isAgentDefinition } from '../../../work/workflows/agent-definition.ts';
 import type { AgentApi, DefineAgentOptions } from '../../api/definition.ts';
-import { kindConfig } from '../../shared/kinds/kind-options.ts';
-import { type Defined, hostOptions, kindOptionsOf, ofKind } from './hosting.ts';
+import type { HostOptions } from '../../api/options.ts';
+import type { KindFacts } from '../../shared/hosts/kind-hosts.ts';
+import { flag, unchecked } from '../../shared/kinds/kind-options.ts';
+import { checkDefinition, type Definition, hostOptions } from './definition.ts';
 
-const methods = v.optional(v.custom<Defined['actions']>(isPlainObject, 'must be an object of functions'), {});
-const namesOfMethods = v.optional(v.array(v.string(), 'must be a list of the names of methods'), []);
-const schema = v.strictObject({
-  name: v.string('must be a string'),
-  state: v.optional(custom<object>(problemOfState), {}),
-  local: v.optional(functionOf<Defined['local']>()),
-  vote: v.optional(functionOf<Defined['vote']>()),
-  bid: v.optional(functionOf<Defined['bid']>()),
-  onDelete: v.optional(functionOf<Defined['onDelete']>()),
-  answers: methods,
-  actions: methods,
-  queries: methods,
-  clients: namesOfMethods,
-  serverOnly: namesOfMethods,
-  sharedCalls: namesOfMethods,
-  eager: v.optional(v.boolean('must be true or false'), false),
-  retryQueries: v.optional(
-    v.union([v.boolean(), v.array(v.string())], 'must be true, false or a list of queries'),
-    true,
-  ),
-  ...ofKind('order', 'patches', 'chain', 'methods', 'description', 'publish', 'metadata', 'stateVersion', 'migrate'),
-  ...hostOptions,
-});
+/** What callers read of a definition. */
+interface Written extends Pick<Definition, 'actions' | 'queries'>, Pick<HostOptions, 'home' | 'timeoutMs'> {
+  readonly methods: DefinedFacts['methods'];
+}
+
+/** What a sender knows from its own copy of a definition. */
+export interface DefinedFacts extends KindFacts {
+  readonly methods?: Readonly<Record<string, { readonly input?: StandardSchemaV1 }>> | undefined;
+}
+
+const hostArguments = v.object({ ...unchecked(Object.keys(hostOptions)), replace: flag });
 
 /**
  * Defines a kind of durable agents. There is one agent for each key, which sleeps while it is idle.
@@ -51,9 +39,6 @@ const schema = v.strictObject({
  * - The last step of an action shares a commit with its end. For that, the code after a step runs just before the result
  *   is stored. Later steps, commands to the validators and the caller wait for it. Other effects outside of steps do not,
  *   such as I/O or a change of `local`, a document or the registry. If that code ends the process, the step runs again.
- * - An action has `start` and `attach`, and all that is said of {@link durable} holds for it.
- * - A kind of `agents.define` with `idleMs` can switch to a definition and back, even with open calls: `state` is its
- *   `initialState`, and the actions are its durable methods. An action's use of `alarms` outside of a step adds a step.
  *
  * @example
  * export const account = defineAgent({
@@ -101,92 +86,34 @@ export function defineAgent<
 >(
   options: DefineAgentOptions<State, Local, Actions, Queries, View, Action, Query>,
 ): AgentDefinition<AgentApi<Actions, Queries>, View> {
-  const checked = checkOptions('definition of an agent', schema, options, problemsOfMethods);
-  const defined: Defined = {
-    ...checked,
-    state: copyPayload(checked.state) as object,
-    isStrict: !(lenient in options),
-    [backgroundCode]: Reflect.get(options, backgroundCode),
+  // A mistake must not wait for the first call.
+  const { name, initialState: state, actions, queries } = checkDefinition(options);
+  return Object.freeze({ name, [definitionMark]: { ...options, state, actions, queries } as object });
+}
+
+/** Returns a definition with the options of its host. Throws `INVALID_ARGUMENT`. */
+export function hostedDefinition(definition: AgentDefinition, options: HostOptions | undefined): Definition {
+  if (!isAgentDefinition(definition))
+    throw invalid('Nothing can be hosted', { definition: 'must be what defineAgent has returned' });
+  const { replace, ...overrides } = checkCall('host', hostArguments, options);
+  return checkDefinition({ ...definition[definitionMark], ...withoutUndefined(overrides) }, { replace });
+}
+
+const withoutUndefined = (options: object): object =>
+  Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
+
+export function hasMethod(definition: AgentDefinition, name: string): boolean {
+  const { actions, queries } = definition[definitionMark] as Written;
+  return Object.hasOwn(actions, name) || Object.hasOwn(queries, name);
+}
+
+/** Returns what a caller knows of a kind from its definition, before it has heard of a host. */
+export function factsOf(definition: AgentDefinition): DefinedFacts {
+  const { actions, home, timeoutMs, methods } = definition[definitionMark] as Written;
+  return {
+    ...withoutUndefined({ home: home && schemeOfOption(home), timeoutMs }),
+    actions: Object.keys(actions),
+    methods,
+    mayBeDurable: true,
   };
-  kindConfig(defined.name, kindOptionsOf(defined), () => 0);
-  return Object.freeze({ name: defined.name, [definitionMark]: defined as object });
-}
-
-function problemOfState(state: unknown): string | undefined {
-  if (!isPlainObject(state)) return 'must be a plain object, such as { count: 0 }';
-  try {
-    copyPayload(state);
-    return undefined;
-  } catch (error) {
-    if (!isQuorateError(error)) throw error;
-    return `cannot be stored (${error.message}) Keep anything other than data in local`;
-  }
-}
-
-interface Named
-  extends Partial<Pick<Defined, 'actions' | 'queries' | 'clients' | 'serverOnly' | 'sharedCalls' | 'vote' | 'bid'>> {
-  readonly answers?: Defined['answers'];
-  readonly methods?: unknown;
-  readonly retryQueries?: Defined['retryQueries'];
-}
-
-function problemsOfMethods(given: Named): Problems {
-  const { actions, queries, answers, clients = [], serverOnly = [], sharedCalls = [], methods, vote, bid } = given;
-  // A group that is not an object has its own problem, and its names are unknown.
-  if (actions === undefined || queries === undefined || answers === undefined) return {};
-  const problems: Problems = {};
-  for (const [group, all] of Object.entries({ actions, queries })) {
-    for (const [name, code] of Object.entries(all)) {
-      const problem = problemOfName(name) ?? problemOfCode(name, code, group === 'actions');
-      if (problem !== undefined) problems[`${group}.${name}`] = problem;
-    }
-  }
-  for (const name of Object.keys(queries).filter((name) => Object.hasOwn(actions, name)))
-    problems[`queries.${name}`] = 'is also an action. Rename one of them';
-  for (const [name, code] of Object.entries(answers)) {
-    const problem = problemOfAnswer(name, code);
-    if (problem !== undefined) problems[`answers.${name}`] = problem;
-  }
-  const names = Object.keys({ ...actions, ...queries });
-  const takesPart = vote !== undefined || bid !== undefined || Object.keys(answers).length > 0;
-  if (names.length === 0 && !takesPart) problems['actions'] = 'or queries must have a method';
-  for (const name of clients.filter((name) => serverOnly.includes(name)))
-    problems[`clients.${name}`] = 'is also in serverOnly. Leave it out of one of them';
-  const retried = typeof given.retryQueries === 'object' ? given.retryQueries : [];
-  for (const name of retried.filter((name) => !Object.hasOwn(queries, name)))
-    problems[`retryQueries.${name}`] = `is not a query${didYouMean(name, Object.keys(queries))}`;
-  const lists = { clients, serverOnly, sharedCalls, methods: Object.keys(methods ?? {}) };
-  for (const [option, named] of Object.entries(lists)) {
-    for (const name of named.filter((name) => !names.includes(name)))
-      problems[`${option}.${name}`] = `is neither an action nor a query${didYouMean(name, names)}`;
-  }
-  return problems;
-}
-
-/** A reference has `id`, `await` reads `then`, and `NAME.start` starts an action. */
-function problemOfName(name: string): string | undefined {
-  if (['id', 'then', 'toJSON'].includes(name) || name in Object.prototype) return 'is a reserved name. Choose another';
-  return /^[^_$.][^.]*$/.test(name)
-    ? undefined
-    : "cannot be called. Choose a name without a dot or a leading '_' or '$'";
-}
-
-function problemOfAnswer(name: string, code: unknown): string | undefined {
-  if (name === '' || name.length > maxMethodLength)
-    return `must have the name of a round: 1 to ${maxMethodLength} characters`;
-  if (typeof code !== 'function') return 'must be a function';
-  if (durableCodeOf(code) !== undefined) return 'needs no durable(). Write ({ flow }, question) => answer';
-  if (code.length > 2) return 'takes more than one question. Write (context, { first, second }) => answer';
-  return isGenerator(code) ? 'cannot yield, because a round takes one answer. Return a list' : undefined;
-}
-
-const isGenerator = (code: unknown): boolean => Object.prototype.toString.call(code).endsWith('GeneratorFunction]');
-
-function problemOfCode(name: string, code: unknown, isAction: boolean): string | undefined {
-  if (typeof code !== 'function') return 'must be a function';
-  if (durableCodeOf(code) !== undefined) return `needs no durable(). Write the action as ${name}({ flow }, message)`;
-  if (code.length > 2) return `takes more than one message. Write ${name}(context, { first, second })`;
-  if (isAction && isGenerator(code))
-    return "cannot yield, because its result is stored. Make it a query, or write to the context's streams";
-  return undefined;
 }

@@ -15,13 +15,13 @@ import { drafts } from '../../shared/instance/memory.ts';
  * Returns the check of the messages that applications send. It throws if the mistake concerns a kind of `defineAgent`,
  * and otherwise warns. The library's own messages do not pass it, because their timers may have begun in any run.
  */
-export function sendCheck(isStrict: (agent: AgentId) => boolean, warn: Warn): SendCheck {
+export function sendCheck(isDefined: (agent: AgentId) => boolean, warn: Warn): SendCheck {
   const report = (error: QuorateError, isFatal: boolean): void => {
     if (isFatal) throw error;
     warn(error.message);
   };
   return (target, options, hasExtra) => {
-    if (hasExtra) report(extraArgument(options?.method ?? ''), typeof target === 'string' && isStrict(target));
+    if (hasExtra) report(extraArgument(options?.method ?? ''), typeof target === 'string' && isDefined(target));
     const place = inRun.getStore();
     place?.tenure.run.onSend?.();
     if (place === undefined || place.step !== undefined || place.mayRepeat || place.tenure.over.aborted) return;
@@ -29,7 +29,7 @@ export function sendCheck(isStrict: (agent: AgentId) => boolean, warn: Warn): Se
     const isKeyedStart = options?.idempotencyKey !== undefined && `${options.method}`.endsWith(startSuffix);
     // Only the `start` of a reference waits until the results that an action has seen are stored.
     if (isKeyedStart && (place.tenure.run.lead !== 'one' || 'awaitsJournal' in options)) return;
-    report(outsideOfStep(place.tenure.run.workflow, options), drafts.getStore()?.memory.isStrict === true);
+    report(outsideOfStep(place.tenure.run.workflow, options), drafts.getStore() !== undefined);
   };
 }
 

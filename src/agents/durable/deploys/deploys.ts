@@ -2,7 +2,6 @@
 
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
-import { copies, type WatchCopies } from '../../../base/copies.ts';
 import { decodePayload, encodePayload } from '../../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import type { DeployControl, OpenInClient, ParkedCalls } from '../../../base/forwarding.ts';
@@ -18,17 +17,16 @@ import { rootName } from '../../../work/homes/names.ts';
 import { type Audit, type OpenRun, type Replayer, readerOf } from '../../../work/workflows/worker/dry-run.ts';
 import { Rescue } from '../../../work/workflows/worker/rescue.ts';
 import type { WorkflowWorker } from '../../../work/workflows/worker/workflow-worker.ts';
-import type { AgentFeatures } from '../../shared/kinds/context.ts';
+import type { Definition } from '../definition/definition.ts';
 import type { SleepingKinds } from '../sleep/kinds.ts';
-import { AgentReplayer, type KindCode } from './agent-replayer.ts';
+import { AgentReplayer, type AgentReplayerParts } from './agent-replayer.ts';
 import { type CheckParts, check, takingAnyHome } from './check.ts';
 import type { DeployCheckOptions, DeployProblem, DeployReport } from './report.ts';
 
-interface DeploysParts {
+interface DeploysParts extends Pick<AgentReplayerParts, 'features' | 'agents'> {
   /** The worker of the node's workflows, and that of its durable calls. */
   readonly workers: readonly [workflows: WorkflowWorker, calls: WorkflowWorker];
   readonly homes: Homes;
-  readonly features: AgentFeatures;
   readonly kinds: SleepingKinds;
   readonly registry: Pick<LocalRegistry, 'serve'>;
   readonly messaging: Pick<LocalMessaging, 'callAt'>;
@@ -62,7 +60,7 @@ export class Deploys implements DeployControl {
 
   constructor(parts: DeploysParts) {
     const [{ store, verbs, replayer: workflows }, { refusals }] = parts.workers;
-    const agents = new AgentReplayer(store, verbs, parts.features);
+    const agents = new AgentReplayer({ ...parts, store, verbs });
     this.#parts = parts;
     this.#code = { store, agents, workflows };
     const take = ({ agent }: OpenRun): Promise<void> => parts.take(agent as AgentId);
@@ -83,23 +81,27 @@ export class Deploys implements DeployControl {
     return this.#code.agents.kinds.size > 0 || this.#parts.workers[0].replayer.hasCode;
   }
 
-  /** Notes the code of a kind. Returns the function that forgets it. */
-  define(kind: KindCode): () => void {
-    const { name, idleMs, initialState, home } = kind.config;
+  /** Notes a definition. Returns the function that forgets it. */
+  define(definition: Definition): () => void {
+    const { name, home, watchClients } = definition;
     const { kinds } = this.#code.agents;
-    if (idleMs === undefined) kinds.delete(name);
-    else kinds.set(name, kind);
-    if (idleMs !== undefined && initialState !== undefined && !this.isCollecting) {
+    kinds.set(name, definition);
+    if (!this.isCollecting) {
       const { homes } = this.#parts;
       const look = (): void => {
         if (this.#hasStopped) return;
         for (const served of home === undefined ? [homes.root] : servedBy(homes)) this.#rescues.at(served).look();
       };
       // Clients with the same manifest share one definition, so its code may change whenever one comes or goes.
-      if (copies in kind.factory) (kind.factory[copies] as WatchCopies)(look);
-      else look();
+      if (watchClients === undefined) look();
+      else watchClients(look);
     }
-    return () => void (kinds.get(name) === kind && kinds.delete(name));
+    return () => void (kinds.get(name) === definition && kinds.delete(name));
+  }
+
+  /** Forgets the definition of a kind that is supervised from now on. */
+  forget(kind: string): void {
+    this.#code.agents.kinds.delete(kind);
   }
 
   stop(): void {

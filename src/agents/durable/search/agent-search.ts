@@ -29,7 +29,7 @@ import { type Plan, planOf } from './plan.ts';
 export interface SearchParts {
   readonly homes: Homes;
   readonly registry: Pick<LocalRegistry, 'lookup' | 'query'>;
-  /** The kinds with `idleMs`, as their hosts announce them. */
+  /** The durable kinds, as their hosts announce them. */
   readonly kinds: {
     readonly hosts: Pick<KindHosts, 'of' | 'serving'>;
     has(kind: string): boolean;

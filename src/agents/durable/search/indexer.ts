@@ -21,11 +21,11 @@ import {
 } from '../../../protocols/store/store.ts';
 import { kindKey } from '../../shared/hosts/entries.ts';
 import { indexerAmong, type KindHosts } from '../../shared/hosts/kind-hosts.ts';
-import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import { encodeDescription } from '../../shared/kinds/metadata.ts';
 import type { AgentRecords } from '../../shared/states/agent-records.ts';
 import { backlogIds, backlogSchema, maxRelisted, staleTopic } from '../../shared/states/commands.ts';
 import { isNewerState, openState } from '../../shared/states/stored-form.ts';
+import type { Definition } from '../definition/definition.ts';
 import type { KindJob } from '../plugins.ts';
 
 export interface IndexerParts extends Pick<Runtime, 'clock' | 'onError'> {
@@ -45,7 +45,7 @@ const pollMs = 10_000;
 
 export class Indexer {
   readonly #parts: IndexerParts;
-  readonly #config: KindConfig;
+  readonly #definition: Definition;
   readonly #description: Uint8Array;
   readonly #following: Following;
   readonly #unsubscribe: () => void;
@@ -53,12 +53,12 @@ export class Indexer {
   /** Only the first failure of `metadata` is reported, because it may fail for a million agents. */
   #hasFailed = false;
 
-  constructor(parts: IndexerParts, config: KindConfig) {
+  constructor(parts: IndexerParts, definition: Definition) {
     this.#parts = parts;
-    this.#config = config;
-    this.#description = encodeDescription(config.metadata, config);
+    this.#definition = definition;
+    this.#description = encodeDescription(definition.metadata, definition);
     this.#following = parts.client.follow({
-      topics: [staleTopic(config.name)],
+      topics: [staleTopic(definition.name)],
       everyMs: pollMs,
       read: (signal) => this.#catchUp(signal),
       onEvent: () => this.#gather(),
@@ -66,7 +66,7 @@ export class Indexer {
         if (!isOneOf(error, 'STOPPED')) this.#report(error);
       },
     });
-    this.#unsubscribe = parts.entries.onKey(kindKey(config.name), () => this.#gather());
+    this.#unsubscribe = parts.entries.onKey(kindKey(definition.name), () => this.#gather());
   }
 
   stop(): void {
@@ -84,7 +84,7 @@ export class Indexer {
 
   async #catchUp(signal: AbortSignal): Promise<void> {
     const { client, entries, hosts, home } = this.#parts;
-    const { name: of, metadataSource } = this.#config;
+    const { name: of, metadataSource } = this.#definition;
     const { edition } = metadataSource;
     const description = this.#description;
     const send = async (command: Sent): Promise<void> =>
@@ -114,14 +114,14 @@ export class Indexer {
 
   /** Computes an agent's metadata from its stored state. If the result has none, the validators keep the old one. */
   async #listingOf(id: AgentId, signal: AbortSignal): Promise<readonly [AgentId, version: string, metadata?: string]> {
-    const config = this.#config;
-    const { version, load } = await this.#parts.records.peek(id, config.name, { merge: config.merge, signal });
-    if (config.metadataSource.edition === 0) return [id, version, ''];
+    const definition = this.#definition;
+    const { version, load } = await this.#parts.records.peek(id, definition.name, { merge: definition.merge, signal });
+    if (definition.metadataSource.edition === 0) return [id, version, ''];
     const found = await load().then((stored) => ({ stored }), ignoring(isReleased));
     // A later save has replaced the state.
     if (found === undefined) return [id, version];
     try {
-      return [id, version, config.metadataSource.of(openState(config, found.stored).state, `agent '${id}'`)];
+      return [id, version, definition.metadataSource.of(openState(definition, found.stored).state, `agent '${id}'`)];
     } catch (error) {
       // Only newer code can read this state, and its listing is the best there is.
       if (isNewerState(error)) return [id, version];
@@ -132,7 +132,7 @@ export class Indexer {
   }
 
   #report(error: unknown): void {
-    this.#parts.onError(error, `indexing the agents of kind ${this.#config.name}`);
+    this.#parts.onError(error, `indexing the agents of kind ${this.#definition.name}`);
   }
 }
 

@@ -17,10 +17,10 @@ import { within } from '../../../base/runtime/waiting.ts';
 import type { Outgoing } from '../../../protocols/messaging/outgoing.ts';
 import { readTicket } from '../../../protocols/messaging/receipts.ts';
 import { parseReply } from '../../../protocols/store/store.ts';
-import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import { isUnsent, type SendTake } from '../../shared/states/agent-records.ts';
 import { takenSchema } from '../../shared/states/commands.ts';
 import { startOf } from '../calls/intake.ts';
+import type { Definition } from '../definition/definition.ts';
 import type { CallCopy, WakeAnswer, WakeReply } from './requests.ts';
 
 /** A copy's message travels twice, so a larger one than this would cost more than it saves. */
@@ -71,12 +71,12 @@ export class FirstCall {
   }
 
   /** Sends the command that takes the record. The copy goes along at most once. */
-  async sendTake(config: KindConfig, ...[take, record, options]: Parameters<SendTake>): ReturnType<SendTake> {
+  async sendTake(definition: Definition, ...[take, record, options]: Parameters<SendTake>): ReturnType<SendTake> {
     const { id: agent, attempt, store } = record;
     const { method, key, message, subject, hasBegun, trace, sentAt, isAwaited = false } = this.#copy;
     const input = inputOf(message);
-    if (input === undefined || !this.#maySend(config, record)) return store.client.submit(take, options);
-    const run = { id: runIdOf(agent, method, key), workflow: `${config.name}.${method}`, input, trace, subject };
+    if (input === undefined || !this.#maySend(definition, record)) return store.client.submit(take, options);
+    const run = { id: runIdOf(agent, method, key), workflow: `${definition.name}.${method}`, input, trace, subject };
     const isKeyless = isGeneratedKey(key);
     const call = {
       ...this.#copy,
@@ -85,7 +85,7 @@ export class FirstCall {
       hasBegun: hasBegun && subject !== undefined,
       beganAt: this.#beganAt,
     };
-    const start = startOf(config, { id: agent, token: attempt, store }, { ...run, call });
+    const start = startOf(definition, { id: agent, token: attempt, store }, { ...run, call });
     const command = { ...take, call: { start, sentAt } };
     this.#phase = 'sent';
     const answer = await store.client.submit(command, options).catch((error: unknown) => {
@@ -102,7 +102,7 @@ export class FirstCall {
     return answer.ok || answer.code === 'CONFLICT' ? answer : store.client.submit(take, options);
   }
 
-  #maySend({ firstCalls }: KindConfig, { store }: Parameters<SendTake>[1]): boolean {
+  #maySend({ firstCalls }: Definition, { store }: Parameters<SendTake>[1]): boolean {
     return (
       this.#phase === 'kept' &&
       firstCalls.includes(this.#copy.method) &&

@@ -27,18 +27,20 @@ import {
   type InstanceOwner,
   type InstanceParts,
 } from '../../shared/instance/instance.ts';
-import type { HostedKind } from '../../shared/kinds/kind-options.ts';
+import type { HostedKind } from '../../shared/kinds/hosted-kinds.ts';
 import { refusalInWords } from '../../shared/placement/explain.ts';
 import type { AgentRecords } from '../../shared/states/agent-records.ts';
 import type { FencedStore } from '../../shared/states/fenced-store.ts';
 import { isNewerState } from '../../shared/states/stored-form.ts';
 import type { DurableHost } from '../calls/durable-host.ts';
+import type { Definition } from '../definition/definition.ts';
 import type { FirstCall } from './first-call.ts';
 import type { IdleWatch } from './idle.ts';
 import { firstClaim, type WakeAnswer, type WakeRequest } from './requests.ts';
 import { isCrowded, type WakePlacer } from './wake-placer.ts';
 
 export interface SleepingKind extends HostedKind {
+  readonly config: Definition;
   readonly idle: IdleWatch;
 }
 
@@ -49,7 +51,7 @@ export interface HostParts extends InstanceParts, Pick<Store, 'suspects'> {
   readonly records: Pick<AgentRecords, 'take'>;
   readonly homes: Pick<Homes, 'root' | 'schemeOf' | 'conflictOf' | 'strandingOf' | 'dissolutionOf'>;
   readonly placer: WakePlacer;
-  /** The kinds with `idleMs` that this node hosts. */
+  /** The durable kinds that this node hosts. */
   readonly hosted: ReadonlyMap<string, SleepingKind>;
   /** Returns why the agent may not wake on this node now. */
   readonly obstacle: (id: AgentId) => string | undefined;
@@ -60,15 +62,14 @@ export interface HostParts extends InstanceParts, Pick<Store, 'suspects'> {
  * Why an agent ends on this node.
  * - `idle`: it has no more to do here, or was stopped.
  * - `leaving`: it must go on elsewhere.
- * - `stale`: it must start again from its saved state, before its next message.
  * - `lost`: another instance may exist, or it was deleted. It takes no more messages from its mailbox.
  * - `failed`: likewise, for its own reasons.
  */
 type Ending =
-  | { readonly why: 'idle' | 'leaving' | 'stale' | 'lost'; readonly next?: NodeId | undefined }
+  | { readonly why: 'idle' | 'leaving' | 'lost'; readonly next?: NodeId | undefined }
   | { readonly why: 'failed'; readonly error: unknown };
 
-const drains = { idle: 'mailbox', leaving: 'mailbox', stale: 'calls', failed: 'calls', lost: 'none' } as const;
+const drains = { idle: 'mailbox', leaving: 'mailbox', failed: 'calls', lost: 'none' } as const;
 /** All agents share this error, because its stack costs more than the rest of falling asleep. */
 const fallsAsleep = new QuorateError('STOPPED', 'The agent falls asleep.');
 const endsHere = new QuorateError('STOPPED', 'The agent ends on this node.');
@@ -204,7 +205,7 @@ export class Host {
     const { instance } = activation;
     if (instance === undefined) return;
     const { why } = ending;
-    const isHandOver = why === 'leaving' || why === 'stale';
+    const isHandOver = why === 'leaving';
     activation.ending ??= ending;
     if (why !== 'lost') this.#parts.messaging.dispatcher.waiting?.release(instance.id);
     void this.#context.run(instance.stop, instance, {
@@ -294,7 +295,6 @@ export class Host {
       },
       onDone: () => this.#stop(activation, { why: 'idle' }),
       onFailed: (error) => this.#stop(activation, { why: 'failed', error }),
-      onStale: () => this.#stop(activation, { why: 'stale' }),
       onLost: () => this.#stop(activation, { why: 'lost' }),
     };
   }
@@ -356,7 +356,7 @@ export class Host {
   }
 
   /**
-   * Ends the trial when the process has outlived the factory, the work of `keepAwake` and the first message. A durable
+   * Ends the trial when the process has outlived `local`, the work of `keepAwake` and the first message. A durable
    * call has a trial of its own.
    */
   async #acquit(activation: Activation, record: FencedStore, trial: Trial | undefined, signal: AbortSignal) {
@@ -372,7 +372,7 @@ export class Host {
       await pause(clock, graceMs, signal);
       mailbox = messaging.progressOf(id);
     } while (activity.isWorking || (mailbox.isBusy && mailbox.ended === 0));
-    // An agent that nobody needs falls asleep, so that even a timer of its factory cannot keep ending processes.
+    // An agent that nobody needs falls asleep, so that even a timer of its `local` cannot keep ending processes.
     if (mailbox.ended === 0) {
       if (durable.runnerOf(id)?.isBusy !== true) return activity.sleep();
       activity.idleMs = 0;

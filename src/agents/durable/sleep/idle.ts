@@ -24,7 +24,6 @@ export class Activity {
   idleMs: number;
   readonly sleep: () => void;
   readonly #parts: IdleParts;
-  #saves = 0;
   #works = 0;
   #onRest: (() => void) | undefined;
   #ended = 0;
@@ -45,15 +44,9 @@ export class Activity {
     return this.#works > 0;
   }
 
-  get hasHadMessage(): boolean {
-    const { ended, isBusy } = this.#parts.progressOf(this.id);
-    return isBusy || ended > 0;
-  }
-
-  during<T>(work: Promise<T>, sort: 'save' | 'work'): Promise<T> {
+  during<T>(work: Promise<T>): Promise<T> {
     const count = (by: number): void => {
-      if (sort === 'save') this.#saves += by;
-      else this.#works += by;
+      this.#works += by;
       this.#activeAt = this.#parts.clock.now();
       if (this.#works === 0) this.#onRest?.();
     };
@@ -86,7 +79,7 @@ export class Activity {
     }
     this.#ended = ended;
     this.#wasBusy = isBusy;
-    return isBusy || this.#saves + this.#works > 0 || now < this.#expectedUntil ? undefined : this.#activeAt;
+    return isBusy || this.isWorking || now < this.#expectedUntil ? undefined : this.#activeAt;
   }
 }
 

@@ -1,6 +1,5 @@
 /** What a sender knows without asking another node: which kinds sleep, and where their awake agents are. */
 
-import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { startSuffix } from '../../../base/access/owned-ids.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { AgentId } from '../../../base/value.ts';
@@ -14,22 +13,14 @@ import type { Homes } from '../../../work/homes/homes.ts';
 import { rootName } from '../../../work/homes/names.ts';
 import { inRun } from '../../../work/workflows/run/tenure.ts';
 import { isKindKey, kindOfKey } from '../../shared/hosts/entries.ts';
-import { type KindHost, type KindHosts, readKind } from '../../shared/hosts/kind-hosts.ts';
+import { type KindFacts, type KindHosts, readKind } from '../../shared/hosts/kind-hosts.ts';
 import type { Policies } from '../../shared/policy/policies.ts';
 import type { Reach } from './reach.ts';
 
 /** The most kinds that are remembered without a host. */
 const maxRemembered = 1_000;
 
-/** What a sender must know of a kind. */
-export type KindFacts = Pick<KindHost, 'timeoutMs' | 'home' | 'mayBeDurable' | 'actions' | 'retryQueries'>;
-
-/** What a sender knows from its own copy of a definition. */
-export interface DefinedFacts extends KindFacts {
-  readonly methods?: Readonly<Record<string, { readonly input?: StandardSchemaV1 }>> | undefined;
-}
-
-/** Only a definition names its durable methods beforehand. */
+/** A host of 0.6.0 may have durable methods without naming them. */
 export const mayBeDurableMethod = ({ actions, mayBeDurable }: KindFacts, method: string): boolean =>
   method.endsWith(startSuffix) || (actions?.includes(method) ?? mayBeDurable === true);
 
@@ -58,7 +49,7 @@ export interface SleepingKindsParts {
 
 export class SleepingKinds implements KnownSleepers {
   readonly hosts: KindHosts;
-  /** The kinds to which a host gives `idleMs`. One without hosts stays, so that calls wait while all of them restart. */
+  /** The kinds whose agents sleep on some host. One without hosts stays, so that calls wait while all of them restart. */
   readonly #kinds = new Map<string, KindFacts>();
   readonly #mayBeDurable = new Set<string>();
   readonly #parts: SleepingKindsParts;
@@ -132,7 +123,7 @@ export class SleepingKinds implements KnownSleepers {
     return this.#kinds.get(kind);
   }
 
-  /** Whether the kind has the options that durable methods need. */
+  /** Whether the kind may have actions. */
   mayBeDurable(kind: string): boolean {
     return this.#mayBeDurable.has(kind);
   }

@@ -4,7 +4,8 @@ import * as v from 'valibot';
 import { reportUnless } from '../../../base/catching.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { every, pause } from '../../../base/runtime/clock.ts';
+import type { Warn } from '../../../base/reporting/warn-once.ts';
+import { every, pause, type Rng } from '../../../base/runtime/clock.ts';
 import { drainClockOf } from '../../../base/runtime/drain-clock.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import type { AgentId } from '../../../base/value.ts';
@@ -15,9 +16,13 @@ import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import type { CallContext } from '../../../protocols/messaging/messaging.ts';
 import { type Home, servedBy } from '../../../work/homes/homes.ts';
 import { rootName } from '../../../work/homes/names.ts';
-import type { PlainContext } from '../../shared/kinds/context.ts';
-import type { HostedKind, KindConfig } from '../../shared/kinds/kind-options.ts';
+import { Memory } from '../../shared/instance/memory.ts';
+import type { AgentFeatures } from '../../shared/kinds/context.ts';
+import type { HostedKind, InstanceContext, MadeAgent } from '../../shared/kinds/hosted-kinds.ts';
+import { FencedStore } from '../../shared/states/fenced-store.ts';
 import type { HomeRecords } from '../../shared/states/home-records.ts';
+import { AwakeAgent, type NodeMembers } from '../calls/awake-agent.ts';
+import { announcementOf, type Definition } from '../definition/definition.ts';
 import type { AgentPlugin, KindJob } from '../plugins.ts';
 import { Indexer } from '../search/indexer.ts';
 import { FirstCall } from './first-call.ts';
@@ -38,7 +43,11 @@ export interface SleepParts
   extends Omit<HostParts, 'self' | 'placer' | 'hosted' | 'obstacle' | 'homes' | 'registry'>,
     Omit<SleepingKindsParts, 'reach' | 'admits' | 'onChange'>,
     Pick<WakerParts, 'supervised'>,
-    Pick<ReachParts, 'membership'> {
+    Pick<ReachParts, 'membership'>,
+    NodeMembers {
+  readonly features: AgentFeatures;
+  readonly rng: Rng;
+  readonly warn?: Warn | undefined;
   readonly records: HomeRecords;
   readonly messaging: LocalMessaging;
   /** Later services add to this list, so read it only when it is needed. */
@@ -66,6 +75,8 @@ export class Sleep {
   readonly #parts: SleepParts;
   readonly #self: NodeId;
   readonly #hosted = new Map<string, SleepingKind>();
+  /** The durable kinds that this node hosts. */
+  readonly hosted: ReadonlyMap<string, SleepingKind> = this.#hosted;
   /** For each hosted kind that is not leaving this node: what looks after its orphans and index, and the jobs of plugins, in each home. */
   readonly #keepers = new Map<string, Map<Home, readonly Keeper[]>>();
   readonly #spreading: Spreading;
@@ -185,52 +196,53 @@ export class Sleep {
   }
 
   /** Returns a kind whose instances, under the supervisor or not, end when they are idle. */
-  kindOf(config: KindConfig, idleMs: number, make: HostedKind['factory']): SleepingKind {
-    const { clock, registry } = this.#parts;
-    const idle = new IdleWatch(clock, idleMs, (id) => {
+  kindOf(definition: Definition): SleepingKind {
+    const { clock, registry, rng } = this.#parts;
+    const idle = new IdleWatch(clock, definition.idleMs, (id) => {
       // Senders place by what the registry shows, so they must hear at once of room that has become free.
-      const takesRoom = config.rules.requires !== undefined;
+      const takesRoom = definition.rules.requires !== undefined;
       if (!takesRoom && this.host.instanceOf(id)?.isOpen) registry.late?.fade(id);
     });
-    const parts = { clock, progressOf: (id: AgentId) => this.#progressOf(id) };
-    const factory = async (context: PlainContext) => {
-      const { id, signal } = context;
-      // A child or a member of a team lives as long as what it belongs to.
-      if (kindOfId(id) !== config.name) return make(context);
-      const sleep = (): void => {
-        if (this.host.instanceOf(id) !== undefined || this.kinds.sleeps(config.name)) context.done();
-      };
-      const activity: Activity = new Activity(parts, id, idleMs, sleep);
-      const handler = await make({
-        ...context,
-        startChild: refuseChild,
-        save: (state) => activity.during(context.save(state), 'save'),
-        keepAwake: (work) => {
-          const working = activity.during(Promise.resolve(work), 'work');
-          working.catch((error: unknown) => this.lastErrors.note(id, 'keepAwake', error));
-          context.keepAwake(working);
-        },
-        done: () => {
-          // An agent that ended earlier would never get the message that has woken it.
-          if (idle.get(id) === activity && activity.hasHadMessage) context.done();
-          else activity.idleMs = 0;
-        },
-      });
-      if (!signal.aborted) idle.add(activity);
-      signal.addEventListener('abort', () => idle.delete(activity), { once: true });
-      return handler;
-    };
-    return { config, factory, idle };
+    const facts = { ...announcementOf(definition), ...(definition.publish && { publishes: rng.below(2 ** 30) }) };
+    return { config: definition, facts, idle, make: (instance) => this.#make(definition, idle, instance) };
   }
 
-  #progressOf(id: AgentId): MailboxProgress {
+  async #make(definition: Definition, idle: IdleWatch, instance: InstanceContext): Promise<MadeAgent> {
+    const { clock, features, agents, verbs, durable, warn, onError } = this.#parts;
+    const { id, input, stored, store: record, signal, onDone, onMetadata } = instance;
+    const { name: kind, idleMs, metadataSource } = definition;
+    // The supervisor may have been asked for a child, or for an agent of the time before the kind was durable.
+    if (kindOfId(id) !== kind || !(record instanceof FencedStore)) throw notKeyed(kind, id);
+    const sleep = (): void => {
+      if (this.host.instanceOf(id) !== undefined || this.kinds.sleeps(kind)) onDone();
+    };
+    const activity = new Activity({ clock, progressOf: this.#progressOf }, id, idleMs, sleep);
+    const keepAwake = (work: PromiseLike<unknown>): void => {
+      activity.during(Promise.resolve(work)).catch((error: unknown) => {
+        this.lastErrors.note(id, 'keepAwake', error);
+        onError(error, `agent ${id}`);
+      });
+    };
+    const memory = new Memory({ kind: definition, record, onMetadata, warn }, stored);
+    const members = features.membersOf({ id, signal, token: record.token, keepAwake });
+    const awake = await AwakeAgent.wake({ ...members, definition, memory, input, signal, keepAwake, agents, verbs });
+    if (!signal.aborted) idle.add(activity);
+    signal.addEventListener('abort', () => idle.delete(activity), { once: true });
+    return {
+      handler: awake.handler(),
+      metadata: metadataSource.edition === 0 ? undefined : () => memory.metadata,
+      startRunner: () => durable.attach(awake),
+    };
+  }
+
+  readonly #progressOf = (id: AgentId): MailboxProgress => {
     const mailbox = this.#parts.messaging.progressOf(id);
     const runner = this.#parts.durable.runnerOf(id);
     const isBusy = mailbox.isBusy || this.#parts.messaging.dispatcher.waiting?.has(id) === true;
     return runner
       ? { isBusy: isBusy || runner.isBusy || runner.expectsCall, ended: mailbox.ended + runner.events }
       : mailbox;
-  }
+  };
 
   define(kind: SleepingKind): void {
     const { name } = kind.config;
@@ -358,7 +370,7 @@ export class Sleep {
   }
 }
 
-async function refuseChild(kind: string): Promise<never> {
-  const text = `An agent with idleMs cannot start a child of the kind '${kind}': it would end whenever its parent falls asleep. Use agents.get or agents.start.`;
-  throw new QuorateError('NOT_PERMITTED', text, { kind });
+export function notKeyed(kind: string, id: AgentId): QuorateError {
+  const text = `The kind '${kind}' is durable, so the ids of its agents are '${kind}/KEY', not '${id}'. Use agents.get('${kind}', key).`;
+  return new QuorateError('INVALID_ARGUMENT', text, { id, kind });
 }

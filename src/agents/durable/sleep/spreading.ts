@@ -66,7 +66,7 @@ export class Spreading {
   consider(id: AgentId): void {
     const { clock, host, placer, durable, workingHomeOf } = this.#parts;
     const instance = host.instanceOf(id);
-    if (instance === undefined || instance.isStopping || !instance.kind.config.rebalance) return;
+    if (instance === undefined || instance.isStopping || !(instance.kind as SleepingKind).config.rebalance) return;
     const { name } = instance.kind.config;
     const arrivals = this.#arrivals.get(name) ?? new Map<NodeId, number>();
     const wokeAt = clock.now() - instance.ranMs;

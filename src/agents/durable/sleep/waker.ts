@@ -34,7 +34,7 @@ import type { WakeFailures } from './wake-failures.ts';
 import type { WakePlacer } from './wake-placer.ts';
 
 /**
- * All that durable agents know of supervised ones. A deploy can add or remove a kind's `idleMs`. While its hosts
+ * All that durable agents know of supervised ones. A deploy can make a kind durable or supervised. While its hosts
  * disagree, its agents run under specs, and afterwards a spec may still have the latest state of one.
  */
 export interface Supervised {
@@ -369,7 +369,7 @@ export class MeshWaker implements Waker {
     if (lacksHost && home === rootName && homes.linksOf(kind).length > 0)
       return `its key does not begin with the name of a site, and no live node hosts the kind '${kind}'. See 'quorate links'`;
     if (lacksHost)
-      return `no live node${ofHome} hosts the kind '${kind}'. Start a process that calls agents.host or agents.define('${kind}', …)`;
+      return `no live node${ofHome} hosts the kind '${kind}'. Start a process that passes its definition to agents.host`;
     if (!reach.lacksQuorum(home)) return withoutStop(printable(why));
     return homes.at(home).coordination.status().quorum === 0
       ? `the validators${ofHome} keep an agent that sleeps, and this node knows none. See 'quorate doctor'`

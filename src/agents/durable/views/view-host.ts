@@ -9,9 +9,9 @@ import { kindOfId } from '../../../base/value.ts';
 import type { CallContext } from '../../../protocols/messaging/messaging.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import { isExpected, isReleased } from '../../../protocols/store/store.ts';
-import type { HostedKind } from '../../shared/kinds/kind-options.ts';
 import type { AgentRecords } from '../../shared/states/agent-records.ts';
 import { isNewerState, openState } from '../../shared/states/stored-form.ts';
+import type { SleepingKind } from '../sleep/host.ts';
 
 export const viewsId = 'quorate\tviews';
 
@@ -24,17 +24,16 @@ interface Parts {
   readonly records: Pick<AgentRecords, 'peek'>;
 }
 
-export function serveViews({ registry, records }: Parts, kinds: ReadonlyMap<string, HostedKind>): void {
+export function serveViews({ registry, records }: Parts, kinds: ReadonlyMap<string, SleepingKind>): void {
   const answer = async (request: unknown, signal: AbortSignal) => {
     const { id, known } = v.parse(viewRequest, request);
-    const config = kinds.get(kindOfId(id))?.config;
+    const { config, facts } = kinds.get(kindOfId(id)) ?? {};
     if (config?.publish === undefined) return undefined;
     const stored = await records.peek(id, config.name, { merge: config.merge, signal });
-    const version = `${config.publishes} ${stored.version}`;
+    const version = `${facts?.publishes} ${stored.version}`;
     if (version === known) return { version };
     const { state } = openState(config, await stored.load());
-    const view = state === undefined ? undefined : config.publish(state);
-    return { version, view: encodeLarge(`The view of agent '${id}'`, view) };
+    return { version, view: encodeLarge(`The view of agent '${id}'`, config.publish(state)) };
   };
   registry.serve(viewsId, (request: unknown, { signal }: CallContext) =>
     answer(request, signal).catch(

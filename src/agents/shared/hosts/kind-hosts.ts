@@ -22,7 +22,7 @@ const kindSchema = v.object({
   rules: placementSchema,
   /** The capabilities with which each agent of the kind is registered. */
   capabilities: v.optional(names, []),
-  /** The node has defined the kind with `idleMs`. */
+  /** The agents of the kind sleep on this node. */
   sleeps: v.optional(v.boolean()),
   /** The option `home` of the node's definition. */
   home: v.optional(v.picklist(['zone', 'spread'])),
@@ -43,9 +43,9 @@ const kindSchema = v.object({
   /** Those that no grant covers, and those whose calls all its clients see. */
   serverOnly: v.optional(names),
   sharedCalls: v.optional(names),
-  /** The node's definition has the options that durable methods need. */
+  /** The kind may have actions. A host of 0.6.0 can say so without naming them. */
   mayBeDurable: v.optional(v.boolean()),
-  /** The durable methods, if the kind comes from `defineAgent`. */
+  /** The actions, if the kind comes from `defineAgent`. */
   actions: v.optional(names),
   /** The actions whose calls a wake may store, because no code of the application runs before they are accepted. */
   firstCalls: v.optional(names),
@@ -53,7 +53,7 @@ const kindSchema = v.object({
   retryQueries: v.optional(names),
   deleteAfterIdleMs: v.optional(expiryMs),
   onDelete: v.optional(v.boolean()),
-  /** A mistake of a caller is an error. */
+  /** Tells nodes of 0.6.0 that the kind comes from `defineAgent`. */
   isStrict: v.optional(v.boolean()),
 });
 
@@ -63,8 +63,11 @@ export interface KindHost extends Readonly<Omit<v.InferOutput<typeof kindSchema>
   readonly rules: PlacementRules;
 }
 
-type DefinedField = 'clients' | 'serverOnly' | 'sharedCalls' | 'retryQueries' | 'isStrict';
-export type Definition = { readonly [Field in DefinedField]: NonNullable<KindHost[Field]> };
+/** What a sender must know of a kind. */
+export type KindFacts = Pick<KindHost, 'timeoutMs' | 'home' | 'mayBeDurable' | 'actions' | 'retryQueries'>;
+
+type DefinedField = 'clients' | 'serverOnly' | 'sharedCalls' | 'retryQueries';
+type Definition = { readonly [Field in DefinedField]: NonNullable<KindHost[Field]> };
 
 /** The most definitions that are remembered without a host. */
 const maxRemembered = 1_000;
@@ -121,7 +124,6 @@ export class KindHosts {
         sharedCalls: inAll('sharedCalls'),
         retryQueries: inAll('retryQueries'),
         serverOnly: [...new Set(defining.flatMap(({ serverOnly = [] }) => serverOnly))],
-        isStrict: hosts.some(({ isStrict }) => isStrict),
       });
     } else if (hosts.length > 0 || this.#definitions.size > maxRemembered) this.#definitions.delete(kind);
   }

@@ -1,5 +1,5 @@
 /**
- * The waits of an agent that goes on elsewhere, and whose plain methods only read. Messages wait from the moment that
+ * The waits of a durable agent that goes on elsewhere. Its queries only read. Messages wait from the moment that
  * it closes until its successor opens. So it finishes what takes long while it is still open.
  */
 
@@ -10,16 +10,8 @@ import type { AgentId } from '../../../base/value.ts';
 import type { Invocation } from '../../../protocols/messaging/invocation.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import { unknownOutcome } from '../../../protocols/messaging/outcome.ts';
+import type { CallRunner } from '../kinds/hosted-kinds.ts';
 import type { KindConfig } from '../kinds/kind-options.ts';
-
-/** Executes the durable calls of an instance. They run outside its mailbox, so a stop must wait for them separately. */
-export interface CallRunner {
-  readonly isBusy: boolean;
-  /** Gives running steps `withinMs` to end, and begins no more. New calls are still stored. */
-  finishSteps(withinMs: number): Promise<void>;
-  /** Gives running steps `withinMs` to end. Unless a call is parked, it goes on with the agent's next instance. */
-  stop(withinMs: number, mayPark: boolean): Promise<void>;
-}
 
 interface HandOverParts {
   readonly clock: Clock;

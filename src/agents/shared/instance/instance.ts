@@ -1,13 +1,12 @@
 /**
- * One life of an agent in this process: its state is loaded, its factory runs, it is registered, and later it is
+ * One life of an agent in this process: its state is loaded, its kind makes it, it is registered, and later it is
  * drained, disposed of and unregistered. Its owner, the supervisor or the host of sleeping agents, decides when it
  * starts and stops. The instance never stops by itself: it tells its owner what has happened.
  */
 
-import { isOneOf, neverUnhandled, reportUnless, whenSettled } from '../../../base/catching.ts';
+import { reportUnless, whenSettled } from '../../../base/catching.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { OnThrown } from '../../../base/reporting/log.ts';
-import type { Warn } from '../../../base/reporting/warn-once.ts';
 import { backoffDelay } from '../../../base/runtime/backoff.ts';
 import { pause } from '../../../base/runtime/clock.ts';
 import { drainClockOf, leftOfStop } from '../../../base/runtime/drain-clock.ts';
@@ -16,28 +15,19 @@ import { untilAborted, within } from '../../../base/runtime/waiting.ts';
 import { type Thrown, withCauses } from '../../../base/thrown.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
 import type { AgentMetadata } from '../../../crdt/registry/record.ts';
-import { ifHandlerThrows } from '../../../protocols/messaging/invocation.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import type { AgentHandler } from '../../../protocols/messaging/messaging.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
-import { unpublished } from '../../../protocols/registry/method-metadata.ts';
 import type { LostEvent, Registration } from '../../../protocols/registry/registry.ts';
 import type { Listing } from '../../../protocols/registry/writes.ts';
-import type { Agents } from '../../api/agents.ts';
-import type { PlainContext } from '../kinds/context.ts';
-import type { HostedKind, KindConfig } from '../kinds/kind-options.ts';
+import type { CallRunner, HostedKind, InstanceContext, MadeAgent } from '../kinds/hosted-kinds.ts';
 import type { StateStore } from '../states/state-store.ts';
-import { type CallRunner, HandOver } from './hand-over.ts';
-import { Memory } from './memory.ts';
+import { HandOver } from './hand-over.ts';
 
 export interface InstanceParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly registry: Pick<LocalRegistry, 'host'>;
   readonly messaging: Pick<LocalMessaging, 'hold' | 'whenIdle' | 'progressOf' | 'dispatcher' | 'sendQueues'>;
-  /** Returns undefined if the agent has no durable calls. Throws if it has durable methods, but cannot run them. */
-  readonly attachRunner: (config: KindConfig, handler: AgentHandler, memory: Memory) => CallRunner | undefined;
-  readonly startChild: (parent: AgentId) => Agents['start'];
   readonly onThrown?: OnThrown | undefined;
-  readonly warn?: Warn | undefined;
 }
 
 export interface InstanceOwner {
@@ -55,10 +45,8 @@ export interface InstanceOwner {
   retryMs(error: unknown, tries: number): number | undefined;
   onDone(): void;
   onFailed(error: unknown): void;
-  /**
-   * The agent's memory has a change that could not be saved. It must start again, which does not count as a failure.
-   */
-  onStale(): void;
+  /** A supervised agent has a change that could not be saved. It must start again, which does not count as a failure. */
+  onStale?(): void;
   /** Another instance may exist. This one has lost its registration if there is an event, and otherwise its store. */
   onLost(event?: LostEvent): void;
 }
@@ -98,7 +86,7 @@ export class AgentInstance {
   readonly #left = Promise.withResolvers<void>();
   #store: StateStore | undefined;
   #handler: AgentHandler | undefined;
-  #memory: Memory | undefined;
+  #metadata: MadeAgent['metadata'];
   #runner: CallRunner | undefined;
   #handOver: HandOver | undefined;
   #registration: Registration | undefined;
@@ -109,7 +97,6 @@ export class AgentInstance {
   #isStopping = false;
   #isStoreReleased = false;
   #isHandOver = false;
-  #isLastSaveRefused = false;
 
   constructor(id: AgentId, kind: HostedKind, parts: InstanceParts, owner: InstanceOwner) {
     this.id = id;
@@ -178,15 +165,14 @@ export class AgentInstance {
       this.#owner.onLost(event);
     });
     if (this.#isStopping) void this.#holdMessages();
-    // A save of the factory may have been stored while the registration was checked.
+    // An action may have ended while the registration was checked.
     this.#updateRecord();
   }
 
   /** The field of the record that follows the agent's state, if its kind has `metadata`. */
   #custom(): Pick<AgentMetadata, 'custom'> | undefined {
-    const { metadata, metadataSource } = this.kind.config;
-    if (metadataSource.edition === 0) return undefined;
-    return { custom: { ...(metadata as AgentMetadata).custom, ...this.#memory?.metadata } };
+    const { custom } = this.kind.config.metadata as AgentMetadata;
+    return this.#metadata && { custom: { ...custom, ...this.#metadata() } };
   }
 
   #updateRecord(): void {
@@ -200,11 +186,7 @@ export class AgentInstance {
     const { clock, registry } = this.#parts;
     const { claim, needsLease, listing } = this.#owner;
     const { startTimeoutMs } = this.kind.config;
-    // Models and A2A cards get the methods of a record, on any node.
-    const metadata = (): object => {
-      const { config } = this.kind;
-      return { ...config.metadata, ...this.#custom(), [unpublished]: config.serverOnly };
-    };
+    const metadata = (): object => ({ ...this.kind.config.metadata, ...this.#custom() });
     const { signal } = this.#abort;
     let made: Promise<AgentHandler> | undefined;
     const make = (token: number | undefined): Promise<AgentHandler> => (made ??= this.#make(token));
@@ -225,10 +207,10 @@ export class AgentInstance {
 
   async #make(token: number | undefined): Promise<AgentHandler> {
     const { clock } = this.#parts;
-    const { factory, config } = this.kind;
+    const { config } = this.kind;
     const { signal } = this.#abort;
     // The state is read only now, because it can change while this instance waits for its lease.
-    const [input, state] = await this.#owner.open(token, signal);
+    const [input, stored] = await this.#owner.open(token, signal);
     // An agent would wait in vain for the abort of a signal that has aborted already.
     signal.throwIfAborted();
     this.#madeAt = clock.now();
@@ -236,15 +218,12 @@ export class AgentInstance {
       this.#owner.onFailed(new Error(`Its factory took longer than startTimeoutMs (${config.startTimeoutMs} ms).`)),
     );
     const make = async (): Promise<AgentHandler> => {
-      const memory = new Memory(this.id, config, this.#store as StateStore, this.#parts.warn);
-      const handler = await factory(this.#context(input, memory.open(state), memory));
+      const { handler, metadata, startRunner } = await this.kind.make(this.#context(input, stored));
       // After an abort, nobody waits for this handler any more.
       if (signal.aborted) await this.#dispose(handler);
       else this.#handler = handler;
-      if (!this.#isStopping) this.#runner = this.#parts.attachRunner(config, handler, memory);
-      memory.onMade();
-      memory.onMetadata = () => this.#updateRecord();
-      this.#memory = memory;
+      if (!this.#isStopping) this.#runner = startRunner?.();
+      this.#metadata = metadata;
       return handler;
     };
     try {
@@ -257,40 +236,20 @@ export class AgentInstance {
     }
   }
 
-  #context(input: Value, state: Value, memory: Memory): PlainContext {
-    const { id } = this;
-    const { startChild, onError } = this.#parts;
-    const store = this.#store as StateStore;
+  #context(input: Value, stored: Value): InstanceContext {
     return {
-      id,
-      kind: this.kind.config.name,
+      id: this.id,
       input,
-      state,
-      lists: memory.lists,
-      token: store.token,
+      stored,
+      store: this.#store as StateStore,
       signal: this.#abort.signal,
-      save: neverUnhandled((value) => this.#save(memory, value)),
-      done: () => this.#owner.onDone(),
-      fail: (error) => this.#owner.onFailed(error ?? new Error('It gave no reason.')),
-      keepAwake: (work) => void Promise.resolve(work).catch((error: unknown) => onError(error, `agent ${id}`)),
-      startChild: startChild(id),
+      onDone: () => this.#owner.onDone(),
+      onFailed: (error) => this.#owner.onFailed(error),
+      onStale: () => {
+        if (!this.#isStopping) this.#owner.onStale?.();
+      },
+      onMetadata: () => this.#updateRecord(),
     };
-  }
-
-  /** An agent changes its state before it saves it. If the save is refused and the handler throws, it restarts. */
-  async #save(memory: Memory, state: Value): Promise<void> {
-    try {
-      await memory.save(state);
-      this.#isLastSaveRefused = false;
-    } catch (error) {
-      if (isOneOf(error, 'UNSUPPORTED_VALUE', 'PAYLOAD_TOO_LARGE', 'LIMIT_EXCEEDED', 'INVALID_METADATA')) {
-        this.#isLastSaveRefused = true;
-        ifHandlerThrows(this.id, () => {
-          if (this.#isLastSaveRefused && !this.#isStopping) this.#owner.onStale();
-        });
-      }
-      throw error;
-    }
   }
 
   /**
@@ -337,7 +296,6 @@ export class AgentInstance {
     }
     // A save counts even if the agent has not awaited it.
     await this.#store?.saving;
-    if (drain === 'mailbox') this.#memory?.warnIfUnsaved();
     this.#isStoreReleased = true;
     const released = this.#store?.release(release);
     // A release takes a quorum. If the instance stays registered, its successor does the waiting.
@@ -346,9 +304,8 @@ export class AgentInstance {
 
   /** Whether the agent has work to finish, which new messages cannot prolong or change. */
   get #staysOpen(): boolean {
-    const onlyReads = this.#runner !== undefined || this.kind.config.isDefined;
     const isBusy = this.#runner?.isBusy === true || this.#parts.messaging.progressOf(this.id).isBusy;
-    return this.isRegistered && onlyReads && isBusy;
+    return this.isRegistered && this.kind.config.isDefined && isBusy;
   }
 
   /** Whether a hand-over still waits for a call. It must not once another instance may run, as after a lost lease. */

@@ -5,8 +5,6 @@ import type { AgentId } from '../../../base/value.ts';
 import { kindOfId } from '../../../base/value.ts';
 
 const texts = {
-  plain: (agent: AgentId) =>
-    `Agent '${agent}' has durable methods, so only those can change its state and lists. Wrap this method in durable().`,
   query: (agent: AgentId) =>
     `Only a running action can change the state or lists of agent '${agent}', and a query only reads. Move this code to actions, or work on a copy: structuredClone(state.field).`,
   invited: (agent: AgentId) =>

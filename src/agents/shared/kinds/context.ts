@@ -1,15 +1,19 @@
-/** Completes the context of an agent, whether it sleeps or always runs. Features such as alarms add their members here. */
+/** The members that features such as alarms add to the context of an agent, whether it sleeps or always runs. */
 
-import type { Value } from '../../../base/value.ts';
 import type { OwnedResources } from '../../../work/owned-resources.ts';
 import type { AgentContext, RunContext } from '../../api/factory.ts';
 
-/** What every instance has, before the features add to it. */
-export type PlainContext = RunContext & Pick<AgentContext, 'keepAwake' | 'lists'>;
+export type FeatureMembers = Omit<AgentContext, keyof RunContext>;
+
+/** The instance to which those members belong. */
+export interface MemberOwner extends Pick<RunContext, 'id' | 'signal' | 'token'> {
+  /** Gets work that outlasts its handler, such as an open stream. */
+  keepAwake(work: PromiseLike<unknown>): void;
+}
 
 export interface AgentFeatures {
   /** Runs at every start and every wake, so it must be cheap. */
-  readonly membersOf: (context: PlainContext) => Omit<AgentContext<Value, Value>, keyof PlainContext>;
+  readonly membersOf: (owner: MemberOwner) => FeatureMembers;
   readonly resources: readonly OwnedResources[];
   /** Documents are apart from the other resources, because not every deletion takes them along. */
   readonly documents: OwnedResources;

@@ -352,8 +352,8 @@ function resultOf(answer: Answer, record: FencedStore, holder: RecordHolder): Ho
       `Agent '${id}' cannot be started as '${kind}': the id has a state of the kind '${String(data['kind'])}'. Delete that, or choose another id.`,
     IDENTITY_IN_USE: () => 'A newer process runs agents with this node key. Give each process its own key.',
   });
-  const { token, losses, saves, input, lists, isDue, hasExpired } = taken as NonNullable<typeof taken>;
-  Object.assign(record, { token, crashes: losses, lists, isDue, hasExpired }).replace(
+  const { token, losses, saves, input, lists, hasExpired } = taken as NonNullable<typeof taken>;
+  Object.assign(record, { token, crashes: losses, lists, hasExpired }).replace(
     saves,
     Math.max(0, ...saves.map(sizeOf)),
   );

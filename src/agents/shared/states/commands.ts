@@ -300,7 +300,6 @@ export const takenSchema = v.object({
   input: v.optional(storedValue),
   saves: savesSchema,
   lists: v.optional(listsSchema),
-  isDue: v.optional(v.boolean(), false),
   /** The deletion among the saves was an expiry. */
   hasExpired: v.optional(v.boolean(), false),
   /** Present if the take's call is stored. `claimed` is the answer to its start. */

@@ -17,7 +17,6 @@ import {
   type RetryOptions,
   type Sent,
   type Store,
-  subjectField,
   unwrap,
 } from '../../../protocols/store/store.ts';
 import { holderTopic, type IncarnationId, recordLeaseMs } from '../../../work/holds.ts';
@@ -49,8 +48,6 @@ const isPatchable = (size: number): boolean => size >= minPatchedBytes && size <
 
 /** What one command stores. */
 interface Write {
-  /** The subject of the plain call that saves. */
-  readonly subject?: string | undefined;
   /** The stored form of the state, as a snapshot: it must never change. */
   readonly state: Value;
   readonly lists?: readonly ListEdit[];
@@ -79,11 +76,8 @@ export class FencedStore implements StateStore {
   token = 0;
   /** The crashes that counted against the agent at the take. A release, a trial or a minute of holding resets them. */
   crashes = 0;
-  /**
-   * The lengths of the agent's lists when the record was taken. `isDue` says whether a durable call could go on then.
-   */
+  /** The lengths of the agent's lists when the record was taken. */
   lists: readonly (readonly [list: string, length: number])[] | undefined;
-  isDue = false;
   /** The call that the take has stored and assigned to this node, until any call reaches the agent. */
   firstRun: FirstRun | undefined;
   /** The stamp of the agent's deletion, if it had saved nothing since when the record was taken. Otherwise 0. */
@@ -155,7 +149,7 @@ export class FencedStore implements StateStore {
 
   /** `save` is given if the state is exactly that of the agent's only save, and that is fenced. */
   startWith(input: Value, state: Value, save?: Omit<KnownSave, 'snapshot'>): void {
-    // The agent's code may change `state` in place. Dates are frozen too, so that a strict kind can share the parts.
+    // The agent's code may change `state` in place. Dates are frozen too, so that a durable agent can share the parts.
     if (save !== undefined && isPatchable(save.size))
       this.#remember({ ...save, snapshot: snapshotOf(state, undefined, true) });
     this.#start = [input, state];
@@ -261,11 +255,7 @@ export class FencedStore implements StateStore {
     return answer;
   }
 
-  #send(
-    name: SaveName,
-    { bytes, size, after }: Encoded,
-    { lists = [], metadata, ends, subject }: Write,
-  ): Promise<Answer> {
+  #send(name: SaveName, { bytes, size, after }: Encoded, { lists = [], metadata, ends }: Write): Promise<Answer> {
     const { id, token, signal } = this;
     const grows = size > Math.max(this.#bytes, maxStateBytes) || lists.some(([, , count]) => count > 0);
     // The fold of a large value uploads a second one, for which its patches must leave the quota's reserve.
@@ -273,7 +263,7 @@ export class FencedStore implements StateStore {
     const need = needsReserve || (grows && ends === undefined) ? 'new' : 'open';
     const save = after === undefined ? { ...name, state: bytes } : { savedAt: name.savedAt, after, patch: bytes, size };
     const listing = metadata && listingOf(this.store, metadata);
-    const more = { ...(lists.length > 0 && { lists }), ...(ends && { ends }), ...subjectField(subject) };
+    const more = { ...(lists.length > 0 && { lists }), ...(ends && { ends }) };
     const command = { kind: 'states.write', id, token, save, need, ...more, ...(listing && { listing }) };
     return this.store.client
       .repeat(command, { ...resentUntil(signal), need, hasManyValues: true })

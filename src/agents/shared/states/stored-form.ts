@@ -5,8 +5,8 @@
  * stored with the paths of the defaults that it lacks. Fields without a default are never touched, which is how old code
  * keeps those of newer code. A state with such paths, or with a later `stateVersion`, is stored in an envelope.
  *
- * Releases up to 0.2.0 stored no such paths, and their programs rely on a removed field staying away. So a kind of
- * `agents.define` always stores the list, even an empty one, and a state without it gets no defaults there.
+ * Releases up to 0.2.0 stored no such paths, and their programs rely on a removed field staying away. So a
+ * supervised kind always stores the list, even an empty one, and a state without it gets no defaults there.
  */
 
 import * as v from 'valibot';

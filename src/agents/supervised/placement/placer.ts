@@ -13,7 +13,7 @@ import type {
   SupervisedAgent,
 } from '../../api/placement.ts';
 import type { KindHosts } from '../../shared/hosts/kind-hosts.ts';
-import type { HostedKind } from '../../shared/kinds/kind-options.ts';
+import type { HostedKind } from '../../shared/kinds/hosted-kinds.ts';
 import type { Tallies } from '../../shared/placement/tallies.ts';
 import { beganMs } from '../specs/known-agents.ts';
 import type { Spec } from '../specs/spec.ts';

@@ -156,7 +156,7 @@ export class MeshResumption implements Resumption {
     return [...Iterator.from(this.#parts.entries.keys()).filter(isKindKey).map(kindOfKey)];
   }
 
-  /** Whether a host defines the kind without `idleMs`, or did so in the last run. Its saves are then on the hosts' disks. */
+  /** Whether a host has the kind as a supervised one, or did so in the last run. Its saves are then on the hosts' disks. */
   #isSupervised(kind: string): boolean {
     const { entries, former } = this.#parts;
     const key = kindKey(kind);

@@ -9,7 +9,7 @@ import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
 import { decodeStored } from '../../../protocols/store/store.ts';
 import { recordLeaseMs } from '../../../work/holds.ts';
-import type { HostedKind } from '../../shared/kinds/kind-options.ts';
+import type { HostedKind } from '../../shared/kinds/hosted-kinds.ts';
 import type { FencedStore } from '../../shared/states/fenced-store.ts';
 import type { HomeRecords } from '../../shared/states/home-records.ts';
 import { encodeState } from '../../shared/states/state-store.ts';

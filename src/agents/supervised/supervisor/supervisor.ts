@@ -13,7 +13,7 @@ import { every } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import { agentOfKey, isKindKey } from '../../shared/hosts/entries.ts';
-import type { HostedKind } from '../../shared/kinds/kind-options.ts';
+import type { HostedKind } from '../../shared/kinds/hosted-kinds.ts';
 import type { Policies } from '../../shared/policy/policies.ts';
 import { Runs, type RunsParts } from '../runs/runs.ts';
 import { StateReplicator } from '../runs/state-replicator.ts';

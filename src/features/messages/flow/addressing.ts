@@ -43,8 +43,7 @@ export function address(way: Way, of: Naming[0], which: unknown): (method: strin
     if (!isAgentDefinition(of)) return { kind, key, method, message };
     checkAction(way, of, method, message);
     const { home } = of[definitionMark] as { home?: string };
-    const isByKey = home === 'byKey' || home === 'zone';
-    return { kind, key, method, message, isByKey, misfit: misfitOf(of, id, method, message) };
+    return { kind, key, method, message, isByKey: home === 'byKey', misfit: misfitOf(of, id, method, message) };
   };
 }
 

@@ -7,7 +7,7 @@ export interface Pauses {
   /**
    * Stops the durable work of a kind or an agent until `unpause`, also through restarts. Calls, messages and alarms are
    * still stored, queries still answer, and open runs and their children stop before their next step. Undos still run.
-   * Throws `NOT_FOUND` for an unknown kind, `NOT_PERMITTED` for one without durable methods, and `NO_QUORUM`.
+   * Throws `NOT_FOUND` for an unknown kind, `NOT_PERMITTED` for a supervised one, and `NO_QUORUM`.
    *
    * @example
    * await mesh.agents.pause({ kind: 'payment' }, { reason: 'the provider is down' });
@@ -79,6 +79,6 @@ export interface PauseOutcome {
   readonly hasChanged: boolean;
   /** The homes that have not confirmed the change. Each catches up by itself. */
   readonly absent: readonly string[];
-  /** A sentence for each thing that the change does not cover, such as absent homes, linked sites and plain methods. */
+  /** A sentence for each thing that the change does not cover, such as absent homes and linked sites. */
   readonly notes: readonly string[];
 }

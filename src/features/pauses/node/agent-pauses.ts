@@ -78,6 +78,7 @@ export class AgentPauses {
       const text = `The kind '${kind}' cannot be paused: it has no durable methods, so its calls cannot be stored. A breaker can refuse them: see 'quorate breakers trip'.`;
       throw new QuorateError('NOT_PERMITTED', text, { kind, reason: 'not-durable' });
     }
+    // Only a host of 0.6.0, or one that has the kind as a supervised one during a deploy.
     const hasPlainMethods = hosts.some(({ clients }) => clients === undefined);
     return hasPlainMethods ? [`Only the durable methods of '${kind}' are paused. Its plain methods still run.`] : [];
   }

@@ -48,8 +48,6 @@ export interface ChatConfig extends ChatCode<object, unknown>, ChatOptions {
   readonly overlap: NonNullable<ChatOptions['overlap']>;
   readonly stallMs: number;
   readonly maxWaitMs: number;
-  /** A revocation does not cancel the queued turns of a `chatAgent`. Each keeps its question, and stops. */
-  readonly keepsRevoked: boolean;
 }
 
 const notText = 'must be the text of a message';

@@ -3,7 +3,7 @@
 import type { ToolSet } from 'ai';
 import * as v from 'valibot';
 import { checked, checkOptions, functionOf, type Problems } from '../../../base/checks/arguments.ts';
-import { backgroundCode, lenient } from '../../../base/forwarding.ts';
+import { backgroundCode } from '../../../base/forwarding.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import {
   type ActionContext,
@@ -134,8 +134,9 @@ export function defineChat<
   options: DefineChatOptions<State, Local, Actions, Queries, View, Action, Query, Tools>,
 ): AgentDefinition<AgentApi<Actions, Queries> & ChatApi, View> {
   const own = Object.fromEntries(Object.keys(schema.entries).map((name) => [name, fieldOf(options, name)]));
-  const valid = checkOptions('definition of a chat', schema, own, () => takenNamesIn(options));
-  const config = { ...valid, keepsRevoked: lenient in options } as unknown as ChatConfig;
+  const config = checkOptions('definition of a chat', schema, own, () =>
+    takenNamesIn(options),
+  ) as unknown as ChatConfig;
   const ofAgent = { ...options };
   for (const name of Object.keys(ofChat)) Reflect.deleteProperty(ofAgent, name);
   const definition = defineAgent({

@@ -47,7 +47,7 @@ export async function withDataUrls<Part extends { readonly type: string }>(
   for (const part of parts) {
     const url = part.type === 'file' && 'url' in part ? String(part.url) : '';
     const file = isReference(url) ? await loadFile(streams, url) : undefined;
-    loaded.push(file === undefined ? part : { ...part, url: `data:${file.mediaType};base64,${base64Of(file.bytes)}` });
+    loaded.push(file === undefined ? part : { ...part, url: `data:${file.mediaType};base64,${file.bytes.toBase64()}` });
   }
   return loaded;
 }
@@ -62,11 +62,4 @@ export async function asWanted(streams: FileSource, { wantsDataUrls, ...view }: 
     messages,
     answer: Array.isArray(view.answer) ? await withDataUrls(streams, view.answer) : view.answer,
   };
-}
-
-function base64Of(bytes: Uint8Array): string {
-  if (typeof Buffer !== 'undefined') return bytes.toBase64();
-  let text = '';
-  for (let at = 0; at < bytes.length; at += 8_192) text += String.fromCharCode(...bytes.subarray(at, at + 8_192));
-  return btoa(text);
 }

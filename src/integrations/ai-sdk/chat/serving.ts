@@ -8,7 +8,7 @@ import { isQuorateError, isRateLimited, limitedForMs } from '../../../base/error
 import { type Surroundings, surroundings } from '../../../base/forwarding.ts';
 import { userPatienceMs } from '../../../base/load/admission.ts';
 import { overloadedForMs } from '../../../base/load/overloaded.ts';
-import type { AgentDefinition, Mesh } from '../../../index.ts';
+import type { AgentDefinition, Mesh, StartedAgent } from '../../../index.ts';
 import { readableOf } from '../reading.ts';
 import { responseOf } from '../responses.ts';
 import { configOf } from './config.ts';
@@ -35,6 +35,10 @@ const subjectArguments = v.object({ subject: optionalText });
 const addArguments = v.object({ ...textArgument.entries, subject: optionalText, idempotencyKey: optionalText });
 const approveArguments = v.object({ ...decisionArguments, subject: optionalText });
 
+type Chat = StartedAgent<ChatApi>;
+/** The public type of a chat leaves this action out. */
+const serverActionOf = (chat: Chat): Chat['turn'] => Reflect.get(chat, serverAction);
+
 /**
  * Returns the chats of a definition, for the routes and the code of a server. This process need not host them.
  *
@@ -43,15 +47,7 @@ const approveArguments = v.object({ ...decisionArguments, subject: optionalText 
  * const route = async (request: Request) => chats.respond(await userOf(request), request);
  */
 export function chatsOf(mesh: Mesh, definition: AgentDefinition<ChatApi>): Chats {
-  return served(mesh, definition, (key) => chatIn(mesh, definition, key));
-}
-
-const chatIn = ({ agents }: Mesh, definition: AgentDefinition<ChatApi>, key: string) => agents.get(definition, key);
-type Chat = ReturnType<typeof chatIn>;
-/** The public type of a chat leaves this action out. */
-const serverActionOf = (chat: Chat): Chat['turn'] => Reflect.get(chat, serverAction);
-
-export function served(mesh: Mesh, definition: AgentDefinition<ChatApi>, chatOf: (key: string) => Chat): Chats {
+  const chatOf = (key: string): Chat => mesh.agents.get(definition, key);
   const { maxMessageBytes, overlap } = configOf(definition);
   const node: Surroundings<unknown, unknown> | undefined = Reflect.get(mesh.agents, surroundings);
   // With a key, a call is sent again if the host dies.

@@ -24,7 +24,7 @@ import { type Stop, stopError, stoppable } from './stopping.ts';
 import { fitted, type StoredMessage, withoutNote } from './stored-message.ts';
 import { subAgentsType } from './sub-agent-status.ts';
 import { withoutRuns } from './sub-agents.ts';
-import { controlOf, recordedOr, TurnJournal, take } from './turn-journal.ts';
+import { recordedOr, TurnJournal, take } from './turn-journal.ts';
 import { stalled, TurnSteps } from './turn-steps.ts';
 import { TurnWatch } from './turn-watch.ts';
 import type { ChatSettings, ChatTurn, EndedChatTurn } from './types.ts';
@@ -263,7 +263,6 @@ async function beforeTurn({ chat: { config }, call, turn, journal, stop }: OpenT
 async function settingsOf(current: OpenTurn): Promise<ChatSettings> {
   const { config, context, node, report } = current.chat;
   const { id, key, subject, state, lists, local, agents, flow } = current.call;
-  if (config.keepsRevoked && flow.subject !== undefined && (await controlOf(flow).wasRevoked())) throw stopError();
   function defer(close: () => unknown): void {
     const run = (): void => void Promise.resolve().then(close).catch(report);
     if (flow.signal.aborted) run();

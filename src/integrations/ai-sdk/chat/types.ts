@@ -1,13 +1,6 @@
 /** A whole chat for `useChat`, as one agent for each key. */
 import type { ModelMessage, StaticToolResult, streamText, ToolSet, UIMessage, UIMessageStreamOptions } from 'ai';
-import type {
-  ActionContext,
-  AgentContext,
-  AgentKindOptions,
-  DurableMethod,
-  QueryContext,
-  WorkflowRun,
-} from '../../../index.ts';
+import type { ActionContext, AgentContext, DurableMethod, QueryContext, WorkflowRun } from '../../../index.ts';
 import type { ToolStepOptions } from '../tool-steps.ts';
 import type { Ending, PageMethods } from './following.ts';
 import type { Turn } from './opening.ts';
@@ -73,11 +66,6 @@ export interface ChatOptions {
    */
   readonly maxWaitMs?: number | undefined;
 }
-
-/** `idleMs` is 60,000 by default. With `home: 'byKey'`, a key begins with the name of a home, as in `shop-7/ada`. */
-export interface ChatAgentOptions
-  extends ChatOptions,
-    Pick<AgentKindOptions, 'idleMs' | 'deleteAfterIdleMs' | 'home' | 'replace' | 'placement' | 'requires'> {}
 
 /** A turn begins with a question, or goes on with an answer after the page has replied to a tool call. */
 export interface ChatTurn {
@@ -186,8 +174,6 @@ export interface ChatApi extends PageMethods {
   readonly send: DurableMethod<string, Ending>;
   readonly turn: DurableMethod<Turn, Ending>;
 }
-
-export interface ChatAgent extends Chats, AsyncDisposable {}
 
 export interface ChatAuthor {
   /** The user for whom the server acts. Her message has her as its `author`, and her limits, bans and erasures apply. */

@@ -14,7 +14,7 @@ import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { CallOptions } from '../../../protocols/messaging/call-options.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
-import { durableCodeOf, findMethod } from '../../../protocols/messaging/methods.ts';
+import { hasAction } from '../../../protocols/messaging/methods.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import type { WaitingRun } from '../flow-services.ts';
 
@@ -121,7 +121,7 @@ export class LiveWaits {
   #ofLane({ agent, method, key }: v.InferOutput<typeof callee>): LaneAnswer {
     const handler = this.#parts.registry.handlers.get(agent);
     const plain = this.#calls.has(mailboxLane(agent)) ? mailboxLane(agent) : handlerLane(agent, key);
-    const lane = durableCodeOf(handler && findMethod(handler, method)) ? durableLane(agent) : plain;
+    const lane = hasAction(handler, method) ? durableLane(agent) : plain;
     return { lane, edges: this.#told([...(this.#calls.get(lane) ?? [])]) };
   }
 

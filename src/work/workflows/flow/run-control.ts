@@ -35,10 +35,6 @@ export class Control implements RunControl {
     return this.#execution.state.calls.nextRecorded;
   }
 
-  async wasRevoked(): Promise<boolean> {
-    return !this.#execution.run.isDry && this.#execution.journal.wasRevoked();
-  }
-
   spawn(workflow: string, given: unknown, id: string): Promise<void> {
     const { run, over } = this.#execution;
     const input = encodeInput('The input of a workflow', given);

@@ -182,13 +182,6 @@ export class OwnJournal {
     }
   }
 
-  async wasRevoked(): Promise<boolean> {
-    const { store, id } = this.#tenure.run;
-    const ask = async (within: OrderingOptions): Promise<unknown> =>
-      accepted(await store.client.query({ kind: 'endings.revoked', id }, within));
-    return (await this.#persist(ask)) === true;
-  }
-
   async #readOn(within: OrderingOptions): Promise<void> {
     for (let from: number | undefined = this.#entries.length; from !== undefined;) {
       const isOutline = this.#tenure.state.heldBytes > maxHeldBytes;

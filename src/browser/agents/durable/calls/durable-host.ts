@@ -1,15 +1,16 @@
-/** A page can call durable methods, but cannot host them: their drafts need asynchronous context. */
+/** A page can call actions, but cannot host them: their drafts need asynchronous context. */
+
+import type { AwakeAgent } from '../../../../agents/durable/calls/awake-agent.ts';
 import { QuorateError } from '../../../../base/errors.ts';
-import { hasDurableMethods } from '../../../../protocols/messaging/methods.ts';
 
 export class DurableHost {
   runnerOf(): undefined {}
 
   committing(): undefined {}
 
-  attach({ name: kind }: { readonly name: string }, handler: unknown): undefined {
-    if (!hasDurableMethods(handler)) return;
-    const text = `The kind '${kind}' has durable methods, which a browser cannot run. Define it in a server's process.`;
+  attach({ definition: { name: kind, actions, answers, vote, bid } }: AwakeAgent): undefined {
+    if (Object.keys({ ...actions, ...answers }).length === 0 && (vote ?? bid) === undefined) return;
+    const text = `The kind '${kind}' has actions, which a browser cannot run. Host it in a server's process.`;
     throw new QuorateError('NOT_PERMITTED', text, { kind });
   }
 }

@@ -7,7 +7,7 @@ import {
   foundOf,
   type SearchParts,
 } from '../../../../agents/durable/search/agent-search.ts';
-import type { HostedKind } from '../../../../agents/shared/kinds/kind-options.ts';
+import type { HostedKind } from '../../../../agents/shared/kinds/hosted-kinds.ts';
 import { type DescribedShape, shapeIn } from '../../../../agents/shared/kinds/metadata.ts';
 import { kindsSchema } from '../../../../agents/shared/states/commands.ts';
 import { homesAbsent } from '../../../../base/absent-homes.ts';
