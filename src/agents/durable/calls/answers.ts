@@ -12,8 +12,8 @@ import { type AskingRound, answersPrefix } from '../../../work/workflows/journal
 import type { MeshFlow } from '../../../work/workflows/mesh-flow.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import { premiseOf, setPremise } from '../../../work/workflows/run/premise.ts';
-import type { Draft } from '../../shared/instance/memory.ts';
 import { isNewerState } from '../../shared/states/stored-form.ts';
+import type { Draft } from '../memory/memory.ts';
 import { admit, type Receiver } from './admission.ts';
 import type { AwakeAgent } from './awake-agent.ts';
 

@@ -13,10 +13,10 @@ import type { MeshFlow } from '../../../work/workflows/mesh-flow.ts';
 import { inRun } from '../../../work/workflows/run/tenure.ts';
 import type { Agents } from '../../api/agents.ts';
 import type { AgentAlarms } from '../../api/alarms.ts';
-import { lostChange } from '../../shared/instance/lost-changes.ts';
-import type { Memory } from '../../shared/instance/memory.ts';
 import type { FeatureMembers, MemberOwner } from '../../shared/kinds/context.ts';
 import type { Code, Definition, RunCode } from '../definition/definition.ts';
+import { lostChange } from '../memory/lost-changes.ts';
+import type { Memory } from '../memory/memory.ts';
 import { answerInvitation, invitationMethods, isInvitation } from './invited.ts';
 
 /** What the agents of all definitions get from their node. */

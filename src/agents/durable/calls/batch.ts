@@ -10,7 +10,7 @@ import type { Store } from '../../../protocols/store/store.ts';
 import { type BriefEnd, type Entry, messagesIn, type Written } from '../../../work/workflows/journal/commands.ts';
 import { bytesOfMessages, maxReleased } from '../../../work/workflows/journal/rows/message.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
-import type { Commit, Draft } from '../../shared/instance/memory.ts';
+import type { Commit, Draft } from '../memory/memory.ts';
 
 /** A batch takes no further call after this time, or this size of messages and results. Its first caller is waiting. */
 export const batchMs = 10;

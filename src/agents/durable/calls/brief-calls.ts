@@ -18,9 +18,9 @@ import { callersSchema } from '../../../work/workflows/journal/replies.ts';
 import { needsCount } from '../../../work/workflows/run/chain-limits.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import { releaseField } from '../../../work/workflows/run/own-journal.ts';
-import type { Commit } from '../../shared/instance/memory.ts';
 import type { FencedStore } from '../../shared/states/fenced-store.ts';
 import type { Definition } from '../definition/definition.ts';
+import type { Commit } from '../memory/memory.ts';
 import { Batch, type Begun, batchBytes, batchMs, finish, hasEnded, mayGoOn, type Tentative } from './batch.ts';
 import { type Arrival, startOf } from './intake.ts';
 

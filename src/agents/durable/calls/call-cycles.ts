@@ -31,7 +31,7 @@ import { callCycle } from '../../../work/workflows/failures.ts';
 import { runsAgentSchema } from '../../../work/workflows/journal/replies.ts';
 import { inRun } from '../../../work/workflows/run/tenure.ts';
 import type { Workflows } from '../../../work/workflows/workflows.ts';
-import { drafts } from '../../shared/instance/memory.ts';
+import { drafts } from '../memory/memory.ts';
 
 interface Parts {
   readonly deadlocks: Deadlocks;

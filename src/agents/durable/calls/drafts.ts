@@ -9,9 +9,9 @@ import type { Value } from '../../../base/value.ts';
 import type { StepContext } from '../../../work/workflows/calls.ts';
 import type { MeshFlow } from '../../../work/workflows/mesh-flow.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
-import { lostChange } from '../../shared/instance/lost-changes.ts';
-import type { Commit, Draft, Memory } from '../../shared/instance/memory.ts';
 import { copyOfChanges } from '../../shared/lists/list-changes.ts';
+import { lostChange } from '../memory/lost-changes.ts';
+import type { Commit, Draft, Memory } from '../memory/memory.ts';
 
 /** The execution runs in the context of its draft, so it is made afterwards. */
 export const newDraft = (memory: Memory, execution: () => Execution | undefined, after?: Commit): Draft => ({

@@ -23,7 +23,7 @@ import {
   type Invitation,
 } from '../../../work/workflows/proxies/invitations.ts';
 import { invitedRunOf } from '../../../work/workflows/waits/proxied.ts';
-import { type Draft, drafts } from '../../shared/instance/memory.ts';
+import { type Draft, drafts } from '../memory/memory.ts';
 
 export const invitationMethods = ['$vote', '$bid'] as const;
 type InvitationMethod = (typeof invitationMethods)[number];

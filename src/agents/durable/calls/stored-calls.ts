@@ -12,7 +12,7 @@ import { notOwner } from '../../../work/workflows/failures.ts';
 import { type Entry, maxFollowers } from '../../../work/workflows/journal/commands.ts';
 import type { WaitingCall } from '../../../work/workflows/journal/replies.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
-import type { Commit } from '../../shared/instance/memory.ts';
+import type { Commit } from '../memory/memory.ts';
 import { Batch, type Begun, finish, hasEnded, mayGoOn, type Tentative } from './batch.ts';
 import type { BriefCallsParts } from './brief-calls.ts';
 import { termsOf } from './intake.ts';

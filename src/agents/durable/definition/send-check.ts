@@ -9,7 +9,7 @@ import type { AgentId } from '../../../base/value.ts';
 import type { CallOptions } from '../../../protocols/messaging/call-options.ts';
 import type { SendCheck } from '../../../protocols/messaging/ref.ts';
 import { inRun } from '../../../work/workflows/run/tenure.ts';
-import { drafts } from '../../shared/instance/memory.ts';
+import { drafts } from '../memory/memory.ts';
 
 /**
  * Returns the check of the messages that applications send. It throws if the mistake concerns a kind of `defineAgent`,

@@ -25,13 +25,13 @@ import {
   readingStore,
 } from '../../../work/workflows/worker/dry-run.ts';
 import type { AgentAlarms } from '../../api/alarms.ts';
-import { drafts, Memory } from '../../shared/instance/memory.ts';
 import type { AgentFeatures } from '../../shared/kinds/context.ts';
 import { admit, checkInput } from '../calls/admission.ts';
 import { admitQuestion } from '../calls/answers.ts';
 import { AwakeAgent, type NodeMembers } from '../calls/awake-agent.ts';
 import { changesIn, newDraft } from '../calls/drafts.ts';
 import type { Definition } from '../definition/definition.ts';
+import { drafts, Memory } from '../memory/memory.ts';
 import { ReadOnlyRecord } from './read-only-record.ts';
 
 export interface AgentReplayerParts extends Pick<NodeMembers, 'agents'> {

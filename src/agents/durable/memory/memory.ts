@@ -18,15 +18,21 @@ import { currentCall } from '../../../protocols/messaging/invocation.ts';
 import { type Answer, maxValueBytes } from '../../../protocols/store/declare.ts';
 import type { Sent } from '../../../protocols/store/store.ts';
 import type { AgentLists } from '../../api/lists.ts';
-import type { MetadataSource } from '../kinds/metadata.ts';
-import { copyOfChanges, type ListChanges } from '../lists/list-changes.ts';
-import { ListHandle, type ListParts } from '../lists/list-handle.ts';
-import { StoredLists } from '../lists/stored-lists.ts';
-import type { ListEdit } from '../states/commands.ts';
-import type { FencedStore, Made } from '../states/fenced-store.ts';
-import { checkedState, viewOf } from '../states/state-view.ts';
-import { type OpenedState, openState, readVersioned, type StateShape, storedState } from '../states/stored-form.ts';
-import { decodeMetadata, type Metadata } from '../states/terms.ts';
+import type { MetadataSource } from '../../shared/kinds/metadata.ts';
+import { copyOfChanges, type ListChanges } from '../../shared/lists/list-changes.ts';
+import { ListHandle, type ListParts } from '../../shared/lists/list-handle.ts';
+import { StoredLists } from '../../shared/lists/stored-lists.ts';
+import type { ListEdit } from '../../shared/states/commands.ts';
+import type { FencedStore, Made } from '../../shared/states/fenced-store.ts';
+import { checkedState, viewOf } from '../../shared/states/state-view.ts';
+import {
+  type OpenedState,
+  openState,
+  readVersioned,
+  type StateShape,
+  storedState,
+} from '../../shared/states/stored-form.ts';
+import { decodeMetadata, type Metadata } from '../../shared/states/terms.ts';
 import { DraftState, forReaders } from './draft-state.ts';
 import { lostChange } from './lost-changes.ts';
 

@@ -8,7 +8,7 @@ import { type Fields, noteOf, withNote } from '../../../base/encoding/extensions
 import { copyFields } from '../../../base/encoding/field-names.ts';
 import { readOnly, thawed } from '../../../base/encoding/snapshot.ts';
 import type { AgentId } from '../../../base/value.ts';
-import { snapshotToStore } from '../states/state-store.ts';
+import { snapshotToStore } from '../../shared/states/state-store.ts';
 
 export class DraftState {
   /** A field that the code has not read yet is still the frozen one of the committed state, and so costs nothing. */
