@@ -42,7 +42,7 @@ const ownOptions = {
   onEveryNode: flag,
   replace: flag,
 };
-const schema = v.strictObject({ ...(unchecked(registryFields) as object), ...ownOptions });
+const schema = v.strictObject({ ...(unchecked(...registryFields) as object), ...ownOptions });
 
 function problemsOfNumber({ count, perZone, onEveryNode }: Partial<v.InferOutput<typeof schema>>): Problems {
   const numbers = [count !== undefined, perZone !== undefined, onEveryNode === true].filter(Boolean);

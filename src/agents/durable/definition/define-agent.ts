@@ -24,7 +24,8 @@ export interface DefinedFacts extends KindFacts {
   readonly methods?: Readonly<Record<string, { readonly input?: StandardSchemaV1 }>> | undefined;
 }
 
-const hostArguments = v.object({ ...unchecked(Object.keys(hostOptions)), replace: flag });
+const overridable = Object.keys(hostOptions) as (keyof typeof hostOptions)[];
+const hostArguments = v.object({ ...unchecked(...overridable), replace: flag });
 
 /**
  * Defines a kind of durable agents. There is one agent for each key, which sleeps while it is idle.

@@ -54,7 +54,7 @@ const isRetention = (ms: unknown): boolean =>
 /** The options that a host may override. */
 export const hostOptions = {
   ...runningOptions,
-  ...unchecked(['capabilities', 'version', 'custom', 'timeoutMs']),
+  ...unchecked('capabilities', 'version', 'custom', 'timeoutMs'),
   idleMs: v.optional(numberFrom(1, 24 * 24 * hourMs), 30_000),
   hosts: v.optional(hostsOption),
   home: v.optional(v.pipe(v.picklist(['byKey', 'spread'], "must be 'byKey' or 'spread'"), v.transform(schemeOfOption))),
@@ -79,7 +79,7 @@ const namesOfMethods = v.optional(v.array(v.string(), 'must be a list of the nam
 const schema = v.strictObject({
   ...commonOptions,
   ...hostOptions,
-  ...unchecked(['methods', 'description']),
+  ...unchecked('methods', 'description'),
   state: v.optional(custom<object>(problemOfState), {}),
   local: code,
   vote: code,
