@@ -76,7 +76,7 @@ const orders = {
     ['agent-definition.ts', 'calls.ts', 'step.ts', 'patches.ts', 'hold-ups.ts'],
   ],
   agents: [['teams'], ['durable', 'supervised'], ['shared'], ['api']],
-  'agents/durable': [['definition', 'deploys', 'views'], ['sleep'], ['calls', 'search'], ['plugins.ts']],
+  'agents/durable': [['deploys', 'views'], ['sleep'], ['calls', 'search'], ['definition'], ['memory', 'plugins.ts']],
   'agents/supervised': [['supervisor'], ['runs', 'resumption'], ['placement'], ['specs'], ['saves']],
   'agents/shared': [
     ['instance'],

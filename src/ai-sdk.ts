@@ -35,7 +35,6 @@ export type {
 export type { ChatWait } from './integrations/ai-sdk/chat/wait.ts';
 export { type DurableOptions, durable } from './integrations/ai-sdk/durable.ts';
 export { meshTools } from './integrations/ai-sdk/mesh-tools.ts';
-export { type DurableCallsOptions, durableCalls } from './integrations/ai-sdk/model-steps.ts';
 export { shared } from './integrations/ai-sdk/shared.ts';
 export type { SharedOptions } from './integrations/ai-sdk/shared-options.ts';
 export { type SubAgentOptions, subAgent } from './integrations/ai-sdk/sub-agent.ts';

@@ -17,7 +17,7 @@ const signs: readonly (readonly [pattern: RegExp, example: string])[] = [
 /** The files below src that may know, and what they know. */
 const allowed = {
   'agents/shared/documents/store.ts': 'rows that only format 7 writes',
-  'agents/shared/instance/memory.ts': 'states that do not say which fields were removed',
+  'agents/supervised/supervised-kind.ts': 'states that do not say which fields were removed',
   'agents/shared/hosts/entries.ts': 'what 40d65591 wrote into feeds',
   'integrations/ai-sdk/recording.ts': 'stored streams that broke off',
   'integrations/langgraph/answers.ts': 'stored copies of inputs',

@@ -7,7 +7,7 @@
 
 import { type LanguageModelMiddleware, NoOutputGeneratedError, RetryError } from 'ai';
 import { isError } from '../../base/errors.ts';
-import type { Flow, StepContext } from '../../index.ts';
+import type { StepContext } from '../../index.ts';
 import { checkedRetries, isRetryable, withRetries } from './model-retries.ts';
 import {
   earlyBreakIn,
@@ -22,28 +22,17 @@ import {
   record,
   type Streamed,
 } from './recording.ts';
-import { Live, Steps } from './steps.ts';
+import { Live, type Steps } from './steps.ts';
 
-export interface DurableCallsOptions {
+interface ModelStepOptions {
   /** How often a call is retried after an error that the provider calls retryable, or a stream that broke off. Default 2. */
   readonly maxRetries?: number | undefined;
-}
-
-/**
- * Returns middleware that makes each call of a model a step of `flow`. Put it first, so that a replay reaches no other
- * middleware. It leaves tools alone: `durable` does both.
- *
- * @example
- * const durableModel = wrapLanguageModel({ model, middleware: durableCalls(flow) });
- */
-export function durableCalls(flow: Flow, options: DurableCallsOptions = {}): LanguageModelMiddleware {
-  return modelSteps(new Steps(flow), options);
 }
 
 /** With `sdkRetriesStreams`, a call whose last stream broke off ends in an error part, on which `streamRetries` acts. */
 export function modelSteps(
   steps: Steps,
-  options: DurableCallsOptions,
+  options: ModelStepOptions,
   sdkRetriesStreams = false,
 ): LanguageModelMiddleware {
   const maxRetries = checkedRetries(options.maxRetries);

@@ -84,11 +84,11 @@ export async function check(
   }
 
   async function checkPolicies(root: StateReader): Promise<void> {
-    for (const [name, { config }] of agents.kinds) {
-      if (config.home === undefined) continue;
-      const answer = await root.query({ kind: 'homes.check', of: name, rule: config.home });
+    for (const [name, { home }] of agents.kinds) {
+      if (home === undefined) continue;
+      const answer = await root.query({ kind: 'homes.check', of: name, rule: home });
       if (answer.ok) continue;
-      const message = `Hosts with ${homeOption(config.home)} would run no agents of the kind '${name}'. ${whyRefused(answer)}`;
+      const message = `Hosts with ${homeOption(home)} would run no agents of the kind '${name}'. ${whyRefused(answer)}`;
       report({ id: name, name, message });
     }
   }
