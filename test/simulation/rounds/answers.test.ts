@@ -138,8 +138,8 @@ describe('an answer', () => {
     const rank = vi.fn(() => 1);
     await using scene = await court({ rank });
     const call = (method: string) => scene.mesh.call('judge/ada', 1, { method });
-    for (const method of ['rank', 'answers.rank']) await expect(call(method)).rejects.toThrow('has no method');
-    for (const method of ['$answers', '$answers.start']) await expect(call(method)).rejects.toThrow('Only a round');
+    for (const method of ['rank', 'answers.rank', '$answers', '$answers.start', '$answers.rank'])
+      await expect(call(method)).rejects.toThrow('has no method');
     expect(rank).not.toHaveBeenCalled();
   });
 
