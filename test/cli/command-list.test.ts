@@ -1,5 +1,6 @@
 /** `quorate --help` leads with the common commands, and every other one can be found from it. */
 import { expect, test } from 'vitest';
+import { commands as referenceOfCommands } from '../../scripts/reference/commands.ts';
 import { commonCommands } from '../../src/cli/command-list.ts';
 import { createProgram } from '../../src/cli/program.ts';
 import { run } from './ran.ts';
@@ -40,4 +41,9 @@ test('help commands describes all', async () => {
 test('a command that is only named is still suggested, and has its own help', async () => {
   expect((await run('validatros')).err).toContain('Did you mean validators?');
   expect((await run('help', 'validators')).out).toContain('Usage: quorate validators');
+});
+
+test('the reference has a section for every command, common or not', () => {
+  const sections = referenceOfCommands().flatMap((part) => /^## quorate (\w+)$/.exec(part)?.[1] ?? []);
+  expect([...sections, 'help'].sort()).toEqual(allNames);
 });
