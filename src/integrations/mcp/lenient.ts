@@ -4,24 +4,39 @@
  * stay strings.
  */
 import type { StandardSchemaWithJSON } from '@modelcontextprotocol/server';
-import * as z from 'zod';
+import { toJsonSchema } from '@valibot/to-json-schema';
+import * as v from 'valibot';
 import { attempt } from '../../base/catching.ts';
 
-export function lenient<Fields extends z.ZodRawShape>(
+/** The object schemas of valibot would also take a list, and drop fields such as `constructor`. */
+export const anyObject: v.GenericSchema<object> = v.custom(
+  (given) => typeof given === 'object' && given !== null && !Array.isArray(given),
+  'Expected an object',
+);
+
+export function lenient<Fields extends v.ObjectEntries>(
   fields: Fields,
-): StandardSchemaWithJSON<unknown, z.infer<z.ZodObject<Fields>>> {
-  const schema = z.object(fields);
-  const { '~standard': declared } = schema;
+): StandardSchemaWithJSON<unknown, v.InferOutput<v.ObjectSchema<Fields, undefined>>> {
+  const schema = v.object(fields);
+  const describe = (): Record<string, unknown> => ({
+    ...toJsonSchema(schema, {
+      target: 'draft-2020-12',
+      overrideSchema: ({ valibotSchema }) =>
+        valibotSchema === anyObject ? { type: 'object', properties: {}, additionalProperties: true } : undefined,
+    }),
+  });
   return {
     '~standard': {
-      ...declared,
+      version: 1,
+      vendor: 'quorate',
+      jsonSchema: { input: describe, output: describe },
       validate(given) {
-        const refused = schema.safeParse(given).error?.issues.map(({ path }) => path[0]) ?? [];
+        const refused = v.safeParse(schema, given).issues?.map(({ path }) => path?.[0].key) ?? [];
         const read = Object.entries(given ?? {}).map(([name, value]) => [
           name,
           refused.includes(name) ? meant(value) : value,
         ]);
-        return declared.validate(Object.fromEntries(read));
+        return schema['~standard'].validate(Object.fromEntries(read));
       },
     },
   };

@@ -1,5 +1,5 @@
 /** Defines MCP tools. A tool has a description and an input schema, and replies with text that names the next step. */
-import * as z from 'zod';
+import * as v from 'valibot';
 import { isQuorateError } from '../../base/errors.ts';
 import { few } from '../../control/text.ts';
 import type { CodingSession } from './session.ts';
@@ -10,19 +10,23 @@ export const longestWaitSeconds = 50;
 /** The number of paths listed for a claim. The rest are only counted. */
 const maxPaths = 5;
 
-export interface Tool<Fields extends z.ZodRawShape = z.ZodRawShape> {
+export interface Tool<Fields extends v.ObjectEntries = v.ObjectEntries> {
   readonly description: string;
   readonly input: Fields;
   readonly isReadOnly?: boolean;
   /** Returns the text that the model reads. `signal` aborts when the host stops waiting. */
-  run(session: CodingSession, input: z.infer<z.ZodObject<Fields>>, signal: AbortSignal): Promise<string>;
+  run(
+    session: CodingSession,
+    input: v.InferOutput<v.ObjectSchema<Fields, undefined>>,
+    signal: AbortSignal,
+  ): Promise<string>;
 }
 
 /** Declares a tool, and infers the input type of `run` from its fields. */
-export const tool = <Fields extends z.ZodRawShape>(declared: Tool<Fields>): Tool => declared as unknown as Tool;
+export const tool = <Fields extends v.ObjectEntries>(declared: Tool<Fields>): Tool => declared as unknown as Tool;
 
-export const waitSeconds = (meaning: string): z.ZodOptional<z.ZodInt> =>
-  z.int().min(0).max(longestWaitSeconds).optional().describe(meaning);
+export const waitSeconds = (meaning: string): v.OptionalSchema<v.GenericSchema<number>, undefined> =>
+  v.optional(v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(longestWaitSeconds), v.description(meaning)));
 
 /** Converts a `QuorateError` to an ordinary reply, so that the tool call does not fail. Rethrows other errors. */
 export function refusal(error: unknown): string {

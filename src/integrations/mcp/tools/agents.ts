@@ -1,5 +1,5 @@
 /** Tools that reach other agents of the mesh. */
-import * as z from 'zod';
+import * as v from 'valibot';
 import { isInternal } from '../../../base/access/owned-ids.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { hasKey, kindOfReplicas, maxDepth, type Value } from '../../../base/value.ts';
@@ -12,9 +12,10 @@ import { few } from '../../../control/text.ts';
 import type { AgentRecord } from '../../../index.ts';
 import type { CodingSession } from '../../sessions/session.ts';
 import { longestWaitSeconds, tool } from '../../sessions/tool.ts';
+import { anyObject } from '../lenient.ts';
 
 /** Some models reject tools that have a parameter of unrestricted type. */
-const message = z.union([z.string(), z.number(), z.looseObject({}).meta({ additionalProperties: true })]);
+const message = v.union([v.string(), v.number(), anyObject]);
 
 const maxFound = 20;
 /** The maximum length of an agent's description, in characters. */
@@ -24,7 +25,7 @@ const longestWaitMs = longestWaitSeconds * 1_000;
 export const agents = {
   find_agents: tool({
     description: 'Find agents that can do something for you.',
-    input: { capability: z.string().optional() },
+    input: { capability: v.optional(v.string()) },
     isReadOnly: true,
     async run(session, { capability }, signal) {
       const find = async (criteria: Readonly<Record<string, string>>): Promise<readonly AgentRecord[]> =>
@@ -39,7 +40,7 @@ export const agents = {
   }),
   call_agent: tool({
     description: 'Send a message to an agent and get its reply.',
-    input: { agent: z.string(), message, method: z.string().optional() },
+    input: { agent: v.string(), message, method: v.optional(v.string()) },
     async run(session, { agent, message, method }, signal) {
       refuseRounded(message);
       const named = method === undefined ? {} : { method };
@@ -56,7 +57,7 @@ export const agents = {
   }),
   decide_together: tool({
     description: 'Have agents vote on a proposal; more than half must agree.',
-    input: { proposal: z.string(), voters: z.array(z.string()) },
+    input: { proposal: v.string(), voters: v.array(v.string()) },
     async run(session, { proposal, voters }, signal) {
       const participants = voters.map((voter) => [voter, 1] as const);
       const asked = { proposal, participants, deadlineMs: longestWaitMs };

@@ -1,13 +1,14 @@
 /** Tools that keep agents from editing the same files. */
-import * as z from 'zod';
+import * as v from 'valibot';
 import { plainValue } from '../../../control/json.ts';
 import type { ClaimStatus, TaskInfo } from '../../../index.ts';
 import type { CodingSession } from '../../sessions/session.ts';
 import { claimed, tool, waitSeconds } from '../../sessions/tool.ts';
 
-const paths = z
-  .array(z.string())
-  .describe("files or patterns from the root of the repository: 'src/auth/**'; or names: 'port:3000'");
+const paths = v.pipe(
+  v.array(v.string()),
+  v.description("files or patterns from the root of the repository: 'src/auth/**'; or names: 'port:3000'"),
+);
 
 export const files = {
   who_works_here: tool({
@@ -20,7 +21,7 @@ export const files = {
     description: 'Call before you edit files: others then keep away from them. All or nothing.',
     input: {
       paths,
-      purpose: z.string().describe('what you are doing, for others'),
+      purpose: v.pipe(v.string(), v.description('what you are doing, for others')),
       waitSeconds: waitSeconds('wait for others to finish'),
     },
     async run(session, { paths: wanted, purpose, waitSeconds: seconds = 0 }, signal) {
@@ -30,7 +31,7 @@ export const files = {
   }),
   release_files: tool({
     description: 'Call when you are done with files that you claimed.',
-    input: { paths: paths.optional() },
+    input: { paths: v.optional(paths) },
     async run(session, { paths: done }) {
       const released = await session.release(done);
       const left = session.paths.length === 0 ? '' : ` You still hold ${session.paths.join(', ')}.`;

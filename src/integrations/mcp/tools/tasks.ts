@@ -1,5 +1,5 @@
 /** Tools for work that a team shares: each task has one agent at a time. */
-import * as z from 'zod';
+import * as v from 'valibot';
 import type { TaskQuestion, TaskQueueStatus } from '../../../admin.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import { plainValue, preview } from '../../../control/json.ts';
@@ -48,9 +48,9 @@ export const tasks = {
   update_task: tool({
     description: 'Report on your task. Always end it: done, failed or give_back.',
     input: {
-      task: z.string(),
-      status: z.enum(Object.keys(actions) as [Status, ...Status[]]),
-      text: z.string().max(maxText).optional().describe('the note, result, reason or question'),
+      task: v.string(),
+      status: v.picklist(Object.keys(actions) as Status[]),
+      text: v.optional(v.pipe(v.string(), v.maxLength(maxText), v.description('the note, result, reason or question'))),
       waitSeconds: waitSeconds('for the answer to ask_human'),
     },
     async run(session, { task, status, text, waitSeconds: seconds = longestWaitSeconds }, signal) {
