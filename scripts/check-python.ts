@@ -36,7 +36,6 @@ function create(base: string): boolean {
   return isRecent(base) && works([base, '-m', 'venv', '--clear', '--without-pip', venv]) && installers.some(works);
 }
 
-// Users have the newest Python, although `.python-version` names an older one for an example.
 const bases = ['python3.15', 'python3', 'python', 'python3.14'];
 if (!(isRecent(python) && works([python, '-c', 'import pip'])) && !bases.some(create))
   fail('These checks need Python 3.14 or newer, with venv, pip or uv. Install it from python.org or with uv.');

@@ -17,7 +17,8 @@ function interpreter(): string {
   const installed = join(venv, 'requirements.txt');
   if (existsSync(installed) && readFileSync(installed, 'utf8') === versions) return python;
   console.error(`Installing the peers in ${venv}`);
-  execFileSync(process.env['PYTHON'] ?? 'python3', ['-m', 'venv', venv]);
+  // In this folder, `.python-version` names a Python for which `vowpalwabbit` has a build.
+  execFileSync(process.env['PYTHON'] ?? 'python3', ['-m', 'venv', venv], { cwd: import.meta.dirname });
   execFileSync(python, ['-m', 'pip', 'install', '--quiet', '--no-deps', '-r', requirements]);
   writeFileSync(installed, versions);
   return python;

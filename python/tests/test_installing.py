@@ -212,5 +212,5 @@ def test_the_wheel_has_its_types_and_the_licence_of_each_package(from_wheel):
     assert all((node / file).exists() for line in lines for file in line.rpartition(": ")[2].split(", "))
     notices = (node / "dist/LICENSES.txt").read_text()
     assert [name for name in ("\npreact ", "\nhighs ", "\ncuPDLP-C (MIT)") if name not in notices] == []
-    # Some are loaded only for an archive or a tool, so no other test would miss their files.
-    from_wheel.run("node", "-e", "import('@aws-sdk/client-s3'); import('@modelcontextprotocol/server')", cwd=node)
+    # Some are loaded only for an archive or a round, so no other test would miss their files.
+    from_wheel.run("node", "-e", "import('@aws-sdk/client-s3'); import('@cfworker/json-schema')", cwd=node)
