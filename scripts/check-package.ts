@@ -1,17 +1,17 @@
 /**
  * Builds and packs the package, and checks it as users get it. publint checks the manifest, and arethetypeswrong the
  * types. Then npm installs the tarball in an application, with the versions that it would choose for a user. Programs
- * there import and require every entry point, compile against the types, and are bundled into one file. They run on the
- * oldest and the newest supported Node.js, and get a clear error on an older one. Last, npm installs the package from
- * git, into a project and globally. `--brief` leaves out the slowest steps: the installs from git, arethetypeswrong,
- * and the install of all frameworks.
+ * there import and require every entry point, compile against the types, and are bundled into one file. On an older
+ * Node.js they get a clear error. Last, npm installs the package from git, into a project and globally. `--brief`
+ * leaves out the slowest steps: the installs from git, arethetypeswrong, and the install of all frameworks.
  */
 
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync, execSync, spawnSync } from 'node:child_process';
 import {
   appendFileSync,
   cpSync,
   existsSync,
+  lstatSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -26,7 +26,9 @@ import { pathToFileURL } from 'node:url';
 import { buildSync } from 'esbuild';
 import manifest from '../package.json' with { type: 'json' };
 import { currentCommit } from '../src/base/commit.ts';
-import { describeVersion, formats, oldestNode } from '../src/base/version.ts';
+import { oldestNode } from '../src/base/runtimes.ts';
+import { describeVersion, formats } from '../src/base/version.ts';
+import { optionalPackages } from '../src/cli/optional-packages.ts';
 import { withoutSlowness } from '../test/slowness.ts';
 import { unreachedDeclarations } from './declarations.ts';
 
@@ -80,11 +82,11 @@ function patchedLibp2p(): string {
   return pack(copy);
 }
 
-/** The optional peers. */
-const frameworks = Object.keys(manifest.peerDependenciesMeta);
+const optionalPeers = Object.keys(manifest.peerDependenciesMeta);
+const frameworks = optionalPeers.filter((name) => !(name in optionalPackages));
 /** The packages that Quorate shares with the application, each in the lowest version that it accepts. */
 const shared = Object.entries(manifest.peerDependencies)
-  .filter(([name]) => !frameworks.includes(name))
+  .filter(([name]) => !optionalPeers.includes(name))
   .map(([name, range]) => [name, range.slice(1)] as const);
 const quorate = ['--no', '--', 'quorate'];
 
@@ -114,12 +116,38 @@ step('`npm ls` shows the packages, as does the lock file that `npm audit` reads,
     const isLocked = locked.some((path) => path.endsWith(`node_modules/${name}`));
     if (listed[name]?.version === undefined || !isLocked) throw new Error(`${name} is missing`);
   }
+  // esbuild begins the code of each source file with a comment that names it.
   const sources = filesOf(installed)
-    .filter((file) => file.endsWith('.js.map'))
-    .flatMap((file): string[] => JSON.parse(readFileSync(join(installed, file), 'utf8')).sources);
+    .filter((file) => /^dist\/(for-bundlers\/)?[^/]+\.js$/.test(file))
+    .flatMap((file) => readFileSync(join(installed, file), 'utf8').match(/^\/\/ \S+\.[cm]?[jt]s$/gm) ?? []);
   const copied = sources.find((source) => source.includes('node_modules'));
-  if (sources.length === 0 || copied !== undefined) throw new Error(`The source maps name ${copied ?? 'nothing'}`);
+  if (sources.length === 0 || copied !== undefined) throw new Error(`The build names ${copied ?? 'no sources'}`);
 });
+
+const maxInstalledMB = 85;
+
+/** Checks what npm has installed for Quorate in `home`. The types of Node.js belong to the application. */
+function expectLean(home: string): void {
+  const modules = join(home, 'node_modules');
+  const paths = readdirSync(modules, { recursive: true, encoding: 'utf8' }).filter(
+    (path) => !/^(@types\/node|undici-types)(\/|$)/.test(path),
+  );
+  const packages = paths.flatMap((path) => /(?:^|node_modules\/)((?:@[^/]+\/)?[^/@.][^/]*)$/.exec(path)?.[1] ?? []);
+  const unwanted = [
+    ...packages.filter((name) => name === 'zod' || optionalPeers.includes(name)),
+    ...filesOf(join(modules, 'quorate')).filter((file) => file === 'src' || file.endsWith('.map')),
+  ];
+  if (unwanted.length > 0) throw new Error(`No device needs ${unwanted.join(', ')}`);
+  const entries = paths.map((path) => lstatSync(join(modules, path)));
+  const files = entries.filter((entry) => entry.isFile());
+  const megabytes = files.reduce((sum, { size }) => sum + size, 0) / 1e6;
+  const onDisk = entries.reduce((sum, { blocks }) => sum + blocks * 512, 0) / 1e6;
+  console.log(
+    `    ${packages.length} packages, ${files.length} files, ${megabytes.toFixed(1)} MB (${onDisk.toFixed(1)} MB on disk)`,
+  );
+  if (megabytes > maxInstalledMB) throw new Error(`That is more than ${maxInstalledMB} MB.`);
+}
+step(`takes at most ${maxInstalledMB} MB, and has no sources, source maps or optional peers`, () => expectLean(folder));
 
 step('carries a notice for each bundled package, and for the parts of the solver', () => {
   const read = (file: string): string => readFileSync(join(folder, 'node_modules/quorate/dist', file), 'utf8');
@@ -134,12 +162,9 @@ step('carries a notice for each bundled package, and for the parts of the solver
   }
 });
 
-step('has only the declarations that an entry point reaches, each with its map', () => {
+step('has only the declarations that an entry point reaches', () => {
   const [unreached] = unreachedDeclarations(installed);
   if (unreached !== undefined) throw new Error(`No entry point reaches ${unreached}`);
-  for (const file of filesOf(installed).filter((name) => name.startsWith('dist') && name.endsWith('.d.ts'))) {
-    if (!existsSync(join(installed, `${file}.map`))) throw new Error(`${file} has no map`);
-  }
 });
 
 /** These files export schemas beside their public types. */
@@ -189,22 +214,52 @@ step(`uses the application's ${shared.map((one) => one.join(' ')).join(' and ')}
   expectOutput('true\n', ['--eval', metrics]);
 });
 
-step('`quorate mcp` tells a coding agent its tools', () => {
+/** Runs a command that lacks a package, and then the line that its error gives. */
+function addPackageFor(program: string, args: readonly string[], cwd: string, more: NodeJS.ProcessEnv = {}): void {
+  const { status, stderr } = spawnSync(program, args, { cwd, env, input: '', encoding: 'utf8' });
+  const [line] = /npm install .*/.exec(stderr) ?? [];
+  if (status === 0 || line === undefined) throw new Error(`It ended with ${status}, and said: ${stderr}`);
+  execSync(`${line} --prefer-offline --no-audit --no-fund`, { cwd, env: { ...env, ...more }, stdio: 'pipe' });
+}
+
+function expectTools(program: string, cwd: string, more: NodeJS.ProcessEnv = {}): void {
+  addPackageFor(program, ['mcp'], cwd, more);
   const clientInfo = { name: 'check', version: '1' };
   const asked = [
     { id: 0, method: 'initialize', params: { protocolVersion: '2025-11-25', capabilities: {}, clientInfo } },
     { id: 1, method: 'tools/list' },
   ];
   const input = asked.map((one) => `${JSON.stringify({ jsonrpc: '2.0', ...one })}\n`).join('');
-  const told = execFileSync('npx', [...quorate, 'mcp'], { cwd: folder, env, input, encoding: 'utf8' });
+  const told = execFileSync(program, ['mcp'], { cwd, env, input, encoding: 'utf8' });
   if (!told.includes('claim_files')) throw new Error(`It told: ${told}`);
+}
+
+const command = join(folder, 'node_modules/.bin/quorate');
+step('`quorate mcp` names the package to add, and then tells a coding agent its tools', () => {
+  expectTools(command, folder);
 });
 
-step('the documents in it link only to files in it', () => {
-  for (const document of filesOf(installed).filter((file) => file.endsWith('.md'))) {
+step('`--load` asks for a compiler only if the module has decorators', () => {
+  // Each ends the command before it starts a node. Node.js cannot run an enum.
+  const end = 'enum Code { Loaded = 7 }\nprocess.exit(Code.Loaded);';
+  writeFileSync(join(folder, 'plain.mts'), `const text = 'Ask @ada';\n${end}`);
+  writeFileSync(join(folder, 'decorated.mts'), `const mark = () => {};\n@mark class Team {}\n${end}`);
+  const expectLoaded = (file: string): void => {
+    const { status, stderr } = spawnSync(command, ['up', '--load', file], { cwd: folder, env, encoding: 'utf8' });
+    if (status !== 7) throw new Error(`${file} ended with ${status}: ${stderr}`);
+  };
+  expectLoaded('plain.mts');
+  addPackageFor(command, ['up', '--load', 'decorated.mts'], folder);
+  expectLoaded('decorated.mts');
+});
+
+step('the documents in it link only to files in it, and to the sources of the repository', () => {
+  for (const document of filesOf(installed).filter((file) => file.endsWith('.md') || file === 'llms.txt')) {
     const text = readFileSync(join(installed, document), 'utf8');
     for (const [, target = ''] of text.matchAll(/\]\((?!https?:)([^)#\s]+)/g)) {
-      if (!existsSync(join(installed, dirname(document), target))) throw new Error(`${document} links to ${target}`);
+      const path = join(dirname(document), target);
+      if (!existsSync(join(path.startsWith('src/') ? root : installed, path)))
+        throw new Error(`${document} links to ${target}`);
     }
   }
 });
@@ -240,13 +295,6 @@ function runReadme(home: string): void {
     expectOutput(`${steps}accepted\n`, ['agent.mjs'], home);
 }
 step('the program of README.md runs in that application', () => runReadme(folder));
-
-step('stack traces name lines of the sources', () => {
-  const program = `require('quorate').createMesh({ zone: 1 }).catch((error) => console.log(error.stack));`;
-  const stack = run('node', ['--enable-source-maps', '-e', program], folder);
-  const [, file = ''] = /\((.*\/src\/[\w/-]+\.ts):\d+:\d+\)/.exec(stack) ?? [];
-  if (!existsSync(file)) throw new Error(`No source is named in: ${stack}`);
-});
 
 /** Runs tsc, and allows errors only in other packages: libp2p and Yjs name types of both the DOM and Node.js. */
 function compileOurs(args: readonly string[]): void {
@@ -310,8 +358,8 @@ createMesh({ mode: 'cluster', dataDir: process.argv[2], listen, networkKey: fals
   await mesh.stop();
 });
 `;
-function runMember(node: string, file: string): void {
-  const { stdout, stderr } = spawnSync(node, [file, mkdtempSync(join(folder, 'data-'))], {
+function runMember(file: string): void {
+  const { stdout, stderr } = spawnSync('node', [file, mkdtempSync(join(folder, 'data-'))], {
     cwd: folder,
     env,
     encoding: 'utf8',
@@ -333,7 +381,7 @@ step('runs as one bundled file, and knows its own version there', () => {
     const outfile = join(folder, 'bundle', `app.${suffix}`);
     const banner = { js: format === 'esm' ? requireInModules : '' };
     buildSync({ entryPoints: [join(folder, 'member.mjs')], bundle: true, platform: 'node', format, outfile, banner });
-    runMember(process.execPath, outfile);
+    runMember(outfile);
   }
 });
 
@@ -369,33 +417,20 @@ function nodeOf(version: string): string | undefined {
   return undefined;
 }
 
-for (const version of [oldestNode, '24.21.0']) {
-  const node = nodeOf(version);
-  if (node === undefined) continue;
-  step(`runs on Node.js ${version}, and is required there by CommonJS`, () => {
-    runMember(node, join(folder, 'member.mjs'));
-    const { status, stderr } = spawnSync(node, ['use.cjs'], { cwd: folder, encoding: 'utf8' });
-    if (status !== 0 || stderr !== '') throw new Error(`use.cjs ended with ${status}: ${stderr}`);
-  });
-}
-const tooOld = '20.20.2';
-const oldNode = nodeOf(tooOld);
-const refusals = {
-  [tooOld]: `Quorate needs Node.js ${oldestNode} or newer, and this is ${tooOld}.`,
-  '23.3.0': `Quorate needs node:sqlite, which Node.js 23.3.0 lacks. Use Node.js 23.4 or newer, or Node.js 22 from ${oldestNode}.`,
-};
-for (const [version, expected] of Object.entries(refusals)) {
+/** The first cannot even parse `using`. The second can load the library. */
+const tooOld = ['22.24.0', '24.21.0'] as const;
+for (const version of tooOld) {
   const node = nodeOf(version);
   if (node === undefined) continue;
   step(`says on Node.js ${version} what it needs`, () => {
-    const { stderr } = spawnSync(node, [join(installed, manifest.bin.quorate)], {
-      encoding: 'utf8',
-    });
-    if (stderr.trim() !== expected) throw new Error(`quorate said: ${stderr}`);
-    const member = spawnSync(node, ['member.mjs'], { cwd: folder, encoding: 'utf8' });
-    if (!member.stderr.includes(expected)) throw new Error(`createMesh said: ${member.stderr}`);
+    const expected = `Quorate needs Node.js ${oldestNode} or newer, but ${realpathSync(node)} is ${version}.`;
+    for (const program of version === tooOld[0] ? [command] : [command, 'member.mjs']) {
+      const { status, stderr } = spawnSync(node, [program], { cwd: folder, encoding: 'utf8' });
+      if (status !== 1 || !stderr.includes(expected)) throw new Error(`${program} said: ${stderr}`);
+    }
   });
 }
+const oldNode = nodeOf(tooOld[0]);
 
 step('no framework is installed, and an entry point that needs one names it', () => {
   for (const name of integrations) {
@@ -469,7 +504,7 @@ function installFromGit(node: string, ...how: readonly string[]): string {
   return home;
 }
 
-function expectAsPacked(fromGit: string, command: string): void {
+function expectAsPacked(fromGit: string, program: string): void {
   // The two builds name different commits, so the hashes in the names of their chunks differ.
   const byName = (of: string) => Map.groupBy(filesOf(of), (file) => file.replace(/-[A-Z0-9]{8}\.js/, '-*.js'));
   const found = byName(fromGit);
@@ -478,7 +513,7 @@ function expectAsPacked(fromGit: string, command: string): void {
     if (count !== length) throw new Error(`The tarball has ${length} of ${name}, and the package from git ${count}.`);
   }
   expectVersion(
-    run(command, ['--version'], folder),
+    run(program, ['--version'], folder),
     run('git', ['--git-dir', repository, 'rev-parse', 'HEAD']).slice(0, 8),
   );
 }
@@ -486,6 +521,7 @@ function expectAsPacked(fromGit: string, command: string): void {
 step('installs from git with the files of the tarball, and import, command and the program of README.md work', () => {
   const home = installFromGit(process.execPath);
   expectAsPacked(join(home, 'node_modules', 'quorate'), join(home, 'node_modules', '.bin', 'quorate'));
+  expectLean(home);
   writeFileSync(join(home, 'use.mjs'), imports);
   run('node', ['use.mjs'], home);
   runReadme(home);
@@ -500,9 +536,10 @@ step('the tools that the build does not need are removed from that repository', 
   commitFrom(tree, 'package.json');
 });
 
-step(`installs from git globally${oldNode === undefined ? '' : `, also if npm runs on Node.js ${tooOld}`}`, () => {
+step(`installs from git globally${oldNode === undefined ? '' : `, also if npm runs on Node.js ${tooOld[0]}`}`, () => {
   const home = installFromGit(oldNode ?? process.execPath, '--global');
   expectAsPacked(join(home, 'lib', 'node_modules', 'quorate'), join(home, 'bin', 'quorate'));
   run('npm', ['ls', '--global', '--all', '--prefix', home], home); // Fails if a package is missing.
   runReadme(join(home, 'lib'));
+  expectTools(join(home, 'bin', 'quorate'), folder, { npm_config_prefix: home });
 });

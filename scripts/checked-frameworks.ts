@@ -11,7 +11,7 @@ const helper = (file: string): string =>
   JSON.stringify(join(import.meta.dirname, '../src/integrations/frameworks', file));
 const imports = new RegExp(`^import \\{([^}]*)\\} from '((${Object.keys(frameworks).join('|')})(?:/[^']+)?)';`, 'gm');
 
-function rewritten(statement: string, list: string, path: string, name: string, offset: number): string {
+function rewritten(_statement: string, list: string, path: string, name: string, offset: number): string {
   const values = list
     .split(',')
     .map((entry) => entry.trim())
@@ -28,7 +28,6 @@ function rewritten(statement: string, list: string, path: string, name: string, 
     `import { checkedImports as ${check} } from ${helper('versions.ts')};`,
     isReact ? '' : `import { installedVersion as ${find} } from ${helper('installed.ts')};`,
     `const { ${values.map((names) => names.join(': '))} } = ${check}('${name}', ${version}, { ${read} });`,
-    statement.replace(/[^\n]/g, ''), // The source maps need the same lines.
   ].join('');
 }
 

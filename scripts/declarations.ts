@@ -16,12 +16,12 @@ function filesReachedBy(entries: readonly string[], cwd: string): string[] {
     .map((file) => resolve(cwd, file));
 }
 
-/** Returns the paths of the declarations and their maps, in the package at `folder`, that no entry point leads to. */
+/** Returns the paths of the declarations in the package at `folder` that no entry point leads to. */
 export function unreachedDeclarations(folder: string): string[] {
   const cwd = realpathSync(folder);
   const entries = Object.values(manifest.exports).flatMap((target) => (typeof target === 'string' ? [] : target.types));
   const reached = new Set(filesReachedBy(entries, cwd));
   return readdirSync(join(cwd, 'dist'), { recursive: true, encoding: 'utf8' })
     .map((file) => join(cwd, 'dist', file))
-    .filter((file) => /\.d\.ts(\.map)?$/.test(file) && !reached.has(file.replace(/\.map$/, '')));
+    .filter((file) => file.endsWith('.d.ts') && !reached.has(file));
 }

@@ -2,7 +2,8 @@
 import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
 import { getTsconfig, type TsConfigJson } from 'get-tsconfig';
-import type { TransformOptions } from 'jiti';
+import type { Jiti, TransformOptions } from 'jiti';
+import { demandPackage } from './optional-packages.ts';
 
 /** The declarations of SWC lack its option `decoratorVersion`. */
 interface Swc {
@@ -11,16 +12,38 @@ interface Swc {
 
 const require = createRequire(import.meta.url);
 
-/** What jiti assumes, and what projects that were checked with 0.4.0 may rely on. */
+/** What jiti assumes. */
 const withoutTsconfig: TsConfigJson.CompilerOptions = { experimentalDecorators: true, emitDecoratorMetadata: true };
 
-/** Skips addresses, package names and the tags of comments. A false match only costs the loading of SWC. */
-const decorator = /(?<![\w'"`]|\* )@(?!link\b)[\p{ID_Start}_$(]/u;
+/** Saves most files a second parse. It skips addresses, package names and the tags of comments. */
+const decorator = /(?<![\w'"`]|\* )@(?!link\b|ts-)[\p{ID_Start}_$(]/u;
+
+/** The part of a parsed file that a plugin of Babel needs here. */
+interface Parsed {
+  readonly path: { traverse(visitor: object): void };
+}
+
+/** Asks jiti's parser, so that an `@` in a text needs no SWC. That parser fails on some standard decorators. */
+function hasDecorators(file: TransformOptions, jiti: Jiti): boolean {
+  if (!decorator.test(file.source)) return false;
+  let isPlain = false;
+  const pre = ({ path }: Parsed): void => {
+    isPlain = true;
+    path.traverse({
+      Decorator() {
+        isPlain = false;
+      },
+    });
+  };
+  jiti.transform({ ...file, babel: { plugins: [{ pre }] } });
+  return !isPlain;
+}
 
 /** Returns a TypeScript file with decorators as JavaScript, and any other file as it is. */
-export function withoutDecorators(file: TransformOptions): TransformOptions {
+export function withoutDecorators(file: TransformOptions, jiti: Jiti): TransformOptions {
   const { source, filename = '', ts } = file;
-  if (!ts || !decorator.test(source)) return file;
+  if (!ts || !hasDecorators(file, jiti)) return file;
+  demandPackage('@swc/wasm', `Compiling the decorators of ${filename}`);
   // `getTsconfig` also fills in what other settings imply, such as `useDefineForClassFields` from `target`.
   const found = getTsconfig(dirname(filename));
   const settings = found === null ? withoutTsconfig : (found.config.compilerOptions ?? {});

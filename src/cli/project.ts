@@ -1,7 +1,7 @@
 /** Loads the modules of an application that is normally built by a compiler or bundler. */
 import { resolve } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
-import { messageOf, QuorateError } from '../base/errors.ts';
+import { isQuorateError, messageOf, QuorateError } from '../base/errors.ts';
 import { realClock } from '../base/runtime/clock.ts';
 import { Deadline, firstOf, untilAborted } from '../base/runtime/waiting.ts';
 
@@ -19,7 +19,7 @@ export async function compileAndImport(file: string): Promise<Record<string, unk
     tsconfigPaths: true,
     jsx: { runtime: 'automatic' },
     extensions: ['.ts', '.tsx', '.mts', '.cts', '.js', '.jsx', '.mjs', '.cjs'],
-    transform: (options) => ({ code: plain.transform(withoutDecorators(options)) }),
+    transform: (options) => ({ code: plain.transform(withoutDecorators(options, plain)) }),
     fsCache: false,
     // A second copy of the library would not know that its code is in a dry run.
     nativeModules: ['quorate'],
@@ -43,6 +43,7 @@ export async function importFromProject(path: string, interrupted: AbortSignal):
     return await untilAborted(compileAndImport(resolve(path)), firstOf(interrupted, late.signal));
   } catch (cause) {
     interrupted.throwIfAborted();
+    if (isQuorateError(cause) && 'package' in cause.data) throw cause;
     const text = `${path} cannot be loaded: ${messageOf(cause)}\nName a module that only defines agents and workflows, and starts nothing. Variables come from .env in the current folder.`;
     throw new QuorateError('INVALID_ARGUMENT', text, { path }, { cause });
   } finally {

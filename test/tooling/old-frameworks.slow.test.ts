@@ -16,10 +16,7 @@ afterAll(() => rmSync(folder, { recursive: true }));
 /** Returns the file of an adapter, in an application whose framework has only this code. */
 function beside(name: string, adapter: string, version: string, code = ''): string {
   const home = mkdtempSync(join(folder, 'app-'));
-  cpSync(join(folder, 'dist'), join(home, 'quorate/dist'), {
-    recursive: true,
-    filter: (path) => !path.endsWith('.map'),
-  });
+  cpSync(join(folder, 'dist'), join(home, 'quorate/dist'), { recursive: true });
   const framework = join(home, 'node_modules', name);
   mkdirSync(framework, { recursive: true });
   const exports = { '.': './index.mjs', './*': './index.mjs' };

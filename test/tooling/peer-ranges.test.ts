@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import manifest from '../../package.json' with { type: 'json' };
+import { optionalPackages } from '../../src/cli/optional-packages.ts';
 import { type Framework, frameworks, isSupported } from '../../src/integrations/frameworks/versions.ts';
 
 const read = (path: string) => JSON.parse(readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8'));
@@ -10,9 +11,14 @@ test.each(names)('the tested version of %s is supported', (name) => {
   expect(isSupported(name, read(`node_modules/${name}/package.json`).version)).toBe(true);
 });
 
-test('a peer is a framework in any version, or has the range of the same dependency', () => {
-  expect(Object.keys(manifest.peerDependenciesMeta)).toEqual(names);
-  const ranges = { ...manifest.dependencies, ...Object.fromEntries(names.map((name) => [name, '*'])) };
+test.each(Object.entries(optionalPackages))('commands ask for the tested major version of %s', (name, major) => {
+  expect(Number.parseInt(read(`node_modules/${name}/package.json`).version, 10)).toBe(major);
+});
+
+test('a peer is optional in any version, or has the range of the same dependency', () => {
+  const optional = [...names, ...Object.keys(optionalPackages)].sort();
+  expect(Object.keys(manifest.peerDependenciesMeta)).toEqual(optional);
+  const ranges = { ...manifest.dependencies, ...Object.fromEntries(optional.map((name) => [name, '*'])) };
   expect(ranges).toMatchObject(manifest.peerDependencies);
 });
 

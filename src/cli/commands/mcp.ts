@@ -31,6 +31,8 @@ export const mcp = command({
       throw new QuorateError('INVALID_ARGUMENT', message);
     }
     // Imported lazily, so that other commands start faster.
+    const { demandPackage } = await import('../optional-packages.ts');
+    demandPackage('@modelcontextprotocol/server', 'quorate mcp');
     const [{ serveTools, sessionOf }, { Checkout, realPath }] = await Promise.all([
       import('../../integrations/mcp/serve.ts'),
       import('../../integrations/sessions/checkout.ts'),

@@ -64,6 +64,8 @@ export const repo = command({
         'The key is read again at each start of the background process, so it needs a file, not standard input.';
       throw new QuorateError('INVALID_ARGUMENT', why);
     }
+    const { demandPackage } = await import('../optional-packages.ts');
+    demandPackage('@modelcontextprotocol/server', 'quorate repo');
     const joining = given({ listen, bootstrap, networkKeyFile: networkKeyFile && resolve(networkKeyFile) });
     const done = await withProcessLock(shell, async () => {
       if (process.env[byHookVariable] !== undefined && !checkouts.has(here.root)) return undefined;

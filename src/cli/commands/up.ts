@@ -111,6 +111,10 @@ async function pipedSecret({ networkKeyFile, httpTokenFile }: Options, shell: Sh
 
 async function run(typed: Options, context: CommandContext): Promise<number> {
   const options = withMesh(withProject(typed));
+  if (options.mcp !== undefined) {
+    const { demandPackage } = await import('../optional-packages.ts');
+    demandPackage('@modelcontextprotocol/server', '--mcp');
+  }
   const modules = await loadAll(options.load);
   const piped = await pipedSecret(options, context);
   for (;;) {
