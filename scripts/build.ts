@@ -13,7 +13,7 @@ import { gzipSync } from 'node:zlib';
 import { type BuildOptions, build, type Metafile, type Plugin } from 'esbuild';
 import manifest from '../package.json' with { type: 'json' };
 import { currentCommit } from '../src/base/commit.ts';
-import { oldestNode } from '../src/base/version.ts';
+import { oldestNode } from '../src/base/runtimes.ts';
 import { highsFiles } from '../src/features/allocation/solver/highs-files.ts';
 import { checkedFrameworks } from './checked-frameworks.ts';
 import { unreachedDeclarations } from './declarations.ts';
@@ -145,13 +145,16 @@ function entriesFor(condition: 'default' | 'browser'): Record<string, string> {
   return entries;
 }
 
+/** The first with `Map.getOrInsertComputed`. That Safari lacks `using`, so esbuild rewrites it. */
+const browsers = ['chrome145', 'firefox144', 'safari26.2'];
+
 const browserOptions = {
   absWorkingDir: root,
   bundle: true,
   splitting: true,
   format: 'esm',
   platform: 'browser',
-  target: 'es2024',
+  target: browsers,
   inject: [join(forBrowsers, 'builtins/globals.ts')],
   // Some browsers lack the symbols that `using` needs. Any file may be the first to run, so each defines them.
   banner: {
@@ -217,7 +220,7 @@ export async function buildClient(): Promise<string> {
     bundle: true,
     minify: true,
     format: 'esm',
-    target: 'es2024',
+    target: browsers,
     metafile: true,
     write: false,
   });
@@ -253,8 +256,8 @@ const meshInOnePiece: Plugin = {
  */
 const splitPoint = { 'split/features': 'src/features/services.ts' };
 
-/** These run as separate processes. Their parent expects them in its own folder. */
-const demoPrograms = { 'demo-host': 'src/cli/demo/story/host.ts', indexer: 'src/cli/demo/indexing/indexer.ts' };
+/** Each process of the demo runs this. Their parent expects it in its own folder. */
+const demoHost = 'src/cli/demo/story/host.ts';
 
 /**
  * Writes the files that `require` gets. tsx compiles a required `.js` or `.mjs` file to CommonJS, but not what that file
@@ -275,7 +278,7 @@ export async function buildPrograms(folder: string): Promise<void> {
     entryPoints: {
       ...entriesFor('default'),
       'cli/main': 'src/cli/main.ts',
-      ...demoPrograms,
+      'demo-host': demoHost,
       ...splitPoint,
     },
     outdir: folder,
@@ -284,8 +287,6 @@ export async function buildPrograms(folder: string): Promise<void> {
     format: 'esm',
     platform: 'node',
     target: `node${oldestNode}`,
-    sourcemap: true,
-    sourcesContent: false, // src/ is published too.
     plugins: [fixedCommit, builtPage, builtSolver, meshInOnePiece, checkedFrameworks, packagesByName],
     logOverride: { 'ignored-bare-import': 'silent' }, // Those of `meshInOnePiece` only group the files.
     metafile: true,
@@ -310,10 +311,10 @@ export async function buildPackageIn(folder: string): Promise<void> {
   await buildPrograms(join(folder, 'dist'));
 }
 
-/** Writes a program of the demo as one file, with its packages. Only a clone runs that: it is not published. */
-export async function buildForDemo(name: keyof typeof demoPrograms, outfile: string): Promise<void> {
+/** Writes the program of the demo's processes as one file, with its packages. Only a clone runs that. */
+export async function buildForDemo(outfile: string): Promise<void> {
   await build({
-    entryPoints: [join(root, demoPrograms[name])],
+    entryPoints: [join(root, demoHost)],
     outfile,
     bundle: true,
     format: 'esm',
@@ -336,7 +337,7 @@ export async function buildPage(): Promise<Readonly<Record<string, string>>> {
     minify: true,
     format: 'esm',
     platform: 'browser',
-    target: ['es2024', 'chrome123', 'firefox121', 'safari17.5'],
+    target: browsers,
     jsx: 'automatic',
     jsxImportSource: 'preact',
     legalComments: 'none',

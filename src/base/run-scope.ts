@@ -96,5 +96,5 @@ export function repeatable<T>(work: () => T): T {
   return place === undefined ? work() : runScope.run({ ...place, mayRepeat: true }, work);
 }
 
-/** Unlike `exit`, this does not switch the hooks of Node.js 22 off and on. */
+/** Runs code as if no run had called it. */
 export const outsideOfRuns = <T>(work: () => T): T => runScope.run(undefined as never, work);

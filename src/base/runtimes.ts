@@ -2,14 +2,15 @@
  * What differs between Node.js, Bun and Deno. No other file asks which of them it runs on. The command
  * line loads this file first, so it must stay loadable by old versions of Node.js.
  */
-import { tooOld } from './version.ts';
+
+/** The first major version of Node.js that can run Quorate, as `engines` in package.json says. */
+export const oldestNode = 26;
 
 /** Returns why Quorate cannot run in this process, or undefined if it can. */
 export function runtimeProblem(): string | undefined {
-  const problem = tooOld(process.versions.node);
-  // Loading SQLite would take time, and some versions print a warning.
-  if (problem !== undefined || process.getBuiltinModule('node:module').isBuiltin('node:sqlite')) return problem;
-  return `Quorate needs node:sqlite, which ${process.execPath} does not offer. Start it without --no-experimental-sqlite, or use a newer version.`;
+  const { node } = process.versions;
+  if (Number.parseInt(node, 10) >= oldestNode) return undefined;
+  return `Quorate needs Node.js ${oldestNode} or newer, but ${process.execPath} is ${node}. Install a newer one from nodejs.org.`;
 }
 
 /**
@@ -75,6 +76,11 @@ export function sqliteResultOf(error: unknown): number | undefined {
   if (errcode !== undefined) return errcode & 0xff;
   return code === 'ERR_SQLITE_ERROR' ? sqliteMessages.find(([start]) => start.test(message))?.[1] : undefined;
 }
+
+export const isDamageInSqlite = (error: unknown): boolean =>
+  [sqliteResults.error, sqliteResults.corrupt, sqliteResults.notADatabase].some(
+    (result) => result === sqliteResultOf(error),
+  );
 
 const heapStatistics = () => process.getBuiltinModule('node:v8').getHeapStatistics();
 let chosenHeapMB: number | undefined;

@@ -18,7 +18,7 @@ const loadOperations: LoadOperations = async (mesh) => (await import('./for-peer
  * - `PORT_IN_USE`, `DATA_DIR_LOCKED`, `DATA_DIR_UNUSABLE` or `KEY_INVALID`.
  * - `WRONG_MESH`, `WRONG_VERSION`, `WRONG_NETWORK_KEY`, `NOT_ALLOWED` or `IDENTITY_IN_USE`, if all bootstrap peers
  *   reject this node.
- * - `WRONG_VERSION`, if this version of Node.js is too old, or lacks `node:sqlite`.
+ * - `WRONG_VERSION`, if this version of Node.js is too old.
  * - The reason of `signal`, if it aborts first.
  *
  * A failed start releases all resources of the node.

@@ -13,7 +13,7 @@ const views = {
   uint16: Uint16Array,
   uint32: Uint32Array,
   uint64: BigUint64Array,
-  float16: Float32Array, // Node.js 22 has no Float16Array.
+  float16: Float32Array, // Clients send these as 32-bit floats.
   float32: Float32Array,
   float64: Float64Array,
 } as const;

@@ -5,6 +5,7 @@
 import { type BigIntStats, statSync } from 'node:fs';
 import { rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { attempt, ignoring } from '../base/catching.ts';
 import { sqliteResultOf, sqliteResults } from '../base/runtimes.ts';
 import { systemOf } from '../base/system.ts';
@@ -14,7 +15,6 @@ import { ChunkWriter } from './chunk-writer.ts';
 import type { Cipher } from './encryption/cipher.ts';
 import { openFile, syncDirectory } from './file-system.ts';
 import { type Fence, fenceOf, isAt } from './ownership.ts';
-import { sqlite } from './sqlite.ts';
 import { ifThere, makeDirectory, renameOver, replacedFile, unusable } from './whole-file.ts';
 import { type Changes, type ChunkMedium, WriteBehindStore } from './write-behind.ts';
 
@@ -50,7 +50,7 @@ export async function viewChunkFile(file: string, cipher?: Cipher): Promise<Chun
   const path = resolve(file);
   try {
     if ((await ifThere(stat(path))) === undefined) return nothing;
-    // Without a log and its index, the file has no writer. Node.js 22.13 cannot open a URI.
+    // Without a log and its index, the file has no writer.
     const cannotOpen = (error: unknown): boolean => sqliteResultOf(error) === sqliteResults.cannotOpen;
     const snapshot = systemOf().dropsLocksOnClose
       ? attempt(() => new Snapshot(path, cipher), 'ENOENT', cannotOpen)
@@ -165,7 +165,7 @@ export async function createChunkFile(path: string): Promise<void> {
   await makeDirectory(dirname(path));
   for (const file of [path, next]) await removeChunkFile(file);
   await writeFile(next, '', { mode: 0o600, flag: 'wx' });
-  const database = new (sqlite().DatabaseSync)(next);
+  const database = new DatabaseSync(next);
   try {
     // The table has row ids, so the chunks are in the order of writing, and only the small index is in that of names.
     // With chunks of 4 to 10 KiB, pages of 8 and 16 KiB take 9 and 24 % more space, and write up to 2.5 times as much.

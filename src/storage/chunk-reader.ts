@@ -1,16 +1,15 @@
 /** Reads a chunk file, for its store or as a snapshot, and explains SQLite's errors. */
 import { type BigIntStats, closeSync, openSync, readSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
-import type { DatabaseSync, StatementSync } from 'node:sqlite';
+import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import { pathToFileURL } from 'node:url';
 import { crc32 } from 'node:zlib';
 import { attempt } from '../base/catching.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
-import { sqliteResultOf, sqliteResults } from '../base/runtimes.ts';
+import { isDamageInSqlite, sqliteResultOf, sqliteResults } from '../base/runtimes.ts';
 import { type ChunkView, isHash } from './chunk-store.ts';
 import type { Cipher } from './encryption/cipher.ts';
 import { isAt } from './ownership.ts';
-import { isDamageInSqlite, sqlite } from './sqlite.ts';
 import { unusable } from './whole-file.ts';
 
 /** What a sealed record is bound to. A copy such as `values.db.rescued` has the places of `values.db`. */
@@ -27,7 +26,7 @@ export class Reader implements ChunkView {
 
   constructor(path: string, cipher: Cipher | undefined, isSnapshot = false, flag?: 'readonly_shm' | 'immutable') {
     const location = flag === undefined ? path : `${pathToFileURL(path)}?${flag}=1`;
-    const database = new (sqlite().DatabaseSync)(location, { readOnly: true });
+    const database = new DatabaseSync(location, { readOnly: true });
     this.#path = path;
     this.#cipher = cipher;
     this.#database = database;

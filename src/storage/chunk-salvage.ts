@@ -1,14 +1,14 @@
 /** Rescues the records of a damaged chunk file, for content that may exist nowhere else. */
 import { rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import type { DatabaseSync, StatementSync } from 'node:sqlite';
+import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
+import { isDamageInSqlite } from '../base/runtimes.ts';
 import { createChunkFile, openChunkFile, removeChunkFile } from './chunk-file.ts';
 import { placeOf } from './chunk-reader.ts';
 import { hashOf, isHash } from './chunk-store.ts';
 import type { Cipher } from './encryption/cipher.ts';
 import { linkFile, syncDirectory } from './file-system.ts';
-import { isDamageInSqlite, sqlite } from './sqlite.ts';
 import { ifThere, renameOver, unusable } from './whole-file.ts';
 
 type Row = Readonly<Record<string, unknown>>;
@@ -85,7 +85,7 @@ async function salvage(
 
 async function copyReadable(file: string, copy: string, copying: Copying): Promise<boolean> {
   const { to, lossMark } = copying;
-  const database = new (sqlite().DatabaseSync)(file, { readOnly: true, defensive: false });
+  const database = new DatabaseSync(file, { readOnly: true, defensive: false });
   const store = await openChunkFile(copy, to);
   const met = { damage: false };
   try {

@@ -1,5 +1,4 @@
 /** The thread that writes a chunk file. Each file has its own, so a large write to one delays no other. */
-import { EventEmitter } from 'node:events';
 import { closeSync, fstatSync, openSync, statSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import { attempt, isSystemError } from '../base/catching.ts';
@@ -38,13 +37,11 @@ const tuning = {
 type Settings = typeof tuning & {
   readonly file: string;
   readonly shared: number | undefined;
-  /** With `rs+` every write syncs itself. That is for Node's permission model, which forbids `fdatasync`. */
-  readonly flags: 'r+' | 'rs+';
 };
 
 function startWorker(workerData: Settings): Worker {
   const program = `const { parentPort: port, workerData } = process.getBuiltinModule('node:worker_threads');
-    const handle = (${writeChunks})(workerData, (report) => port.postMessage(report), (work) => work());
+    const handle = (${writeChunks})(workerData, (report) => port.postMessage(report));
     port.on('message', (request) => { handle(request); if (request === 'close') process.exit(); });`;
   return new Worker(program, {
     eval: true,
@@ -54,33 +51,6 @@ function startWorker(workerData: Settings): Worker {
     env: {},
     resourceLimits: { maxYoungGenerationSizeMb: 1 },
   });
-}
-
-/** Replaces the thread where Node's permission model allows none. The process then waits for each sync. */
-class OnThisThread extends EventEmitter {
-  readonly #handle: (request: Request | 'close') => void;
-
-  constructor(settings: Settings) {
-    super();
-    this.#handle = writeChunks(settings, (report) => this.emit('message', report), this.#guard);
-  }
-
-  readonly #guard = (work: () => void): void => {
-    try {
-      work();
-    } catch (error) {
-      this.emit('error', error);
-    }
-  };
-
-  postMessage(request: Request | 'close'): void {
-    this.#guard(() => this.#handle(request));
-    if (request === 'close') this.emit('exit');
-  }
-
-  ref(): void {}
-
-  unref(): void {}
 }
 
 export class ChunkWriter {
@@ -94,9 +64,8 @@ export class ChunkWriter {
 
   /** The file must exist. `onSize` gets the bytes of the file and its log whenever they may have changed. */
   constructor(file: string, onSize: (bytes: number) => void) {
-    const flags = process.permission === undefined ? 'r+' : 'rs+';
     // The descriptor outlives the threads, because closing it releases SQLite's locks in the whole process.
-    this.#settings = { file, flags, shared: threadsShareDescriptors() ? openSync(file, flags) : undefined, ...tuning };
+    this.#settings = { file, shared: threadsShareDescriptors() ? openSync(file, 'r+') : undefined, ...tuning };
     this.#onSize = onSize;
     this.#thread = this.#start();
   }
@@ -151,13 +120,13 @@ export class ChunkWriter {
 }
 
 class Thread {
-  readonly #worker: Pick<Worker, 'postMessage' | 'ref' | 'unref'> & EventEmitter;
+  readonly #worker: Worker;
   readonly #ended: Promise<void>;
   #answer: PromiseWithResolvers<void> | undefined;
   #failure: unknown;
 
   constructor(settings: Settings, onReport: (report: Report) => void) {
-    this.#worker = process.permission?.has('worker') === false ? new OnThisThread(settings) : startWorker(settings);
+    this.#worker = startWorker(settings);
     this.#worker.on('message', (report: Report) => {
       onReport(report);
       if (report.kind === 'written') this.#answer?.resolve();
@@ -205,9 +174,8 @@ class Thread {
  * It may use nothing else from this module. Its functions are methods, because bundlers wrap other named functions.
  */
 function writeChunks(
-  { file, flags, shared, logBytes, heldPages, sparePages, stepMs, idleMs, truncateMs }: Settings,
+  { file, shared, logBytes, heldPages, sparePages, stepMs, idleMs, truncateMs }: Settings,
   report: (report: Report) => void,
-  guard: (work: () => void) => void,
 ): (request: Request | 'close') => void {
   const { DatabaseSync } = process.getBuiltinModule('node:sqlite');
   const { closeSync, fdatasyncSync, openSync, readSync, statSync, writeSync } = process.getBuiltinModule('node:fs');
@@ -223,7 +191,7 @@ function writeChunks(
   let timer: NodeJS.Timeout | undefined;
   let checkpointAt = logBytes;
   let truncateAt = performance.now() + truncateMs;
-  const descriptor = shared ?? openSync(file, flags);
+  const descriptor = shared ?? openSync(file, 'r+');
   const logDescriptor = openSync(`${file}-wal`, 'r');
   // From SQLite's file format.
   const [logHeadBytes, frameHeadBytes, leafHeadBytes, tableLeaf] = [32, 24, 8, 13];
@@ -264,7 +232,7 @@ function writeChunks(
       }
       clearTimeout(timer);
       if (isLast && checkpointAt === logBytes) thread.report('settled');
-      else timer = setTimeout(() => guard(() => thread.tidy(isIdle || !shrinks)), shrinks ? stepMs : idleMs).unref();
+      else timer = setTimeout(() => thread.tidy(isIdle || !shrinks), shrinks ? stepMs : idleMs).unref();
     },
     /** This waits for a read of the main thread, but not for a view. It then returns false, and the log grows. */
     checkpoint(mode: 'RESTART' | 'TRUNCATE'): boolean {
@@ -292,7 +260,7 @@ function writeChunks(
         hasWiped = true;
       }
       if (!hasWiped) return;
-      if (flags === 'r+') fdatasyncSync(descriptor);
+      fdatasyncSync(descriptor);
       database.exec('PRAGMA shrink_memory'); // A cached page would bring its copies back.
     },
     loggedLeaves(frames: number): Set<number> {
@@ -318,7 +286,7 @@ function writeChunks(
       report({ kind, bytes: statSync(file).size + statSync(`${file}-wal`).size });
     },
   };
-  timer = setTimeout(() => guard(() => thread.tidy(true)), idleMs).unref();
+  timer = setTimeout(() => thread.tidy(true), idleMs).unref();
   return (request) => {
     if (request !== 'close') return thread.write(request);
     clearTimeout(timer);

@@ -5,10 +5,9 @@
  * POSIX drops such a lock when any code in the process closes the file, so the holder renews it. `ownership.ts` protects
  * a directory until then.
  */
-import type * as Sqlite from 'node:sqlite';
+import { DatabaseSync } from 'node:sqlite';
 import { attempt } from '../base/catching.ts';
 import { sqliteResultOf, sqliteResults } from '../base/runtimes.ts';
-import { sqlite } from './sqlite.ts';
 
 export interface FileLock {
   release(): void;
@@ -18,7 +17,7 @@ export const renewalMs = 250;
 
 /** Locks the file, creating it if necessary. Returns undefined if it is already locked. */
 export function lockFile(file: string): FileLock | undefined {
-  const database = new (sqlite().DatabaseSync)(file);
+  const database = new DatabaseSync(file);
   try {
     // No journal: there is nothing to write.
     database.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE');
@@ -33,7 +32,7 @@ export function lockFile(file: string): FileLock | undefined {
 /** Keeps the queries from being garbage-collected, which would end them and free their locks. */
 const held = new Set<object>();
 
-function hold(database: Sqlite.DatabaseSync): FileLock {
+function hold(database: DatabaseSync): FileLock {
   // An unfinished query keeps a shared lock between transactions, which is enough to refuse others an exclusive one.
   const statement = database.prepare('SELECT count(*) FROM sqlite_schema');
   const query = { statement, rows: statement.iterate() };

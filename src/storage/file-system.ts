@@ -24,7 +24,6 @@ export async function openFile(path: string, flags: 'r' | 'r+' | 'wx', mode?: nu
   const ownSync = handle.sync.bind(handle);
   const sync = async (): Promise<void> => {
     try {
-      // This comes first, because the permission model of Node.js 24 allows no other way.
       await ownSync();
     } catch (error) {
       if ((error as Error).message !== 'Method not implemented.') throw error;
@@ -125,9 +124,9 @@ export function createSync(file: string, content: string): void {
 
 /** Returns the space that this user can still fill on a directory's disk. */
 export async function freeBytesIn(directory: string): Promise<number> {
-  const { bavail, bsize, frsize } = await statfs(directory);
-  // The unit is `frsize`, which older versions of Node.js omit. In Docker Desktop's shared folders, `bsize` is larger.
-  return bavail * (frsize || bsize);
+  const { bavail, frsize } = await statfs(directory);
+  // The unit is `frsize`. In Docker Desktop's shared folders, `bsize` is larger.
+  return bavail * frsize;
 }
 
 /** What `link` fails with on a disk without hard links. `EISDIR` is libuv's name for the error of Windows. */

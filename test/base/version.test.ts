@@ -1,7 +1,8 @@
 import { readFileSync } from 'node:fs';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import manifest from '../../package.json' with { type: 'json' };
-import { formats, oldestNode, tooOld, version } from '../../src/base/version.ts';
+import { oldestNode, runtimeProblem } from '../../src/base/runtimes.ts';
+import { formats, version } from '../../src/base/version.ts';
 import { wireVersions } from '../../src/p2p/handshake/hello.ts';
 import { newestFormat } from '../../src/protocols/store/machine/formats.ts';
 
@@ -18,17 +19,13 @@ it.each(['README.md', 'docs/guide/tutorial.md', 'llms.txt'])('%s names the requi
   expect(text).toMatch(new RegExp(`Node(\\.js)? ${manifest.engines.node.replace('>=', '')} or newer`));
 });
 
-it('says what a Node.js that is too old lacks, and nothing to a newer one', () => {
-  const [major = 0, minor = 0] = oldestNode.split('.').map(Number);
-  expect(tooOld(oldestNode)).toBeUndefined();
-  expect(tooOld(`${major}.${minor + 100}.1`)).toBeUndefined();
-  expect(tooOld(`${major + 2}.0.0`)).toBeUndefined();
-  for (const old of [`${major}.${minor - 1}.9`, `${major - 2}.99.0`, '9.0.0']) {
-    expect(tooOld(old)).toBe(`Quorate needs Node.js ${oldestNode} or newer, and this is ${old}.`);
-  }
-});
-
-it('refuses the versions of Node.js 23 that came before SQLite', () => {
-  for (const node of ['23.0.0', '23.3.0']) expect(tooOld(node)).toContain(`node:sqlite, which Node.js ${node} lacks`);
-  for (const node of ['23.4.0', '23.11.1']) expect(tooOld(node)).toBeUndefined();
+it('refuses a Node.js that is older than `engines` says, and no other', () => {
+  expect(manifest.engines.node).toBe(`>=${oldestNode}`);
+  const problemOn = (node: string): string | undefined => {
+    using _ = vi.spyOn(process, 'versions', 'get').mockReturnValue({ ...process.versions, node });
+    return runtimeProblem();
+  };
+  for (const node of [`${oldestNode}.0.0`, '100.0.0']) expect(problemOn(node)).toBeUndefined();
+  for (const node of [`${oldestNode - 1}.99.0`, '9.0.0'])
+    expect(problemOn(node)).toContain(`needs Node.js ${oldestNode} or newer, but ${process.execPath} is ${node}.`);
 });

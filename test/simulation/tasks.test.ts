@@ -1,5 +1,5 @@
 /** Workers crash, stand still for longer than their lease, and start again: every task is done, its effect stands once, and none waits for a dead worker longer than its lease. */
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { isQuorateError } from '../../src/base/errors.ts';
 import { seededRng } from '../../src/base/runtime/clock.ts';
 import { type Mesh, type Task, TokenGuard } from '../../src/index.ts';
@@ -71,20 +71,4 @@ test.each(seeds(3))(
     expect(await tasks.result('t7')).toBe(7);
   },
   120_000,
-);
-
-test.each(['work', 'worker'])(
-  '%s combines no signals per task, because Node.js 22 would keep a record of each',
-  async (how) => {
-    await using mesh = await simulateMesh({ nodes: 1 });
-    const queue = mesh.nodes[0].coordination.tasks<number, undefined>('jobs');
-    const iterate = async (): Promise<void> => {
-      for await (const _ of queue.worker());
-    };
-    void (how === 'work' ? queue.work(() => undefined) : iterate());
-    await queue.result(await queue.add({ input: 0 }));
-    using any = vi.spyOn(AbortSignal, 'any');
-    for (const input of [1, 2, 3]) await queue.result(await queue.add({ input }));
-    expect(any).not.toHaveBeenCalled();
-  },
 );

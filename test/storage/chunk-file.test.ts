@@ -120,26 +120,8 @@ async function program(body: string): Promise<string[]> {
   return [outfile, file];
 }
 
-/** Node.js 24 lets a file handle sync, and nothing else. Node.js 26 forbids that too, so this stands in for it. */
-const syncsHandles = `const handle = await process.getBuiltinModule('node:fs/promises').open(process.execPath);
-  Object.getPrototypeOf(handle).sync = async () => {};
-  await handle.close();`;
-const asNode24Permits = [
-  ...['--permission', '--allow-fs-read=*', '--allow-fs-write=*'],
-  `--import=data:text/javascript,${encodeURIComponent(syncsHandles)}`,
-];
-
 describe('a chunk file', () => {
-  it("is written where Node's permission model allows no thread", async () => {
-    const args = await program(`store.put('a', Uint8Array.of(7)); await store.close();`);
-    const { status, stderr } = spawnSync(process.execPath, [...asNode24Permits, ...args], { encoding: 'utf8' });
-    expect(status, stderr).toBe(0);
-    const store = await openChunkFile(file);
-    expect([...(store.get('a') ?? [])]).toEqual([7]);
-    await store.close();
-  });
-
-  it("wipes deleted chunks where Node's permission model forbids fdatasync", async () => {
+  it('wipes deleted chunks when its log overflows, in a bundled program', async () => {
     const args = await program(`for (let index = 0; index < 3000; index++) {
         store.put('c' + index, Buffer.alloc(40 + ((index * 7919) % 1500), index % 3 === 0 ? 'kept' : 'secret'));
       }
@@ -151,7 +133,7 @@ describe('a chunk file', () => {
       await store.flush();
       store.delete('large');
       await store.close();`);
-    const { status, stderr } = spawnSync(process.execPath, [...asNode24Permits, ...args], { encoding: 'utf8' });
+    const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' });
     expect(status, stderr).toBe(0);
     expect((await readFile(file)).includes('secret')).toBe(false);
   });

@@ -57,11 +57,8 @@ it("recognises a system error from another realm, such as Jest's", () => {
   expect([new Error(), null, 'syscall'].some(isSystemError)).toBe(false);
 });
 
-it.each([
-  ["Docker Desktop's shared folders", { bsize: 1 << 20, frsize: 4_096 }],
-  ['Node.js 22.13', { bsize: 4_096 }],
-])('measures the free space with %s', async (_, sizes) => {
-  vi.spyOn(fs.promises, 'statfs').mockResolvedValue({ bavail: 10_000, ...sizes } as never);
+it("measures the free space in Docker Desktop's shared folders", async () => {
+  vi.spyOn(fs.promises, 'statfs').mockResolvedValue({ bavail: 10_000, bsize: 1 << 20, frsize: 4_096 } as never);
   syncBuiltinESMExports();
   expect(await lookAtDisk(folder)).toEqual({ freeBytes: 40_960_000 });
 });

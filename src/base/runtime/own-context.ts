@@ -10,7 +10,7 @@ export class OwnContext {
     self: This,
     ...given: Given
   ): Result {
-    // Each call needs its own resource: before Node.js 24, `enterWith` changes the current one for good.
+    // Each call needs its own resource: under `--no-async-context-frame`, `enterWith` changes one for good.
     return this.#origin.runInAsyncScope(newResource, undefined).runInAsyncScope(work, self, ...given);
   }
 }

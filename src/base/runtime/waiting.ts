@@ -54,10 +54,7 @@ export class Deadline extends AbortController {
   }
 }
 
-/**
- * Returns a signal that aborts as soon as any of the given signals does. Node.js 22 keeps about 200 bytes of each
- * combination for as long as a given signal exists. So combine a long-lived signal outside of loops.
- */
+/** Returns a signal that aborts as soon as any of the given signals does. */
 export function firstOf(...signals: readonly (AbortSignal | undefined)[]): AbortSignal {
   const given = signals.filter((signal) => signal !== undefined);
   return given.length === 1 ? (given[0] as AbortSignal) : AbortSignal.any(given);

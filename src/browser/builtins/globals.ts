@@ -1,6 +1,5 @@
 /** The Node.js globals that the sources use. The build injects them into every file that references them. */
 import { Buffer } from 'buffer/index.js';
-import { oldestNode } from '../../base/version.ts';
 import { createPublicKey } from './crypto.ts';
 
 export { Buffer };
@@ -24,8 +23,6 @@ export function setImmediate(run: () => void): void {
 export const process = {
   env: {},
   platform: 'browser',
-  /** Satisfies the check for a supported Node.js version. */
-  versions: { node: oldestNode },
   nextTick: (run: () => void) => queueMicrotask(run),
   getBuiltinModule: () => ({ createPublicKey }),
   stderr: {

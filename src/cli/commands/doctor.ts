@@ -6,7 +6,7 @@ import { type Finding, fail, ok } from '../../base/reporting/finding.ts';
 import { isOpenToOthers } from '../../base/system.ts';
 import { describeVersion, formats, version } from '../../base/version.ts';
 import type { ControlClient } from '../../control/client.ts';
-import { checkDataDir, checkNodeVersion, dial } from '../../control/diagnosis/diagnosis.ts';
+import { checkDataDir, dial, nodeVersion } from '../../control/diagnosis/diagnosis.ts';
 import { option, text } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import type { Input } from '../../control/operation.ts';
@@ -62,7 +62,7 @@ async function collect(
       'versions',
       `this command is quorate ${describeVersion({ version, commit: currentCommit(), formats })}`,
     );
-    return [checkNodeVersion(process.versions.node), own, { check: 'running', level, found: node.message }, ...asked];
+    return [nodeVersion(), own, { check: 'running', level, found: node.message }, ...asked];
   }
   using client = node.client;
   if (node.note !== undefined && !json) terminal.err(`${paint.dim(node.note)}\n`);

@@ -13,7 +13,7 @@ import { directOnes } from '../../base/identity/relayed-address.ts';
 import { duration } from '../../base/reporting/figures.ts';
 import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
 import { isKeyExposed, isOpenToOthers, type System, systemOf } from '../../base/system.ts';
-import { describeVersion, tooOld } from '../../base/version.ts';
+import { describeVersion } from '../../base/version.ts';
 import { featureGroups } from '../../features/operations.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { lacksRoot } from '../default-home.ts';
@@ -37,7 +37,7 @@ export async function diagnose(mesh: Mesh, facts: Pick<Facts, 'options'>, signal
   const { findings } = mesh.health();
   const checkups = await mesh.membership.checkups();
   const checks = [
-    checkNodeVersion(process.versions.node),
+    nodeVersion(),
     checkVersions(mesh),
     ...(dataDir === undefined ? [ok('data', identity)] : checkDataDir(dataDir)),
     checkClock(mesh, checkups),
@@ -72,11 +72,7 @@ function checkArchives({ coordination, mode }: Status): Finding[] {
   return Object.entries(found).flatMap(([check, text]) => (text === undefined ? [] : [ok(check, text)]));
 }
 
-export function checkNodeVersion(version: string): Finding {
-  const found = `Node.js ${version}`;
-  const advice = tooOld(version);
-  return advice === undefined ? ok('node', found) : fail('node', found, advice);
-}
+export const nodeVersion = (): Finding => ok('node', `Node.js ${process.versions.node}`);
 
 /** Warns about members that run an older version of quorate than others. */
 function checkVersions({ membership }: Mesh): Finding {

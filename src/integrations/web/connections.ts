@@ -34,7 +34,14 @@ export function limitedServer(
     connectionsCheckingInterval: clientTimeoutMs / 4,
   };
   // Node.js would answer requests without `Host` or with `Expect` by itself, and no limit would count them.
-  const server = new LimitedServer({ ...times, IncomingMessage: LimitedRequest, requireHostHeader: false });
+  const server: LimitedServer = new LimitedServer({
+    ...times,
+    IncomingMessage: LimitedRequest,
+    requireHostHeader: false,
+    // Other upgrades stay ordinary requests: Java offers h2c with each.
+    shouldUpgradeCallback: ({ headers }) =>
+      headers.upgrade?.toLowerCase() === 'websocket' && server.listenerCount('upgrade') > 0,
+  });
   server.slots.most = maxConnections;
   server.on('checkExpectation', (request, answer) => server.emit('request', request, answer));
   // Node.js would also ask for every body, even for one that the headers show to be too large.
@@ -97,16 +104,6 @@ class LimitedServer extends Server {
 /** Closes the connection if a body arrives as a flood of tiny chunks. */
 class LimitedRequest extends IncomingMessage {
   #piecesLeft = freePieces;
-  declare private asksUpgrade: boolean;
-
-  /** Other upgrades stay ordinary requests: Java offers h2c with each. Node.js 22.13 has no `shouldUpgradeCallback`. */
-  get upgrade(): boolean {
-    return this.asksUpgrade && (this.method === 'CONNECT' || this.headers.upgrade?.toLowerCase() === 'websocket');
-  }
-
-  set upgrade(asks: boolean) {
-    this.asksUpgrade = asks;
-  }
 
   override push(piece: Buffer | null): boolean {
     this.#piecesLeft += (piece?.length ?? 0) / pieceBytes - 1;

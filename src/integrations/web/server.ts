@@ -199,8 +199,8 @@ function isBrowser(request: IncomingMessage): boolean {
 }
 
 /**
- * Node.js 24 sends `Sec-Fetch-Mode`, which a page cannot add, and a browser sends only with `Sec-Fetch-Site`. Node.js 26
- * omits it without TLS. A page may copy its other values, but cannot make a browser write `host` in lower case.
+ * A page cannot add `Sec-Fetch-Mode`, and a browser sends it only with `Sec-Fetch-Site`. Without TLS, Node.js may omit
+ * it too. A page may copy the other values of Node.js, but cannot make a browser write `host` in lower case.
  */
 function isFetchOfNode({ headers, rawHeaders }: IncomingMessage): boolean {
   if (headers['sec-fetch-mode'] !== undefined) return true;

@@ -6,6 +6,7 @@ import { checkCall, checked, custom, functionOf, oneOf, wholeFrom } from '../../
 import { isQuorateError } from '../../base/errors.ts';
 import { beforeEffect, heldCopyOf, isInRunOf } from '../../base/run-scope.ts';
 import { closable } from '../../base/runtime/closable.ts';
+import { firstOf } from '../../base/runtime/waiting.ts';
 import { ifHandlerThrows } from '../../protocols/messaging/invocation.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { orderingArguments, orderingOptions, parseReply, subjectOption } from '../../protocols/store/store.ts';
@@ -120,8 +121,6 @@ export class StreamHandle<T> implements Stream<T> {
       caller !== undefined &&
       (client.isKnownToSupport(workRules.streamCallers) ||
         (await client.supports(workRules.streamCallers, { signal })));
-    // Always a new signal: many writers may share the given one, and Node.js 22 warns of many listeners.
-    const over = AbortSignal.any([signal, owner?.signal].filter((one) => one !== undefined));
     const part = {
       name,
       graceMs,
@@ -130,7 +129,7 @@ export class StreamHandle<T> implements Stream<T> {
       ...(work?.id && { work: work.id }),
       ...(hasCaller && { caller }),
     };
-    const opening = writing.open<T>(part, over);
+    const opening = writing.open<T>(part, firstOf(signal, owner?.signal));
     owner?.keepAwake(Promise.allSettled([opening.then(({ left }) => left)]));
     return [await opening, work];
   }

@@ -37,7 +37,7 @@ export class Sender {
   readonly #store: Store;
   readonly #defer: (run: () => void) => void;
   readonly #queues = new Map<string, Queue>();
-  /** The commands on their way. Each has a signal, because Node.js 22 warns of one with many listeners. */
+  /** The commands on their way. */
   readonly #awaited = new Map<number, AbortController>();
   #hasStopped = false;
   #number = 0;

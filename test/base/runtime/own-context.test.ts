@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 
-it('does not pass on what a function entered, with the AsyncLocalStorage of Node.js 22', async () => {
+it('does not pass on what a function entered, also under --no-async-context-frame', async () => {
   const program = `
     import { AsyncLocalStorage } from 'node:async_hooks';
     import { OwnContext } from '${new URL('../../../src/base/runtime/own-context.ts', import.meta.url)}';

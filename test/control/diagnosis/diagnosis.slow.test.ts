@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { MeshStatus } from '../../../src/admin.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
-import { checkDataDir, checkNodeVersion, diagnose, dial } from '../../../src/control/diagnosis/diagnosis.ts';
+import { checkDataDir, diagnose, dial } from '../../../src/control/diagnosis/diagnosis.ts';
 import { createMesh, type Mesh, QuorateError } from '../../../src/index.ts';
 
 let folder: string;
@@ -260,12 +260,5 @@ describe('a node', () => {
     const joinFailures = [{ address: '/ip4/127.0.0.1/tcp/1', code: 'WRONG_MESH', message: 'It is of lab.' }] as const;
     const found = (await check({ joinFailures }, ['127.0.0.1:1'])).find((one) => one.check === 'bootstrap');
     expect(found?.found).toContain('WRONG_MESH');
-  });
-
-  it('wants a Node.js that has all that is needed', () => {
-    for (const version of ['24.1.0', '22.13.0', '100.0.0']) expect(checkNodeVersion(version).level).toBe('ok');
-    const advice = expect.stringContaining('22.13');
-    for (const version of ['20.20.2', '22.9.0'])
-      expect(checkNodeVersion(version)).toMatchObject({ level: 'fail', advice });
   });
 });

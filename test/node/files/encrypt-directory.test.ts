@@ -2,6 +2,7 @@ import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import files from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { feedFileHead, feedRecord, readFeedRecords } from '../../../src/crdt/feeds/feed-file.ts';
 import { encodeBackup, openBackup } from '../../../src/node/backup/backup-file.ts';
@@ -15,7 +16,6 @@ import { salvageChunkFile } from '../../../src/storage/chunk-salvage.ts';
 import type { Cipher } from '../../../src/storage/encryption/cipher.ts';
 import { EncryptionKeys } from '../../../src/storage/encryption/keys.ts';
 import { loadOrCreateIdentity, readIdentity } from '../../../src/storage/key-file.ts';
-import { sqlite } from '../../../src/storage/sqlite.ts';
 import { temporaryFolder } from '../../releases/folders.ts';
 import { filesIn, filesWith } from './plain-text.ts';
 
@@ -88,7 +88,7 @@ function feedsIn(content: Uint8Array, cipher: Cipher | undefined) {
 }
 
 function changeValues(statement: string): void {
-  const database = new (sqlite().DatabaseSync)(path(values));
+  const database = new DatabaseSync(path(values));
   database.exec(statement);
   database.close();
 }

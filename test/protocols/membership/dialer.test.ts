@@ -1,4 +1,4 @@
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { relayedAddress } from '../../../src/base/identity/relayed-address.ts';
@@ -94,10 +94,4 @@ test('stopping ends a dial, and later ones', async () => {
   expect(await outcome).toMatchObject({ ok: false, refused: false, error: { code: 'STOPPED' } });
   expect(await dialer.dial(peer)).toMatchObject({ ok: false, refused: false, error: { code: 'STOPPED' } });
   expect(dialled).not.toContain('there');
-});
-
-test('a dial combines no signals, because Node.js 22 would keep a record of each', async () => {
-  using any = vi.spyOn(AbortSignal, 'any');
-  expect(await dialerOf(() => ['closed', 'there']).dialer.dial(peer)).toEqual({ ok: true });
-  expect(any).not.toHaveBeenCalled();
 });

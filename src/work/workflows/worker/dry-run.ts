@@ -158,8 +158,7 @@ export async function dryRun(
   execution.over.listen(() => verdict.resolve({})); // The run has ended meanwhile.
   void execution.start(undefined);
   try {
-    // Many dry runs share the given signal, and Node.js 22 warns of many listeners.
-    const found = await untilAborted(Promise.race([verdict.promise, client.failed]), AbortSignal.any([signal]));
+    const found = await untilAborted(Promise.race([verdict.promise, client.failed]), signal);
     const ignoredPatch = isLevel(state) ? state.patches?.unknownBefore(Infinity) : undefined;
     return {
       ...found,
