@@ -46,7 +46,7 @@ it.each([
 it("a node with replicate: 'zone' is told why it is refused, and loses nothing", async () => {
   const [ofOffice, ofDevice]: [string[], string[]] = [[], []];
   const logTo = (lines: string[]) => ({ ...quiet, warn: (text: string) => void lines.push(text) });
-  const office = await node({ ...alone, logger: logTo(ofOffice) });
+  const office = await node({ ...alone, dataDir: await directory(), logger: logTo(ofOffice) });
   const heard: unknown[] = [];
   await office.registry.register('desk', (message) => void heard.push(message));
   const options = { ...shop, dataDir: await directory(), bootstrap: [addressOf(office)], logger: logTo(ofDevice) };

@@ -1,6 +1,6 @@
 /**
  * Sends the entries that are left in the outboxes of a zone (`stored.ts`), and removes each when it has ended. An entry
- * that is refused or expires moves to the zone's queue `undelivered`, so that nothing is lost.
+ * that is refused or expires moves to the zone's queue `quorate/undelivered`, so that nothing is lost.
  *
  * Only one node sends an outbox at a time, by the rules of 0.6.0. Its owner does while the zone's lock of that name is
  * free. When the owner has been away for ten minutes, another node takes the lock, and holds it until the owner is back.
@@ -40,7 +40,7 @@ const finishMs = 10_000;
 const maxSent = 64;
 const firstPauseMs = 50;
 const longestPauseMs = 2_000;
-const undeliveredQueue = 'outbox/undelivered';
+const undeliveredQueue = 'quorate/undelivered';
 const inZone = { scope: 'zone' } as const;
 
 /** Another node may be malicious, and may have stored anything. */

@@ -9,7 +9,7 @@ const shop = { mode: 'hybrid', zone: 'shop' } as const;
 const inZone = { scope: 'zone' } as const;
 const forever = { until: 8.64e15, keepMs: 30 * 86_400_000 };
 
-const outboxOf = (node: Mesh, owner: Mesh = node) => node.coordination.tasks(`outbox/${owner.id}`, inZone);
+const outboxOf = (node: Mesh, owner: Mesh = node) => node.coordination.tasks<unknown>(`outbox/${owner.id}`, inZone);
 const cast = (to: string, value: unknown, more: object = {}) => ({ kind: 'cast', to, value, ...more });
 const keep = (node: Mesh, items: readonly object[]) =>
   outboxOf(node).add(items.map((item, at) => ({ key: `1.${at + 1}.x`, input: { ...forever, ...item } })));
@@ -59,12 +59,13 @@ it('keeps casts, tasks and results while it is cut off, names them, and delivers
     found: '6 entries of an outbox have not been delivered yet',
     advice: expect.stringContaining("The next is for 'office'"),
   });
+  expect(await inputsOf(till, `${findingOf(till)?.advice?.split(' ').at(-1)}`)).toHaveLength(6);
   sim.heal();
   await until(sim, async () => (await isEmpty(till)) && findingOf(till) === undefined);
   expect(heard).toEqual([1, large, 3]);
   expect(await inputsOf(office, 'orders')).toEqual([1, large]);
   expect(await office.coordination.tasks('count').result('shelf')).toBe(12);
-  expect(await inputsOf(till, 'outbox/undelivered', inZone)).toEqual([]);
+  expect(await inputsOf(till, 'quorate/undelivered', inZone)).toEqual([]);
 });
 
 it('repeats nothing when it crashes again and again in the middle, for longer than keys are cached', async () => {
@@ -105,7 +106,7 @@ it('wakes a durable agent, and does not run a message twice whose agent has move
   await office.agents.move('office', { to: next.id });
   await until(sim, () => isEmpty(till));
   expect([heard, await books.get('all').count()]).toEqual([[70_000, 1], 2]);
-  expect(await inputsOf(till, 'outbox/undelivered', inZone)).toEqual([]);
+  expect(await inputsOf(till, 'quorate/undelivered', inZone)).toEqual([]);
 });
 
 it('sets aside what fails or expires, and sends nothing that was cancelled or that another node has added', async () => {
@@ -116,16 +117,30 @@ it('sets aside what fails or expires, and sends nothing that was cancelled or th
   await keep(till, [cast('office', 'cancelled'), late, cast('office', 'kept'), cast('door', 'open')]);
   await outboxOf(other, till).add({ key: '1.9.x', input: { ...forever, ...cast('office', 'forged') } });
   // A receiver that is away holds up no other.
-  await until(sim, async () => (await inputsOf(till, 'outbox/undelivered', inZone)).length === 1);
+  await until(sim, async () => (await inputsOf(till, 'quorate/undelivered', inZone)).length === 1);
   await sim.advance(5_000);
   await outboxOf(till).cancel('1.1.x');
   const heard = await listen(sim, office);
   await until(sim, () => isEmpty(till));
   expect(heard).toEqual(['kept']);
-  expect(await inputsOf(till, 'outbox/undelivered', inZone)).toMatchObject([
+  expect(await inputsOf(till, 'quorate/undelivered', inZone)).toMatchObject([
     { to: 'door', value: 'open', error: expect.stringContaining('jammed') },
     { to: 'office', value: 'late', error: expect.stringContaining('keepMs') },
   ]);
+});
+
+it('a site sends across its link, and sets aside the cast that a crash has left without an answer', async () => {
+  const link = { grant: { agents: ['office'], tasks: ['orders'] } };
+  await using sim: SimulatedMesh = await simulateMesh({ nodes: [{}, { zone: 'shop', link }], seed: 1 });
+  let [hub, site] = sim.nodes as [Mesh, Mesh];
+  const heard = await listen(sim, hub, 2_000);
+  const task = { kind: 'task', to: 'orders', value: { key: 'order', input: 1 } };
+  await keep(site, [...[1, 2, 3].map((value) => cast('office', value)), task]);
+  await until(sim, () => heard.length === 2);
+  site = await crashAndRestart(sim, site);
+  await until(sim, () => isEmpty(site));
+  expect([heard, await inputsOf(hub, 'orders')]).toEqual([[1, 2, 3], [1]]);
+  expect(await inputsOf(site, 'quorate/undelivered', inZone)).toMatchObject([{ to: 'office', value: 2 }]);
 });
 
 it.each(['stays away', 'comes back', 'comes back while its substitute stops'])(
