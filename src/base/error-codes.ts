@@ -115,7 +115,7 @@ export type ErrorCode =
    * Some software is too old, in one of these ways:
    * - Two nodes run versions of Quorate that cannot share a mesh.
    * - A call needs a feature that some validators do not have yet. `reason` is then `not-upgraded`.
-   * - Node.js is too old, or lacks `node:sqlite`.
+   * - Node.js is too old.
    * - An adapter needs another version of its framework. `package` and `needs` then say which.
    *
    * What to do: Upgrade what the message names. It also says whether all nodes must stop for that. See

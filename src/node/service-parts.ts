@@ -55,7 +55,7 @@ export interface Parts {
   /** As `Platform.settled`. On a disk that ends with its container, it also waits until the validator can archive. */
   readonly settled: Platform<unknown>['settled'];
   readonly receipts: SharedReceipts;
-  /** For the entries that an earlier release has left unsent. `links` is set once the node has some. */
+  /** For the drain in `migrate/outbox`. `links` is set once the node has some. */
   readonly outbox: { links: OutboxLinks | undefined; readonly mayHaveEntries: boolean };
   readonly policies: Policies;
   readonly updateLog: OrderedDocuments;

@@ -44,7 +44,7 @@ export interface Finding {
    *
    * `stranded` names data with unsent work that no process has opened since a name or setting changed. The node stays ready.
    *
-   * `outbox` counts the messages and tasks that an earlier release has left unsent, until they are delivered. The node
+   * `outbox` counts the messages and tasks that were unsent at an upgrade, until they are delivered. The node
    * stays ready.
    *
    * `failures` names runs that have failed on this node in the last five minutes, apart from routine refusals. `retries`

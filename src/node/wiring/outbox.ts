@@ -1,4 +1,4 @@
-/** Delivers and receives what the outboxes of earlier releases still hold (`migrate/outbox`). */
+/** Delivers and receives what outboxes still hold (`migrate/outbox`). */
 
 import { reportUnless } from '../../base/catching.ts';
 import { QuorateError, stopped } from '../../base/errors.ts';

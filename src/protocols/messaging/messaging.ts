@@ -29,7 +29,7 @@ export interface CallContext {
    * The id of the node that made the call, authenticated by the transport.
    *
    * It is `via <id>` if that node only forwarded the message, in which case any member may be the author. This happens
-   * for a cast that followed its agent to another node, and for what an earlier release left unsent on a lost device.
+   * for a cast that followed its agent to another node, and for what a lost device had not sent before an upgrade.
    * A `call` is never forwarded. Check callers against an allow list, not a deny list. That also refuses what honest
    * nodes have forwarded.
    */
