@@ -29,20 +29,3 @@ export function describeVersion(release: {
   const details = [commit && `commit ${commit}`, formats && describeFormats(formats)].filter(Boolean);
   return details.length === 0 ? version : `${version} (${details.join(', ')})`;
 }
-
-/**
- * The oldest Node.js that starts: it has SQLite without a flag, and `require` of ES modules. `engines` asks for a newer
- * one, but the images of earlier projects and Python's extra `node` have older ones.
- */
-export const oldestNode = '22.13.0';
-
-/** Returns an error message if this version of Node.js is too old, and otherwise undefined. */
-export function tooOld(node: string): string | undefined {
-  const [major = 0, minor = 0] = node.split('.').map(Number);
-  const [oldestMajor = 0, oldestMinor = 0] = oldestNode.split('.').map(Number);
-  if (major === 23 && minor < 4) {
-    return `Quorate needs node:sqlite, which Node.js ${node} lacks. Use Node.js 23.4 or newer, or Node.js 22 from ${oldestNode}.`;
-  }
-  if (major > oldestMajor || (major === oldestMajor && minor >= oldestMinor)) return undefined;
-  return `Quorate needs Node.js ${oldestNode} or newer, and this is ${node}.`;
-}

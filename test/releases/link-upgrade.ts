@@ -23,7 +23,7 @@ export async function halfUpgraded(
   const options = { hub: { acceptLinks: [`127.0.0.1:${await freePort()}`] }, site: { mode: 'hybrid', link: '' } };
   async function start(side: Side, from?: string): Promise<RemoteNode> {
     const node = stack.use(new RemoteNode({ from, state: states[side], options: options[side] }));
-    await node.call('openDesk');
+    await node.call('hostDesk');
     return node;
   }
   const hub = await start('hub', released);

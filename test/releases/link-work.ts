@@ -58,7 +58,7 @@ const grant = {
 } as const;
 
 export const linkSteps = {
-  openDesk: async (node: Node) => void node.mesh.agents.host(deskOf(node, sideOf(node))),
+  hostDesk: async (node: Node) => void node.mesh.agents.host(deskOf(node, sideOf(node))),
   inviteNorth: ({ mesh }: Node) => mesh.links.invite('north', { grant }),
   async nameGrant({ mesh }: Node) {
     await mesh.links.grants.set('kiosks', { ...grant, agents: [{ ...grant.agents[0], name: 'depot/{site}' }] });

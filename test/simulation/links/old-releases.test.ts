@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { LinkSession } from '../../../src/features/links/session/session.ts';
 import type { Mesh } from '../../../src/index.ts';
-import type { SimulatedMesh } from '../../../src/testing.ts';
+import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
 import { findingOf, until, untilRefused, untilUp } from './bare-link.ts';
 import { agent, fleet } from './mail.ts';
 
@@ -66,8 +66,9 @@ it('a hub refuses and names a site of 0.5.0, and their messages cross once after
 it('a site of 0.4.0 does not use up its invitation', async () => {
   const versions = pretending();
   versions.site = '0.4.0';
-  await using world = await fleet();
-  const { sim, office, shop } = world;
+  await using sim = await simulateMesh({ nodes: [{ acceptLinks: true, logLevel: 'silent' }] });
+  const [office] = sim.nodes;
+  const shop = await sim.add({ link: await office.links.invite('shop', { grant: {} }), logLevel: 'silent' });
   await untilRefused(sim, shop, /upgrade-quorate-here/);
   expect(await office.links.list()).toMatchObject([{ state: 'invited', problem: expect.stringContaining('0.4.0') }]);
   versions.site = undefined;
