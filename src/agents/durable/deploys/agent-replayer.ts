@@ -44,7 +44,7 @@ const noAlarms: AgentAlarms = { set: async () => undefined, delete: async () => 
 
 export class AgentReplayer implements Replayer {
   /** The definitions of this process, by name. */
-  readonly kinds = new Map<string, Definition>();
+  readonly kinds: Map<string, Definition> = new Map();
   readonly #parts: AgentReplayerParts;
 
   constructor(parts: AgentReplayerParts) {
