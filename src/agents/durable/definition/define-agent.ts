@@ -19,7 +19,7 @@ interface Written extends Pick<Definition, 'actions' | 'queries'>, Pick<HostOpti
   readonly methods: DefinedFacts['methods'];
 }
 
-/** What a sender knows from its own copy of a definition. */
+/** What a sender knows from its own copy of a definition. @internal */
 export interface DefinedFacts extends KindFacts {
   readonly methods?: Readonly<Record<string, { readonly input?: StandardSchemaV1 }>> | undefined;
 }
@@ -92,7 +92,7 @@ export function defineAgent<
   return Object.freeze({ name, [definitionMark]: { ...options, state, actions, queries } as object });
 }
 
-/** Returns a definition with the options of its host. Throws `INVALID_ARGUMENT`. */
+/** Returns a definition with the options of its host. Throws `INVALID_ARGUMENT`. @internal */
 export function hostedDefinition(definition: AgentDefinition, options: HostOptions | undefined): Definition {
   if (!isAgentDefinition(definition))
     throw invalid('Nothing can be hosted', { definition: 'must be what defineAgent has returned' });
@@ -108,7 +108,7 @@ export function hasMethod(definition: AgentDefinition, name: string): boolean {
   return Object.hasOwn(actions, name) || Object.hasOwn(queries, name);
 }
 
-/** Returns what a caller knows of a kind from its definition, before it has heard of a host. */
+/** Returns what a caller knows of a kind from its definition, before it has heard of a host. @internal */
 export function factsOf(definition: AgentDefinition): DefinedFacts {
   const { actions, home, timeoutMs, methods } = definition[definitionMark] as Written;
   return {
