@@ -104,3 +104,10 @@ it('lists an agent that was started, although it has stored nothing', async () =
   for (const key of ['awake', 'new']) expect(await users.get(key).input()).toBeUndefined();
   expect(await keys()).toEqual(['new']);
 });
+
+it('refuses the options of durable agents for a supervised kind', async () => {
+  await using mesh = await createMesh();
+  const options = { idleMs: 1_000, deleteAfterIdleMs: 1_000, hosts: [mesh.id], publish: () => 1 };
+  for (const [name, value] of Object.entries(options))
+    expect(() => mesh.agents.define('plain', () => ({}), { [name]: value })).toThrow(`${name} is not an option`);
+});
