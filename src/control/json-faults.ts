@@ -32,7 +32,7 @@ export interface JsonFault {
   readonly position?: { readonly line: number; readonly column: number } | undefined;
 }
 
-const rules = 'JSON needs straight double quotes around names and texts, and has no comments or trailing commas';
+const rules = 'JSON needs straight double quotes around names and texts, and has no comments, trailing commas or NaN';
 
 /** Returns what `JSON.parse` has against a text, or undefined. It builds the value, so call `measureJson` first. */
 export function jsonFault(text: string): JsonFault | undefined {
