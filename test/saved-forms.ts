@@ -1,8 +1,8 @@
 /** The forms in which editors and shells save a text. The text needs a letter such as ë, or Latin-1 equals UTF-8. */
-type Form = readonly [name: string, save: (text: string) => Buffer];
+type Form = readonly [name: string, save: (text: string) => Buffer<ArrayBuffer>];
 
 const crlf = (text: string): string => text.replaceAll('\n', '\r\n');
-export const utf16 = (text: string): Buffer => Buffer.from(crlf(text), 'utf16le');
+export const utf16 = (text: string): Buffer<ArrayBuffer> => Buffer.from(crlf(text), 'utf16le');
 
 /** Each must give the same result as the text itself. */
 export const readForms: readonly Form[] = [

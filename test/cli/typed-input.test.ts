@@ -198,7 +198,7 @@ describe('tasks add --lines', () => {
   const text = '{"a":"上\u2028🐛"}\n\n"Zoë"\n3\n';
   /** Each way provides the bytes, and returns the argument of `--lines`. */
   const ways = [1, 3, 1_000]
-    .map((size) => (bytes: Buffer) => {
+    .map((size) => (bytes: Buffer): string => {
       const starts = [...bytes.keys()].filter((at) => at % size === 0);
       asStdin(Readable.from(starts.map((at) => bytes.subarray(at, at + size))));
       return '-';
