@@ -27,13 +27,13 @@ async function reconnect(sim: SimulatedMesh, shop: Mesh): Promise<void> {
   sim.heal();
 }
 
-/** Both sides send, and wait for more attempts than the site's ratchet has marks. Only then is the old side upgraded. */
-async function expectToWait({ sim, office, shop }: Awaited<ReturnType<typeof fleet>>, upgrade: () => void) {
+/** Both sides send, and nothing arrives until the old side is upgraded, `ms` later. */
+async function expectToWait({ sim, office, shop }: Awaited<ReturnType<typeof fleet>>, ms: number, upgrade: () => void) {
   const [ledger, till] = [agent(office, 'ledger/all'), agent(shop, 'till/shop')];
   await ledger.tell({ to: 'till/shop', items: ['a', 'b'] });
   await till.tell({ to: 'ledger/all', items: ['c', 'd'] });
   const notes = async () => [...(await till.notes()), ...(await ledger.notes())];
-  await sim.advance(20 * 60_000);
+  await sim.advance(ms);
   expect(await notes()).toEqual([]);
   upgrade();
   await untilUp(sim, shop);
@@ -59,7 +59,7 @@ it('a hub refuses and names a site of 0.5.0, and their messages cross once after
     advice: expect.stringContaining('to 0.6.0 or straight to this release'),
   });
   expect(await office.links.list()).toMatchObject([{ problem: expect.stringContaining('0.5.0, which is too old') }]);
-  await expectToWait(world, () => (versions.site = undefined));
+  await expectToWait(world, 60_000, () => (versions.site = undefined));
   expect(await office.links.list()).toMatchObject([{ state: 'online', problem: undefined }]);
 });
 
@@ -83,5 +83,6 @@ it('a site refuses a hub of 0.5.0, and their messages cross once after its upgra
   await reconnect(sim, shop);
   await untilRefused(sim, shop, /the hub runs Quorate 0.5.0, which is too old for this site/);
   expect(findingOf(shop)?.advice).toContain('Upgrade the hub to 0.6.0 or later');
-  await expectToWait(world, () => (versions.hub = undefined));
+  // The hub admits more hellos meanwhile than the site's ratchet has marks.
+  await expectToWait(world, 20 * 60_000, () => (versions.hub = undefined));
 });
