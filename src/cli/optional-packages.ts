@@ -13,7 +13,7 @@ export function demandPackage(name: keyof typeof optionalPackages, user: string)
   // Yarn's Plug'n'Play has the code of `require`.
   if (attempt(() => import.meta.resolve(name), 'ERR_MODULE_NOT_FOUND', 'MODULE_NOT_FOUND') !== undefined) return;
   const line = `${installer(import.meta.dirname, process.cwd())} ${name}@${optionalPackages[name]}`;
-  const message = `${user} needs the package ${name}, which is not installed with Quorate. Add it, and try again:\n  ${line}`;
+  const message = `${user} needs the package ${name}, which is not installed with Quorate. Add it with:\n  ${line}\nThen try again.`;
   throw new QuorateError('INVALID_ARGUMENT', message, { package: name });
 }
 
