@@ -10,8 +10,7 @@ export const optionalPackages = { '@modelcontextprotocol/server': 2, '@swc/wasm'
 
 /** Throws `INVALID_ARGUMENT`, with the command that adds the package, unless it is installed. `user` needs it. */
 export function demandPackage(name: keyof typeof optionalPackages, user: string): void {
-  // Yarn's Plug'n'Play has the code of `require`.
-  if (attempt(() => import.meta.resolve(name), 'ERR_MODULE_NOT_FOUND', 'MODULE_NOT_FOUND') !== undefined) return;
+  if (attempt(() => import.meta.resolve(name), 'ERR_MODULE_NOT_FOUND') !== undefined) return;
   const line = `${installer(import.meta.dirname, process.cwd())} ${name}@${optionalPackages[name]}`;
   const message = `${user} needs the package ${name}, which is not installed with Quorate. Add it with:\n  ${line}\nThen try again.`;
   throw new QuorateError('INVALID_ARGUMENT', message, { package: name });
