@@ -130,7 +130,8 @@ export interface HostOptions
    * - Without a quorum or a host, a message to a sleeping agent fails with `NOT_DELIVERED` at its timeout. An awake
    *   agent answers while its lease lasts.
    * - A rolling deploy may turn a supervised kind into a durable one, or back, without losing state. Agents sleep only
-   *   while all hosts have the kind from `defineAgent`, whose ids must be `KIND/KEY`.
+   *   while all hosts have the kind from `defineAgent`, whose ids must be `KIND/KEY`. A stored call of an action waits
+   *   for a host with that action, so let those end before a kind becomes supervised.
    */
   readonly idleMs?: number;
   /**

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
-import type { AgentContext, AgentKindOptions, Mesh } from '../../../src/index.ts';
+import { type AgentContext, type AgentKindOptions, defineAgent, type Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
 import { costly, seeds } from '../seeds.ts';
 
@@ -140,6 +140,38 @@ it('an eventual instance on the larger side does not displace the saves of a str
   expect(await ada.read()).toEqual(['shared', 'strong', 'eventual']);
   await kind[Symbol.asyncDispose]();
   expect(await ada.read()).toEqual(['shared', 'strong', 'eventual']);
+});
+
+it('a definition merges what its kind has saved beyond a partition while it was eventual', async () => {
+  type Diary = { lines: string[] };
+  await using mesh = await simulateMesh({ nodes: 3, seed: 1, validators: 1 });
+  const [validator, b, c] = mesh.nodes;
+  const diary = ({ state = { lines: [] }, save }: AgentContext<Diary>) => ({
+    add(line: string) {
+      state.lines.push(line);
+      return save(state);
+    },
+  });
+  const eventual = b.agents.define('diary', diary, { consistency: 'eventual' });
+  await eventual.get('ada').add('shared');
+  const definition = defineAgent({
+    name: 'diary',
+    state: { lines: [] } as Diary,
+    merge: (one, other) => ({ lines: [...new Set([...(one?.lines ?? []), ...other.lines])] }),
+    actions: { add: ({ state }, line: string) => void state.lines.push(line) },
+    queries: { read: ({ state }) => state.lines },
+  });
+  const ada = validator.agents.host(definition).get('ada');
+  await mesh.advance(2_000);
+  mesh.partition([validator], [b, c]);
+  await mesh.advance(20_000);
+  await ada.add('durable');
+  await b.ref<ReturnType<typeof diary>>('diary/ada').add('eventual');
+  // So only the definition can merge.
+  await eventual[Symbol.asyncDispose]();
+  mesh.heal();
+  await mesh.advance(40_000);
+  expect(await ada.read()).toEqual(['shared', 'durable', 'eventual']);
 });
 
 it.each(seeds(costly(4)))(
