@@ -27,6 +27,8 @@
  * @packageDocumentation
  */
 
+// These two lines export nothing. They let the compiler name the types of those entries in a user's declarations.
+export type {} from './admin.ts';
 export type {
   AgentDefinition,
   AgentDetails,
@@ -55,7 +57,6 @@ export type {
   QueryContext,
 } from './agents/api/definition.ts';
 export type { DurableCalls, DurableMethod, StartCallOptions } from './agents/api/durable.ts';
-// These two lines export nothing. They let the compiler name the types of those entries in a user's declarations.
 export type { AgentContext, AgentFactory, RunContext } from './agents/api/factory.ts';
 export type { AgentList, AgentLists } from './agents/api/lists.ts';
 export type { AgentKindOptions, HostOptions } from './agents/api/options.ts';
@@ -101,6 +102,7 @@ export type { TraceContext } from './base/reporting/telemetry.ts';
 export type { Where } from './base/selection/conditions.ts';
 export { isNonRetryable, NonRetryableError, PublicError, type Thrown } from './base/thrown.ts';
 export type { AgentId, Value } from './base/value.ts';
+export type {} from './certificates.ts';
 export { createMesh } from './control/create-mesh.ts';
 export type { DocumentCounter, DocumentCounters } from './crdt/documents/counters/counter.ts';
 export type { Criteria, CriteriaObject, Criterion } from './crdt/registry/criteria.ts';
