@@ -25,6 +25,8 @@ READ_BY_COMMANDS = ["package.json", "docs/reference/errors.md", "templates/pytho
 LICENCE = re.compile(r"licen[cs]e|notice|copying", re.I)
 NEVER_RUN = re.compile(r"\.(map|[cm]?ts|md)$")
 NODEJS = 26
+# Packages under the MIT licence that leave its text in their repository, each with the copyright line there.
+COPYRIGHTS = {"@cfworker/json-schema": "Copyright (c) 2020 Jeremy Danyow"}
 
 
 class NodeHook(BuildHookInterface):
@@ -77,6 +79,11 @@ def node_files(scratch: Path) -> Iterator[tuple[Path, Path]]:
             yield from (
                 (Path(folder, one), at / one) for one in names if LICENCE.search(one) or not NEVER_RUN.search(one)
             )
+        if holder := COPYRIGHTS.get(manifest_of(package)["name"]):
+            terms = (packages[Path("node_modules/valibot")] / "LICENSE.md").read_text("utf-8")
+            notice = scratch / f"{package.name}-notice"
+            notice.write_text(f"MIT License\n\n{holder}\n\n{terms[terms.index('Permission is hereby') :]}", "utf-8")
+            yield notice, place / "NOTICE.mit"
     (scratch / "LICENSES.txt").write_text(licences(packages), "utf-8")
     yield scratch / "LICENSES.txt", Path("LICENSES.txt")
 
@@ -129,6 +136,8 @@ def licences(packages: dict[Path, Path]) -> str:
         manifest = manifest_of(package)
         licence = str(manifest.get("license"))
         files = [(place / name).as_posix() for name in sorted(os.listdir(package)) if LICENCE.match(name)]
+        if manifest["name"] in COPYRIGHTS:
+            files.append((place / "NOTICE.mit").as_posix())
         # Some packages leave the text out. That of Apache-2.0 is also ours.
         texts = ", ".join(files) or ("LICENSE" if "Apache-2.0" in licence else None)
         # A user's own versions must install, but a wheel from a clone may be handed on.
