@@ -29,7 +29,7 @@ await mesh.registry.register('echo', (message: unknown) => message);
 const [url, echoUrl] = [server, echo].map((one) => `ws://127.0.0.1:${(one.address() as AddressInfo).port}`);
 const token = await mesh.access.grant({
   subject: 'bench',
-  agents: ['echo', 'control'],
+  agents: ['echo', { name: 'control', methods: Object.keys(control) }],
   limits: { requestsPerSecond: 1e6 },
 });
 process.send?.({ url, echoUrl, token });
