@@ -81,7 +81,7 @@ function restoreSome(
     replica.running = definition.start();
     replica.running.restore(snapshot);
     const message = `Before ${where}: restoring a snapshot gives a different state.`;
-    assert.equal(hex(replica.running.snapshot()), hex(snapshot), message);
+    assert.equal(replica.running.snapshot().toHex(), snapshot.toHex(), message);
   }
 }
 
@@ -121,10 +121,9 @@ function sameForAll(replicas: readonly Replica[], given: readonly string[], what
   }
 }
 
-const hex = (bytes: Uint8Array): string => bytes.toHex();
-const snapshots = (replicas: readonly Replica[]): string[] => replicas.map(({ running }) => hex(running.snapshot()));
+const snapshots = (replicas: readonly Replica[]): string[] => replicas.map(({ running }) => running.snapshot().toHex());
 const bytesOf = (reaction: Answer): string =>
-  reaction.ok ? hex(reaction.value as Uint8Array) : `refused: ${reaction.code} ${show(reaction.data)}`;
+  reaction.ok ? (reaction.value as Uint8Array).toHex() : `refused: ${reaction.code} ${show(reaction.data)}`;
 
 function decoded(bytes: Uint8Array): Value {
   const result = decodePayload(bytes);

@@ -32,7 +32,6 @@ from .errors import QuorateError, RemoteError, UnsupportedValueError, from_throw
 
 _NOTE, _VALUE, _EXACT = "quorate.note", "quorate.value", "quorate.python"
 _ORDER, _HINT = "quorate.order", "quorate.hint"
-"""A key in the metadata of a dataclass's field, which is then left out while it is None."""
 _SAFE = 2**53 - 1
 _TOO_LONG = 10**10_000
 # The node checks the 64 levels of a value. This ends cycles, and leaves room for a frame.

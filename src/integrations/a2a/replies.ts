@@ -107,7 +107,7 @@ export function outputOf(item: unknown, artifactId: string): Output | undefined 
 
 export function partsOf(content: unknown): PartJson[] {
   if (typeof content === 'string') return [{ text: content }];
-  if (content instanceof Uint8Array) return [{ raw: base64(content), mediaType: 'application/octet-stream' }];
+  if (content instanceof Uint8Array) return [{ raw: content.toBase64(), mediaType: 'application/octet-stream' }];
   // The SDK reads a data part of null as a part without content.
   if (content === null || content === undefined) return [{ text: '' }];
   if (kindOf(content) !== 'parts') return [{ data: asJson(content) }];
@@ -119,13 +119,11 @@ export function partsOf(content: unknown): PartJson[] {
 export const hasContent = (part: PartJson | null): boolean =>
   (part?.text ?? part?.data ?? part?.raw ?? part?.url ?? null) !== null;
 
-const base64 = (bytes: Uint8Array): string => bytes.toBase64();
-
 /** Bytes become base64, bigints text, and maps objects. */
 const asJson = (value: unknown): unknown =>
   JSON.parse(
     JSON.stringify(value ?? null, (_, field) => {
-      if (field instanceof Uint8Array) return base64(field);
+      if (field instanceof Uint8Array) return field.toBase64();
       if (field instanceof Map) return Object.fromEntries(field);
       return typeof field === 'bigint' ? String(field) : field;
     }),

@@ -9,8 +9,6 @@ import { checksummed, hasChecksum, verified } from '../../storage/checksum.ts';
 import { type OpenFile, openFile } from '../../storage/file-system.ts';
 import { createWhole, ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
 
-const textOf = (content: Uint8Array): string => content.toHex();
-
 async function read(file: string): Promise<Uint8Array | undefined> {
   const content = (await ifThere(readFile(file, 'latin1'))) ?? '';
   const text = hasChecksum(content) ? verified(content) : undefined;
@@ -40,8 +38,8 @@ export async function openVoteFiles(directory: string, definition: GroupDefiniti
       work.catch((error: unknown) => Promise.reject(unusable(directory, error)));
     return {
       ...stored,
-      saveStarts: (content) => reported(replaceWhole(startsFile, checksummed(textOf(content)))),
-      writeVotes: (content) => inPlace.write(textOf(content)),
+      saveStarts: (content) => reported(replaceWhole(startsFile, checksummed(content.toHex()))),
+      writeVotes: (content) => inPlace.write(content.toHex()),
       syncVotes: () => reported(inPlace.sync()),
       close: () => reported(inPlace.sync().finally(() => handle.close())),
     };

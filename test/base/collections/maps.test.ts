@@ -1,12 +1,6 @@
 import { expect, it, vi } from 'vitest';
 import { addCount, memoized, SetMap } from '../../../src/base/collections/maps.ts';
 
-it('makes the value of a key once, even a falsy one', () => {
-  const map = new Map<string, number>();
-  expect(map.getOrInsertComputed('a', () => 0)).toBe(0);
-  expect(map.getOrInsertComputed('a', () => 1)).toBe(0);
-});
-
 it('remembers results until it needs room', () => {
   const make = vi.fn((key: number) => -key);
   expect([1, 2, 1, 3, 3, 1].map(memoized(2, make))).toEqual([-1, -2, -1, -3, -3, -1]);

@@ -41,7 +41,7 @@ export type RoundFile = v.InferOutput<typeof fileSchema>;
 
 export function fileValueOf(bytes: Uint8Array, isChunked: boolean): FileValue {
   const read = decodeLarge(bytes);
-  return { json: read.ok ? plainJson(read.value) : null, cbor: base64Of(bytes), ...(isChunked && { chunked: true }) };
+  return { json: read.ok ? plainJson(read.value) : null, cbor: bytes.toBase64(), ...(isChunked && { chunked: true }) };
 }
 
 /** Returns the nearest value that JSON has. */
@@ -49,9 +49,7 @@ export const plainJson = (value: unknown): unknown => JSON.parse(JSON.stringify(
 
 function replaceUnsupported(_: string, value: unknown): unknown {
   if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value))) return String(value);
-  if (value instanceof Uint8Array) return base64Of(value);
+  if (value instanceof Uint8Array) return value.toBase64();
   if (value instanceof Map) return [...value];
   return value instanceof Error ? value.message : value;
 }
-
-const base64Of = (bytes: Uint8Array): string => bytes.toBase64();

@@ -66,15 +66,15 @@ export interface CertificateJson {
 export function certificateToJson(certificate: Certificate): CertificateJson {
   return {
     format,
-    group: toBase64(certificate.group),
+    group: certificate.group.toBase64(),
     epoch: certificate.epoch,
-    query: toBase64(certificate.query),
-    statement: toBase64(certificate.statement),
+    query: certificate.query.toBase64(),
+    statement: certificate.statement.toBase64(),
     signatures: certificate.signatures.map(({ validator, signature }) => ({
       validator,
-      signature: toBase64(signature),
+      signature: signature.toBase64(),
     })),
-    succession: certificate.succession.map(toBase64),
+    succession: certificate.succession.map((proof) => proof.toBase64()),
   };
 }
 
@@ -101,7 +101,7 @@ const base64 = (maxBytes: number) =>
     v.maxLength(Math.ceil(maxBytes / 3) * 4),
     v.transform((text) => ({ text, bytes: new Uint8Array(Buffer.from(text, 'base64')) })),
     // Node decodes base64 leniently, so accept only the canonical encoding.
-    v.check(({ text, bytes }) => bytes.length <= maxBytes && toBase64(bytes) === text),
+    v.check(({ text, bytes }) => bytes.length <= maxBytes && bytes.toBase64() === text),
     v.transform(({ bytes }) => bytes),
   );
 const jsonSchema = v.strictObject({
@@ -124,7 +124,6 @@ const jsonSchema = v.strictObject({
 
 /** Copies bytes, so that a certificate neither retains its network frame nor changes with it. */
 const own = (bytes: Uint8Array): Uint8Array => new Uint8Array(bytes);
-const toBase64 = (bytes: Uint8Array): string => bytes.toBase64();
 
 function malformed(why: string): QuorateError {
   return new QuorateError('CERTIFICATE_INVALID', `This is not a valid certificate: ${why}. Ask for another.`, {

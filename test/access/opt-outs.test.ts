@@ -1,4 +1,4 @@
-/** The ways to the results of 0.2.0 that compatibility.md gives. Python's are in test_earlier_results.py. */
+/** The ways around three safe defaults: checked questions, private calls, and waking by criteria. */
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client.ts';
 import type { Mesh } from '../../src/index.ts';
