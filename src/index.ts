@@ -27,7 +27,7 @@
  * @packageDocumentation
  */
 
-// These two lines export nothing. They let the compiler name the types of those entries in a user's declarations.
+// The empty exports of admin.ts and certificates.ts let the compiler name their types in a user's declarations.
 export type {} from './admin.ts';
 export type {
   AgentDefinition,
