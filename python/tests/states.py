@@ -6,8 +6,8 @@ from quorate._values import dumps, loads
 from quorate.serving._state import State
 
 
-def opened(annotation, stored=None, *, strict=True):
-    definition = Definition({"name": "kind"}, {}, quorate.Agent, annotation, is_lenient=not strict)
+def opened(annotation, stored=None):
+    definition = Definition({"name": "kind"}, {}, quorate.Agent, annotation)
     return State("kind/key", stored or {}, definition)
 
 

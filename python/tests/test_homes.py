@@ -24,12 +24,14 @@ async def test_a_site_keeps_its_agents_threads_and_sessions_without_the_root(cha
 
     office, at_office, at_shop = chain
 
-    @at_shop.agent("till", home="byKey", initial_state={"sold": 0})
+    @quorate.agent("till", home="byKey", initial_state={"sold": 0})
     class Till(quorate.Agent):
+        @quorate.action
         async def sell(self):
             self.state["sold"] += 1
-            await self.save()
             return self.state["sold"]
+
+    at_shop.host(Till)
 
     async def chat(mesh, thread):
         builder = StateGraph(MessagesState).add_node("echo", lambda _: {"messages": ["yes"]}).add_edge(START, "echo")

@@ -10,17 +10,21 @@ async def test_a_step_waits_until_the_other_home_has_the_action(start_node):
     office, shop = start_node(), start_node("--hybrid", "--zone", "shop")
     async with office.connect() as at_office, shop.connect() as before, shop.connect() as after:
 
-        @before.agent("till", home="byKey", initial_state={})
+        @quorate.agent("till", home="byKey", initial_state={})
         class Before(quorate.Agent):
-            @quorate.durable
-            async def open(self, flow):
+            @quorate.action
+            async def open(self):
                 return "open"
 
-        @after.agent("till", home="byKey", initial_state={})
+        before.host(Before)
+
+        @quorate.agent("till", home="byKey", initial_state={})
         class After(Before):
-            @quorate.durable
-            async def price(self, flow, cents):
+            @quorate.action
+            async def price(self, cents):
                 return cents
+
+        after.host(After)
 
         till = at_office.agents.get("till", "shop/1")
 

@@ -126,11 +126,13 @@ async def test_the_askers_validators_judge_a_person_and_rules_take_their_options
 
 
 async def test_a_round_ends_early_at_its_deadline_or_with_its_task(mesh, name):
-    @mesh.agent(name)
+    @quorate.agent(name)
     class Voter(quorate.Agent):
         @quorate.answers
         def go(self, pages: int):
             return pages < 10
+
+    mesh.host(Voter)
 
     absent = Subject(name)
 

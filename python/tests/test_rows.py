@@ -48,7 +48,6 @@ def test_a_state_keeps_it_through_a_replay_and_a_rollback(kind, row):
     assert saved(state) == {"id": str(ID), "row": row}
     older = opened(make_dataclass("Older", [("id", UUID)]), saved(state))
     state = opened(kind, saved(older))
-    state.restore()
     state.load_journaled(loads(dumps(state.to_journal())))
     assert (state.value.row, state.has_changed()) == (row, False)
 

@@ -62,7 +62,7 @@ async def outlive(mesh, name, interrupt):
             return "action"
 
     mesh.host(code, Kind, quorate.worker(f"{name}-a")(blocking), quorate.worker(f"{name}-b")(waiting))
-    mesh.agent(f"{name}-plain")(lambda: "plain")
+    mesh.host(quorate.agent(f"{name}-plain")(lambda: "plain"))
     async with mesh.serving(), AsyncExitStack() as stack:
         stack.callback(go.set)
         runs = [await mesh.workflows.start(code), await mesh.agents.get(Kind, "a").speak.start()]
@@ -197,16 +197,21 @@ async def test_a_copy_adds_capacity_while_the_first_is_busy(node, mesh, name, ki
 
 
 async def test_an_exit_fails_only_its_call(mesh, name):
-    @mesh.agent(name)
+    @quorate.agent(name)
     class Exits:
+        @quorate.query
         def thread(self):
             sys.exit(2)
 
+        @quorate.query
         async def coroutine(self):
             sys.exit(2)
 
+        @quorate.query
         async def generator(self):
             yield sys.exit(2)
+
+    mesh.host(Exits)
 
     @mesh.workflow(name)
     async def code(flow):
@@ -226,7 +231,7 @@ async def test_forked_children_end_as_usual(mesh, name, request):
     former = signal.signal(signal.SIGTERM, lambda *_: None)  # As a web server does.
     request.addfinalizer(lambda: signal.signal(signal.SIGTERM, former))
 
-    @mesh.agent(name)
+    @quorate.agent(name)
     def fork():
         children = [multiprocessing.get_context("fork").Process(target=time.sleep, args=[wait]) for wait in (0, 60)]
         for child in children:
@@ -236,6 +241,8 @@ async def test_forked_children_end_as_usual(mesh, name, request):
             child.join()
         pid = os.fork() or sys.exit(7)
         return [*(child.exitcode for child in children), os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])]
+
+    mesh.host(fork)
 
     async with mesh.serving():
         assert await mesh.call(name) == [0, -signal.SIGTERM, 7]
@@ -269,7 +276,7 @@ async def test_a_new_token_follows_a_refused_one_and_no_log_has_either(node, mes
     good = await mesh.call("ts-grant", {"subject": name, "agents": [{"name": name, "can": ["serve", "call"]}]})
     token, bad = good, good[:-8] + "A" * 8
     async with node.connect(token=lambda: token) as service, node.connect(token=good) as caller:
-        service.agent(name)(lambda: "here")
+        service.host(quorate.agent(name)(lambda: "here"))
         async with service.serving():
             token = bad
             for renewal in service.renew_token(), caller.renew_token(bad):

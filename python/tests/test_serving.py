@@ -40,11 +40,13 @@ async def test_a_process_serves_hundreds_of_workflows(mesh, name):
 
 
 async def test_a_function_has_a_schema_and_a_thread_and_tells_its_errors(mesh, name, caplog):
-    @mesh.agent(name, capabilities=[name])
+    @quorate.agent(name, capabilities=[name])
     def divide(a: int, b: int = 1):
         """Divides."""
         assert threading.current_thread() is not threading.main_thread()
         return a // b
+
+    mesh.host(divide)
 
     async with mesh.serving():
         [record] = await mesh.request("agents/list", where={"capabilities": name})
@@ -61,17 +63,21 @@ async def test_a_function_has_a_schema_and_a_thread_and_tells_its_errors(mesh, n
 async def test_generators_stream_and_end_with_their_reader(mesh, name):
     closed = asyncio.Event()
 
-    @mesh.agent(name)
+    @quorate.agent(name)
     class Words:
+        @quorate.query
         def split(self, text: str):
             yield from text.split()
 
+        @quorate.query
         async def endless(self):
             try:
                 while True:
                     yield 1
             finally:
                 closed.set()
+
+    mesh.host(Words)
 
     async with mesh.serving():
         assert [x async for x in mesh.subscribe("agents/stream", agent=name, method="split", message="a b")] == [
@@ -84,19 +90,27 @@ async def test_generators_stream_and_end_with_their_reader(mesh, name):
 
 
 async def test_an_agent_keeps_state_lists_alarms_and_streams(mesh, name):
-    @mesh.agent(name, publish=["total"])
+    @quorate.agent(name, publish=["total"])
     class Account(quorate.Agent[Total]):
+        @quorate.action
         async def add(self, amount: int):
             self.state.total += amount
             await self.lists.get("log").append(amount)
             assert amount > 0
 
+        @quorate.action
         async def later(self):
             await self.alarms.set("ring", delay=0.01)
 
+        @quorate.action
         async def ring(self):
+            await self.flow.step("tell", self.tell)
+
+        async def tell(self):
             async with self.streams.get("out").open() as out:
                 await out.write([self.key, self.state.total, [x async for x in self.lists.get("log")]])
+
+    mesh.host(Account)
 
     ada = f"{name}/ada"
     async with mesh.serving():
@@ -112,36 +126,43 @@ async def test_an_agent_keeps_state_lists_alarms_and_streams(mesh, name):
 
 
 async def test_only_the_end_of_a_durable_call_changes_the_state(mesh, name):
-    @mesh.agent(name)
+    @quorate.agent(name)
     class Account(quorate.Agent[Total]):
-        @quorate.durable
-        async def pay(self, flow, amount: int):
-            self.state.total += await flow.step("charge", lambda: asyncio.sleep(0, amount))
+        @quorate.action
+        async def pay(self, amount: int):
+            self.state.total += await self.flow.step("charge", lambda: asyncio.sleep(0, amount))
             await self.lists.get("log").append(amount)
             assert amount > 0, "negative"
 
-        @quorate.durable
-        async def in_step(self, flow):
-            await flow.step("change", self.plain)
+        @quorate.action
+        async def in_step(self):
+            await self.flow.step("change", self.change)
 
-        @quorate.durable
-        async def no_step(self, flow):
+        @quorate.action
+        async def no_step(self):
             await call(mesh, "echo")
 
-        @quorate.durable
-        async def nested(self, flow):
-            await flow.step("outer", lambda: flow.sleep(1))
+        @quorate.action
+        async def nested(self):
+            await self.flow.step("outer", lambda: self.flow.sleep(1))
 
-        def plain(self):
+        def change(self):
             self.state.total += 1
 
+        @quorate.query
+        def plain(self):
+            self.change()
+
+        @quorate.query
         async def read(self):
             return [self.state.total, await self.lists.get("log").slice()]
+
+    mesh.host(Account)
 
     mistakes = {
         "pay": "negative",
         "in_step": "A step cannot",
-        "plain": "only those",
+        "plain": "only reads",
         "no_step": "outside of a step",
         "nested": "inside of a step",
     }
@@ -239,14 +260,15 @@ async def test_a_replay_sees_concurrent_steps_in_the_same_order(node, mesh, name
         orders.append(order)
         return await flow.step("last", last)
 
+    @quorate.agent(name)
     class Kind(quorate.Agent):
-        @quorate.durable
-        async def go(self, flow):
-            return await code(flow)
+        @quorate.action
+        async def go(self):
+            return await code(self.flow)
 
     first = await node.connect()
     for one in (first, mesh):
-        one.agent(name)(Kind)
+        one.host(Kind)
         one.workflow(name)(code)
     async with first.serving():
         id = await (call(mesh, f"{name}/a", "go.start") if durable else start(mesh, name))
@@ -284,14 +306,14 @@ async def test_a_result_that_cannot_travel_fails_only_its_call(mesh, name):
     deep = []
     for _ in range(68):
         deep = [deep]
-    mesh.agent(name)(lambda at: [object(), deep, "fine"][at])
+    mesh.host(quorate.agent(name)(lambda at: [object(), deep, "fine"][at]))
     async with mesh.serving():
         replies = await asyncio.gather(*(call(mesh, name, None, at) for at in range(3)), return_exceptions=True)
     assert [type(one) for one in replies] == [quorate.HandlerFailedError, quorate.HandlerFailedError, str]
 
 
 async def test_the_nodes_own_agent_cannot_be_replaced(mesh):
-    mesh.agent("echo")(lambda: None)
+    mesh.host(quorate.agent("echo")(lambda: None))
     with pytest.raises(quorate.QuorateError, match="echo"):
         await mesh.serve()
 

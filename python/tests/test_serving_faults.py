@@ -62,15 +62,17 @@ async def test_a_thread_that_outlasts_a_failure_is_undone_and_a_coroutine_is_can
             await wait()
         return 6
 
-    @mesh.agent(name)
+    @quorate.agent(name)
     class Kind(quorate.Agent[Case]):
-        @quorate.durable
-        async def go(self, flow):
-            steps = [flow.step(one.__name__, one, undo=undone.append) for one in (charge, wait, finish)]
+        @quorate.action
+        async def go(self):
+            steps = [self.flow.step(one.__name__, one, undo=undone.append) for one in (charge, wait, finish)]
             try:
-                await asyncio.gather(*steps, flow.step("fail", lambda: begun.wait() / 0))
+                await asyncio.gather(*steps, self.flow.step("fail", lambda: begun.wait() / 0))
             finally:
                 self.state.count += 1
+
+    mesh.host(Kind)
 
     async with mesh.serving():
         with pytest.raises(quorate.HandlerFailedError, match="ZeroDivisionError"):
@@ -102,20 +104,17 @@ async def test_a_result_that_does_not_fit_is_refused_and_undone(mesh, name, valu
         await mesh.map(name, kind).set("key", value)
 
 
-@pytest.mark.parametrize("durable", [False, True])
-async def test_what_could_not_be_loaded_is_not_stored(mesh, name, durable):
-    class Plain(quorate.Agent[Case]):
+async def test_what_could_not_be_loaded_is_not_stored(mesh, name):
+    @quorate.agent(name)
+    class Kind(quorate.Agent[Case]):
+        @quorate.action
         async def add(self, count, item):
             self.state.count += count
             await self.lists.get("log", int).append(item)
             return [self.state.count, await self.lists.get("log", int).slice()]
 
-    class Durable(Plain):
-        @quorate.durable
-        async def add(self, flow, count, item):
-            return await super().add(count, item)
+    mesh.host(Kind)
 
-    mesh.agent(name)(Durable if durable else Plain)
     agent = mesh.agents.get(name, "a")
     for round in 1, 2:
         async with mesh.serving():
@@ -130,15 +129,18 @@ async def test_keys_keep_their_order(mesh, name, kind):
     ranks = {"b": 0.5, "907": 1.0, "12": 0.1}
     state = Case(ranks=ranks) if kind is Case else ranks
 
-    @mesh.agent(name)
+    @quorate.agent(name)
     class Kind(quorate.Agent[kind]):
-        @quorate.durable
-        async def rank(self, flow):
+        @quorate.action
+        async def rank(self):
             self.state = state
-            await self.lists.get("log").append(await flow.step("rank", lambda: ranks))
+            await self.lists.get("log").append(await self.flow.step("rank", lambda: ranks))
 
+        @quorate.query
         async def read(self):
             return repr([self.state, *await self.lists.get("log").slice()])
+
+    mesh.host(Kind)
 
     async with mesh.serving():
         await mesh.agents.get(name, "a").rank()
@@ -151,30 +153,29 @@ async def test_a_default_is_made_once(node, mesh, name):
     async def reach():
         reached.set()
 
-    class Plain(quorate.Agent[Cart]):
+    @quorate.agent(name)
+    class Kind(quorate.Agent[Cart]):
+        @quorate.query
         def read(self):
             return self.state.id
 
-    class Durable(Plain):
-        @quorate.durable
-        async def go(self, flow):
+        @quorate.action
+        async def go(self):
             seen.append(str(self.state.id))
-            await flow.step("reach", reach)
-            await flow.event("go")
+            await self.flow.step("reach", reach)
+            await self.flow.event("go")
 
     first = await node.connect()
     for one in first, mesh:
-        one.agent(name)(Durable)
-        one.agent(f"{name}-plain")(Plain)
-    durable, plain = mesh.agents.get(name, "a"), mesh.agents.get(f"{name}-plain", "a")
+        one.host(Kind)
+    durable = mesh.agents.get(name, "a")
     async with first, first.serving():
-        id, going = await plain.read(), await durable.go.start()
+        going = await durable.go.start()
         await reached.wait()
     async with mesh.serving():
         await going.signal("go")
         await going.result()
         assert seen == [await durable.read()] * 2
-        assert await plain.read() == id
 
 
 async def test_a_run_that_waits_for_other_code_fails(mesh, name):
@@ -220,7 +221,7 @@ async def test_a_blocked_event_loop_loses_nothing(start_node, name):
         return label
 
     async with quorate.connect(url, token=node.token) as mesh:
-        mesh.agent(name)(block)
+        mesh.host(quorate.agent(name)(block))
         mesh.worker(name)(block)
 
         @mesh.workflow(name)

@@ -168,22 +168,11 @@ def test_an_attribute_that_is_no_field_is_refused():
         woken(state)
 
 
-def test_a_released_program_is_warned_and_sees_what_would_wake(caplog):
-    state = opened(dict, strict=False)
-    points = state.value["points"] = [Point(1)]
-    assert saved(state) == {"points": [{"x": 1}]}
-    state.known = state.text()
-    state.on_idle()
-    assert points == [{"x": 1}]
-    assert "state.points[0] is of the type Point" in caplog.text
-
-
 @pytest.mark.parametrize("style", ["dataclass", "model"])
 @pytest.mark.parametrize("item", [Point, Entry, create_model("Item", x=(int, 0))])
 def test_unknown_fields_follow_their_records(style, item):
     items = [{"x": n, "new": {n}} for n in range(3)]
     state = opened(holder(style, list[item]), {"it": copy.deepcopy(items), "credits": 100})
-    state.restore()
     old, state.value = state.value.it, type(state.value)()
     state.value.it = [old[2], old[0], item(x=7)]
     assert saved(state) == {"it": [items[2], items[0], {"x": 7}], "credits": 100}
@@ -266,10 +255,12 @@ async def test_an_input_that_was_stored_without_hints_is_the_same(mesh, name):
 async def test_a_handler_that_finds_a_duplicate_runs_once(mesh, name):
     calls = []
 
-    @mesh.agent(name)
+    @quorate.agent(name)
     async def handle(patch: Patch):
         calls.append(patch.model_fields_set)
         raise quorate.AlreadyExistsError("It is there.")
+
+    mesh.host(handle)
 
     async with mesh.serving():
         with pytest.raises(quorate.QuorateError):

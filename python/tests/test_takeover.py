@@ -7,6 +7,8 @@ from collections import Counter, defaultdict
 from pathlib import Path
 from time import monotonic
 
+import quorate
+
 HOSTS = Path(__file__).with_name("takeover")
 
 
@@ -16,12 +18,14 @@ async def test_no_finished_step_runs_again_and_no_save_is_lost(start_node, reque
     seen, events = Counter(), defaultdict(asyncio.Event)
     mesh = keeper.connect()
 
-    @mesh.agent("witness")
+    @quorate.agent("witness")
     async def witness(text: str):
         seen[text] += 1
         events[text, seen[text]].set()
         if "hold" in text:
             await events[int(text[-1])].wait()
+
+    mesh.host(witness)
 
     async def start_typescript():
         return await asyncio.to_thread(start_node, "--load", HOSTS / "host.mjs")

@@ -41,10 +41,10 @@ async def token_of(mesh, subject):
 
 
 async def test_a_sleeping_python_agent_a_typescript_agent_and_a_person_vote_and_bid(mesh, node, name):
-    @mesh.agent(name, capabilities=["review"], metadata=["team"], idle=0.05)
+    @quorate.agent(name, capabilities=["review"], metadata=["team"], idle=0.05)
     class Python(quorate.Agent[Reviewer]):
-        @quorate.durable
-        async def join(self, flow, team: str):
+        @quorate.action
+        async def join(self, team: str):
             self.state.team = team
 
         @quorate.voter
@@ -55,6 +55,8 @@ async def test_a_sleeping_python_agent_a_typescript_agent_and_a_person_vote_and_
         @quorate.bidder
         async def value(self, flow, lot: dict):
             return min(self.state.credits, lot["worth"])
+
+    mesh.host(Python)
 
     async def is_asleep():
         return [one.is_awake async for one in mesh.agents.search(prefix=f"{name}/", custom={"team": name})] == [False]
@@ -96,10 +98,12 @@ async def test_a_sleeping_python_agent_a_typescript_agent_and_a_person_vote_and_
 async def test_a_run_holds_its_lock_across_a_kill(mesh, node, name, request):
     tokens, trained = asyncio.Queue(), asyncio.Event()
 
-    @mesh.agent(f"{name}-witness")
+    @quorate.agent(f"{name}-witness")
     async def witness(token: int):
         tokens.put_nowait(token)
         await trained.wait()
+
+    mesh.host(witness)
 
     def start():
         process = subprocess.Popen([sys.executable, Path(__file__).with_name("lock_holder.py"), name], env=node.env)
@@ -144,7 +148,7 @@ async def test_a_wait_for_a_lock_that_is_cancelled_takes_nothing(mesh, name):
 
 
 async def test_a_voter_only_reads_and_a_bidder_may_pass(mesh, name):
-    @mesh.agent(name)
+    @quorate.agent(name)
     class Greedy(quorate.Agent[Reviewer]):
         @quorate.voter
         async def vote(self, flow, _: object):
@@ -155,8 +159,11 @@ async def test_a_voter_only_reads_and_a_bidder_may_pass(mesh, name):
         async def bid(self, flow, _: object):
             return None if self.key == "b" else flow.invitation.minimum + 10
 
+        @quorate.query
         def credits(self):
             return self.state.credits
+
+    mesh.host(Greedy)
 
     agents = [f"{name}/a", f"{name}/b"]
     async with mesh.serving():
@@ -175,11 +182,13 @@ async def test_a_voter_only_reads_and_a_bidder_may_pass(mesh, name):
 async def test_an_agent_and_a_person_meet_at_a_barrier(mesh, node, name):
     everyone = [f"{name}/a", Subject(name)]
 
-    @mesh.agent(name)
+    @quorate.agent(name)
     class Walker(quorate.Agent[Reviewer]):
-        @quorate.durable
-        async def walk(self, flow):
-            return (await flow.arrive(name, participants=everyone)).token
+        @quorate.action
+        async def walk(self):
+            return (await self.flow.arrive(name, participants=everyone)).token
+
+    mesh.host(Walker)
 
     def as_a_person(token):
         with quorate.sync.connect(node.url, token=token) as ada:
@@ -213,12 +222,14 @@ async def test_runs_and_clients_teach_a_variable(mesh, name):
 async def test_a_proposer_and_its_voter_go_on_in_another_session(mesh, name):
     judged = []
 
-    @mesh.agent(name)
+    @quorate.agent(name)
     class Slow(quorate.Agent[Reviewer]):
         @quorate.voter
         async def vote(self, flow, plan: str):
             await flow.step("judge", judged.append, plan)
             return plan == "first" or await flow.event("verdict")
+
+    mesh.host(Slow)
 
     @mesh.workflow(name)
     async def plan(flow):

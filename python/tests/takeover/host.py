@@ -18,21 +18,28 @@ async def report(what, round):
     await mesh.call("witness", f"py {what} {round}", timeout=170)
 
 
-@mesh.agent("py")
+@quorate.agent("py")
 class Durable(quorate.Agent[Seen]):
-    @quorate.durable
-    async def add(self, flow, round: int):
-        await flow.step("once", report, "method", round)
+    @quorate.action
+    async def add(self, round: int):
+        await self.flow.step("once", report, "method", round)
         self.state.rounds.append(round)
-        await flow.step("hold", report, "hold", round)
+        await self.flow.step("hold", report, "hold", round)
         return self.state.rounds
 
 
-@mesh.agent("saver")
+mesh.host(Durable)
+
+
+@quorate.agent("saver")
 class Saver(quorate.Agent[Seen]):
+    @quorate.action
     def add(self, round: int):
         self.state.rounds.append(round)
         return self.state.rounds
+
+
+mesh.host(Saver)
 
 
 @mesh.workflow("py")
