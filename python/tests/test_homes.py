@@ -45,10 +45,10 @@ async def test_a_site_keeps_its_agents_threads_and_sessions_without_the_root(cha
     with pytest.raises(quorate.QuorateError, match="no home 'shopp'"):
         await chat(at_office, "shopp/ada")
     with pytest.raises(quorate.InvalidArgumentError, match="cannot read all threads"):
-        await anext(MeshSaver(at_office, home="zone").alist(None))
+        await anext(MeshSaver(at_office, home="byKey").alist(None))
 
     office.kill()
     assert await chat(at_shop, "shop/ada") == 6
-    assert await MeshSession(at_shop, "shop/ada", home="zone").get_items() == [item]
+    assert await MeshSession(at_shop, "shop/ada", home="byKey").get_items() == [item]
     async with at_shop.serving():
         assert await at_shop.request("agents/call", agent="till/shop/1", method="sell") == {"result": 1}

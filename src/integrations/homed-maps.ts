@@ -14,7 +14,7 @@ export interface Maps<V> {
 /** With `home: 'byKey'`, the id `HOME/…` is kept in the map `zone/HOME/NAME`. */
 export function mapsOf<V>(taker: string, mesh: MeshOfMaps, name: string, home: unknown): Maps<V> {
   const { coordination, homes } = mesh;
-  if (home !== undefined && home !== 'byKey' && home !== 'zone')
+  if (home !== undefined && home !== 'byKey')
     throw invalid(`Cannot create a ${taker}`, { home: "must be 'byKey'. The name of the home begins each id" });
   // One process keeps all homes in its one store, as it does for agents.
   if (home === undefined || mesh.status?.().mode === 'local') {

@@ -68,7 +68,7 @@ class Rows(Map[Any]):
 
 
 def check_home(home: object) -> None:
-    if home not in (None, "byKey", "zone"):
+    if home not in (None, "byKey"):
         raise InvalidArgumentError(f"home cannot be {home!r}. Pass 'byKey', and name the home in each id.")
 
 

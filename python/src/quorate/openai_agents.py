@@ -47,7 +47,7 @@ class MeshSession:
         session_id: str,
         *,
         name: str = "openai-agents.python.sessions",
-        home: Literal["byKey", "zone"] | None = None,
+        home: Literal["byKey"] | None = None,
         session_settings: SessionSettings | None = None,
     ) -> None:
         if not isinstance(session_id, str) or not session_id:

@@ -39,7 +39,7 @@ export interface MeshSaverOptions {
    * and what reads all threads asks each of those. Threads that were stored without this option stay with a
    * checkpointer that lacks it.
    */
-  readonly home?: 'byKey' | 'zone' | undefined;
+  readonly home?: 'byKey' | undefined;
   /** Turns values into bytes. Default: LangGraph's own serializer. */
   readonly serde?: SerializerProtocol | undefined;
   /**

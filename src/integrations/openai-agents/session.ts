@@ -39,7 +39,7 @@ export interface MeshSessionOptions {
    * Keeps the session in the home that begins its id, as in `shop-7/ada`. It goes on there while that home is cut off.
    * An id that names no home throws `NOT_FOUND`. A session that was stored without this option is another one.
    */
-  readonly home?: 'byKey' | 'zone' | undefined;
+  readonly home?: 'byKey' | undefined;
 }
 
 /**

@@ -84,7 +84,7 @@ class MeshSaver(BaseCheckpointSaver[int]):
         mesh: Mesh | sync.Mesh,
         *,
         name: str = "langgraph.python.checkpoints",
-        home: Literal["byKey", "zone"] | None = None,
+        home: Literal["byKey"] | None = None,
         serde: SerializerProtocol | None = None,
     ) -> None:
         super().__init__(serde=serde)
