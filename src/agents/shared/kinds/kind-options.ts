@@ -40,8 +40,7 @@ export const registryFields: readonly string[] = fieldNames.filter(
 );
 
 /** Returns the entries of a schema that lets these options pass, because other code checks them. */
-export const unchecked = <Name extends string>(...names: Name[]) =>
-  v.entriesFromList(names, v.optional(v.unknown()));
+export const unchecked = <Name extends string>(...names: Name[]) => v.entriesFromList(names, v.optional(v.unknown()));
 
 const metadataIn = (options: object): Record<string, unknown> =>
   Object.fromEntries(
