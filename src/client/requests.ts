@@ -49,7 +49,7 @@ export class Requests {
     const id = ++this.#count;
     const isCall = route === 'agents/call';
     const key = reads.test(route) ? undefined : (options.idempotencyKey ?? `auto.${this.#keyPrefix}${hex(id, 10)}`);
-    // A call has its key in its fields, where only a durable method heeds it. So other calls store nothing.
+    // A call has its key in its fields, where only an action heeds it. So other calls store nothing.
     let fields = write(isCall ? { key, ...args } : args);
     const exchange = new Exchange(
       this.#connection,
@@ -57,7 +57,7 @@ export class Requests {
       options,
     );
     const { agent, method } = args as { readonly agent?: unknown; readonly method?: string };
-    // Only an agent `KIND/KEY` has durable methods.
+    // Only an agent `KIND/KEY` has actions.
     if (isCall && typeof agent === 'string' && agent.includes('/'))
       exchange.place = this.#calls.join(agent, nameOfCall(method, key));
     try {

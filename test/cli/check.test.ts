@@ -93,7 +93,7 @@ it('names a state that cannot be migrated, a removed action and a version that i
     Array(3).fill("Agent 'account/ada' cannot wake: no plan"),
   );
   expect(await messages(defineAgent({ name: 'account', actions }))).toEqual([
-    expect.stringContaining("no durable method 'refund'"),
+    expect.stringContaining("no action 'refund'"),
   ]);
   expect(await messages((own) => own.workflows.define('order', () => 1, { version: 2 }))).toEqual([
     expect.stringContaining('Define it with since: 1'),

@@ -86,11 +86,11 @@ class Requests:
             fields = {**fields, "askedBy": run}
         if key is None and is_write and repeat == "keyed":
             key = f"auto.{self.connection.key_prefix}{exchange.id:010x}"  # A node knows a generated key by this form.
-        # A call has its key in its fields, where only a durable method heeds it. So other calls store nothing.
+        # A call has its key in its fields, where only an action heeds it. So other calls store nothing.
         if route == "agents/call" and key is not None:
             fields, key = {"key": key, **fields}, None
         args = dumps(fields)
-        # Only an agent KIND/KEY has durable methods.
+        # Only an agent KIND/KEY has actions.
         if route == "agents/call" and "key" in fields and "/" in str(fields.get("agent")):
             exchange.join(self._calls, fields["agent"], f"{fields.get('method') or ''} {fields['key']}")
         if lane is None:

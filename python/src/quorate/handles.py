@@ -33,7 +33,7 @@ class Method:
         timeout: Duration | None = None,
         idempotency_key: str | None = None,
     ) -> T:
-        """Return the reply. A durable method runs once for each `idempotency_key`, and others ignore that."""
+        """Return the reply. An action runs once for each `idempotency_key`, and others ignore that."""
         reply = await self._requests.ask(
             "agents/call", self._fields(message, timeout), timeout=timeout, key=idempotency_key
         )
@@ -52,7 +52,7 @@ class Method:
     async def start(
         self, message: object = ..., /, *, returns: type[T] | None = None, idempotency_key: str | None = None
     ) -> Run[T]:
-        """Start a durable method, and return once the call is stored."""
+        """Start an action, and return once the call is stored."""
         start = Method(self._requests, self._target, f"{self._name}.start")
         return Run(self._requests, await start(message, idempotency_key=idempotency_key), returns)
 

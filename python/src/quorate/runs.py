@@ -1,4 +1,4 @@
-"""Runs of workflows and of durable methods."""
+"""Runs of workflows and of actions."""
 
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing

@@ -293,8 +293,8 @@ export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action
   readonly order?: 'arrival' | 'turns';
   /**
    * The names of all changes that the actions have or had behind `flow.patched`. A call that has taken another
-   * patch is `stuck` until a host lists it. Write `[]` from the first release on, so that a rollback to it is safe.
-   * Default: no list, and any call goes on whose steps match.
+   * patch is `stuck` until a host lists it. You need the list once you have deleted the line of a patch. Default: no
+   * list, and a call is `stuck`, before any effect, at a patch that its code does not ask for.
    */
   readonly patches?: readonly string[];
   /**

@@ -28,7 +28,7 @@ export const personPrefix = 'subject:';
 /** The method `NAME.start` stores a durable call, and answers with the id of its run. */
 export const startSuffix = '.start';
 
-/** Returns the method that a message runs: `NAME.start` runs `NAME`. Only an agent `KIND/KEY` has durable methods. */
+/** Returns the method that a message runs: `NAME.start` runs `NAME`. Only an agent `KIND/KEY` has actions. */
 export const calledMethod = ({ agent, method }: { readonly agent: AgentId; readonly method: string }): string =>
   method.endsWith(startSuffix) && agent.includes('/') ? method.slice(0, -startSuffix.length) : method;
 

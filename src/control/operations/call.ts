@@ -162,7 +162,7 @@ export const calls: readonly Operation[] = [
       ...ofOne,
       key: option(
         '--key <text>',
-        'idempotency key: a durable method runs once for each user and key; other methods ignore it',
+        'idempotency key: an action runs once for each user and key; other methods ignore it',
         text,
       ),
       again: option(
@@ -212,7 +212,7 @@ export const calls: readonly Operation[] = [
     summary: 'return the run id of a durable call, without checking that the run exists',
     input: {
       agent: keyed,
-      method: requiredOption('--method <name>', 'the durable method', text),
+      method: requiredOption('--method <name>', 'the action', text),
       key: requiredOption('--key <text>', 'the idempotency key of the call', text),
     },
     async run({ agents }, { agent, method, key: given }, { client }) {
@@ -325,7 +325,7 @@ async function untilHosted(mesh: Mesh, asked: Input<typeof ofOne>, signal: Abort
     await pause(realClock, lookAgainMs, signal);
 }
 
-/** Only a durable method can be started, so a start shows that the call may be repeated. */
+/** Only an action can be started, so a start shows that the call may be repeated. */
 async function callAgain(
   ofKind: ReturnType<typeof messagingOf>,
   ...[agent, message, options]: ReturnType<typeof callOf>
@@ -343,7 +343,7 @@ async function callAgain(
 }
 
 function notRepeated(cause?: unknown): QuorateError {
-  const why = 'The call may have run, and no durable method has taken its repeat. Find out before you call again.';
+  const why = 'The call may have run, and no action has taken its repeat. Find out before you call again.';
   return new QuorateError('UNKNOWN_OUTCOME', why, { reason: 'connection-lost' }, { cause });
 }
 

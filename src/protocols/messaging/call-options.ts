@@ -43,7 +43,7 @@ export interface CallOptions extends CastOptions {
   /**
    * Makes the call safe to repeat. The agent's node runs it once, and for five minutes answers each repeat with the
    * first reply. Each calling node has its own keys. They are kept in memory, so they are lost if the agent's node dies
-   * or the agent moves. The key of a durable method is stored with its run instead.
+   * or the agent moves. The key of an action is stored with its run instead.
    */
   readonly idempotencyKey?: string;
   /**

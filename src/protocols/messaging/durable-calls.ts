@@ -1,5 +1,5 @@
 /**
- * Messages to durable methods. They take no place in the mailbox, and their keys are not remembered here: the
+ * Messages to actions. They take no place in the mailbox, and their keys are not remembered here: the
  * validators queue and deduplicate them. The method `NAME.start` answers with the id of the run once that is stored.
  */
 import { isGeneratedKey, startSuffix } from '../../base/access/owned-ids.ts';
@@ -15,11 +15,11 @@ import { hasAction } from './methods.ts';
 import { readTicket } from './receipts.ts';
 import { awaitsResult, laneOf, type OpenCall } from './waiting-calls.ts';
 
-/** Reports whether a key deduplicates calls of any method. A `tentativeKey` counts only for durable methods. */
+/** Reports whether a key deduplicates calls of any method. A `tentativeKey` counts only for actions. */
 export const isBindingKey = (key: string | undefined): boolean => key !== undefined && !/^\t[\da-f]{16,}$/.test(key);
 
 /**
- * Whether only a durable method may take the message. A grant of `NAME` covers `NAME.start`, and callers repeat that
+ * Whether only an action may take the message. A grant of `NAME` covers `NAME.start`, and callers repeat that
  * freely, so it must not reach a function that takes all methods.
  */
 export const isOnlyStart = ({ method, subject, idempotencyKey: key }: Invocation): boolean =>

@@ -42,7 +42,7 @@ export function admit(
  * Reports whether no other agent can replace the one that a message names:
  * - The receipt for a message of an outbox names its agent, so another agent could run it a second time.
  * - An alarm is the agent's own. Its sender has a name that no agent can have.
- * - A durable method whose name begins with `$` asks for the agent's own vote or bid.
+ * - An action whose name begins with `$` asks for the agent's own vote or bid.
  */
 export function isPersonal(outgoing: Outgoing): boolean {
   const { idempotencyKey, callerAgent, method } = outgoing;

@@ -14,7 +14,7 @@ export interface StoredCalls {
   isStored(run: string): Promise<boolean | undefined>;
 }
 
-/** A call with a key, to an agent that may have durable methods. */
+/** A call with a key, to an agent that may have actions. */
 export interface KeyedCall {
   /** The agent that the caller has chosen. */
   readonly agent: AgentId;

@@ -25,7 +25,7 @@ const longestShare = 0.9;
 /** The calls of a lane are stored, and end, one after the other. */
 export const laneOf = ({ agent, subject }: Invocation): string => `${agent}\t${subject ?? ''}`;
 
-/** Whether the caller waits for the result of this durable method, and not only for the call to be stored. */
+/** Whether the caller waits for the result of this action, and not only for the call to be stored. */
 export const awaitsResult = (invocation: Invocation, method: string): boolean =>
   method === invocation.method && (invocation.expectsReply || invocation.takesStream);
 

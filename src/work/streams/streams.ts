@@ -158,17 +158,17 @@ export interface Stream<T = unknown> {
    * with `STALE_TOKEN`, with `CONFLICT` for a topic, and with `LIMIT_EXCEEDED` if the storage is full.
    *
    * @remarks
-   * A stream belongs to the work that opened it: the run of a workflow or durable method, the handler of an alarm, or
+   * A stream belongs to the work that opened it: the run of a workflow or action, the handler of an alarm, or
    * the task whose `token` it was given. It waits only for work of its own home. In a browser, a step must open it before its first `await` for that.
    *
    * An interrupted stream waits for as long as its work is paused, stuck, or waiting for a retry or a host. It fails
    * within 10 s if the work fails for good or is cancelled. If the work is done or deleted, or has gone past the step,
    * the stream waits about a minute for another writer, and then fails. It also waits that minute after a failure if
-   * it was opened with `token`, except in a durable method, so that a fallback can write it again.
+   * it was opened with `token`, except in an action, so that a fallback can write it again.
    *
    * Always end a writer. If its work ends first, the outcome depends on where it was opened. *Unused* means that no
    * `pipeFrom` is running, and nothing writes within 30 s.
-   * - In a durable method, the stream fails, unless the method has returned and a `pipeFrom` continues.
+   * - In an action, the stream fails, unless the method has returned and a `pipeFrom` continues.
    * - In a workflow with `token`, it fails a minute after the run. If the run has returned, it fails if unused.
    * - In a workflow without `token`, it fails only if the run failed or was cancelled, and it is unused.
    * - In a task, or in an agent's handler that throws, it is interrupted if unused.

@@ -313,7 +313,7 @@ export function stuckError({ id, workflow, state }: Ended, reason: Value): Quora
     return new QuorateError('DEFINITION_CONFLICT', text, { id, workflow, reason: 'invalid-message' });
   }
   if (call === 0) {
-    const text = `Run '${id}' cannot continue: its agent has no durable method '${nameOfWorkflow(`${was}`)}' any more. Bring that back, and the run goes on. Or cancel it.`;
+    const text = `Run '${id}' cannot continue: its agent has no action '${nameOfWorkflow(`${was}`)}' any more. Bring that back, and the run goes on. Or cancel it.`;
     return new QuorateError('DEFINITION_CONFLICT', text, { id, workflow, was });
   }
   if (hasOtherItem) {

@@ -10,7 +10,7 @@ export interface WorkflowStatus {
   /** Undefined until a node has taken the run. */
   readonly version: number | undefined;
   /**
-   * - `waiting`: no live node defines this workflow in this version. The call of a durable method waits for its turn.
+   * - `waiting`: no live node defines this workflow in this version. The call of an action waits for its turn.
    * - `stuck`: the code does not match the journal, and the run goes on by itself once a node has code that does. Or
    *   there is no room for a result: free some, and call `resume`.
    * - `running`: a node executes the run, or it waits for a slot, a time, a signal, a person or a child, even a stuck one.

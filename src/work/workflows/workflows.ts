@@ -182,7 +182,7 @@ export interface StartRunOptions extends WaitLimits {
 
 export interface ListRunsOptions extends WaitLimits, AcrossHomes {
   readonly workflow?: string | undefined;
-  /** Lists only the calls of this agent's durable methods, and asks only its home. */
+  /** Lists only the calls of this agent's actions, and asks only its home. */
   readonly agent?: string | undefined;
   /** Leaves out the runs of all other subjects. @internal */
   readonly seenBy?: string | undefined;

@@ -205,7 +205,7 @@ describe('durable calls', () => {
     const run = await ada.pay.start({ name: 'a', waits: 'sleep' });
     const without = defineAgent({ name: 'account', idleMs: 100, actions: { other() {} } });
     for (const host of hosts) host.agents.host(without, { replace: true });
-    await expect(run.result()).rejects.toThrow("no durable method 'pay'");
+    await expect(run.result()).rejects.toThrow("no action 'pay'");
     hosts.map(define);
     await run.resume();
     expect(await run.result()).toBe(1);

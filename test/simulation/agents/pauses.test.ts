@@ -128,7 +128,7 @@ it('refuses a pause that would stop nothing, and says when it changes nothing', 
   await scene.get('ada').add();
   agents.define('plain', () => ({ ping: () => 1 }));
   await expect(agents.pause({ kind: 'paymnt' })).rejects.toThrow("'payment'");
-  await expect(agents.pause({ kind: 'plain' })).rejects.toThrow('no durable methods');
+  await expect(agents.pause({ kind: 'plain' })).rejects.toThrow('no actions');
   for (const target of [{}, { id: 'payment' }, { kind: 'payment/a' }, { ...kind, id: 'payment/a' }, 'payment'])
     await expect(agents.pause(target as never)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect(await agents.pause(kind)).toMatchObject({ hasChanged: true });

@@ -1,4 +1,4 @@
-"""What the code of a workflow or a durable method can call."""
+"""What the code of a workflow or an action can call."""
 
 import dataclasses
 import warnings

@@ -20,7 +20,7 @@ else:
 
 def outside_of_step() -> NotPermittedError:
     return NotPermittedError(
-        "A workflow or durable method waits outside of a step for the mesh, the network, a thread, or an asyncio "
+        "A workflow or action waits outside of a step for the mesh, the network, a thread, or an asyncio "
         "lock, semaphore, queue or event that it shares with other code. That cannot be replayed. "
         "Move it into flow.step."
     )

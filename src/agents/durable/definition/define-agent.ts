@@ -45,7 +45,6 @@ const hostArguments = v.object({ ...unchecked(...overridable), replace: flag });
  * export const account = defineAgent({
  *   name: 'account',
  *   state: { credits: 0 },
- *   patches: [], // The names that flow.patched gets.
  *   local: () => ({ rates: new Map<string, number>() }), // Kept only while the agent is awake.
  *   actions: {
  *     async topUp({ state, flow, lists, alarms }, amount: number) {

@@ -75,7 +75,7 @@ export class AgentPauses {
       if (!known.includes(kind)) throw new QuorateError('NOT_FOUND', text, { kind });
     }
     if (hosts.length > 0 && !hosts.some(({ mayBeDurable }) => mayBeDurable)) {
-      const text = `The kind '${kind}' cannot be paused: it has no durable methods, so its calls cannot be stored. A breaker can refuse them: see 'quorate breakers trip'.`;
+      const text = `The kind '${kind}' cannot be paused: it has no actions, so its calls cannot be stored. A breaker can refuse them: see 'quorate breakers trip'.`;
       throw new QuorateError('NOT_PERMITTED', text, { kind, reason: 'not-durable' });
     }
     // Only a host of 0.6.0, or one that has the kind as a supervised one during a deploy.

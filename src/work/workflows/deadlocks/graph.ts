@@ -207,7 +207,7 @@ export class WaitGraph {
     }
   }
 
-  /** The call of a durable method waits for its run, and that of another for the calls of its lane. */
+  /** The call of an action waits for its run, and that of another for the calls of its lane. */
   async #behindPlainCall(call: PlainCall): Promise<Vertex[]> {
     const { agent, method, key } = call;
     const { edges = [] } = (await this.#live.laneOf(call, this.#options)) ?? {};

@@ -101,7 +101,7 @@ export class DelayReader implements WaitReader {
 
   async #ofWaiting(head: Head, depth: number): Promise<Delay> {
     const { id, workflow } = head;
-    // Only the run itself says whether a name like KIND.METHOD is that of a durable method.
+    // Only the run itself says whether a name like KIND.METHOD is that of an action.
     if (!workflow.includes('.')) return this.#ofUnserved(head);
     // The calls of one agent have one queue, so one of them speaks for all. A message may wait outside of that.
     const ask = () => this.#find(id);

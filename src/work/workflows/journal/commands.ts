@@ -318,7 +318,7 @@ export const startCommand = v.strictObject({
   isRevocable: since(9, flag),
   /** The library made the id up, so it will not be used again. */
   generated: flag,
-  /** For a durable method: the retention of its kind. */
+  /** For an action: the retention of its kind. */
   keepMs: since(9, v.optional(whole(1))),
   /** The work in another home that may send this start again, and the name of this group's home. */
   keptFor: since(9, v.optional(v.strictObject({ dependent, home: homeName }))),
@@ -328,13 +328,13 @@ export const startCommand = v.strictObject({
   keys: keptKeys,
   /** If the sender gets the run, the answer says so in the place of an event. It wins a tie with other nodes. */
   claim: flag,
-  /** For a durable method: its agent, the token with which the sender holds that, and the version of its code. */
+  /** For an action: its agent, the token with which the sender holds that, and the version of its code. */
   agent: since(7, v.optional(v.strictTuple([name, whole(1), whole(1)]))),
-  /** For a durable method: the keys of its steps come from their names. */
+  /** For an action: the keys of its steps come from their names. */
   namedKeys: since(8, flag),
-  /** For a durable method with a subject: it may overtake the calls of other subjects (`fair-queue.ts`). */
+  /** For an action with a subject: it may overtake the calls of other subjects (`fair-queue.ts`). */
   takesTurns: since(8, flag),
-  /** For a durable method whose code has begun already: the date that the code was told. */
+  /** For an action whose code has begun already: the date that the code was told. */
   at: since(9, v.optional(whole(1))),
   /** For an invitation: an agent with a tombstone answers it too. */
   evenIfDeleted: since(10, flag),

@@ -48,7 +48,7 @@ export const headSchema = v.strictObject({
 export type Head = v.InferOutput<typeof headSchema>;
 
 /**
- * `outcome` is the result of an ended run, or the reason why the run is stuck. For a durable method that is `waiting`,
+ * `outcome` is the result of an ended run, or the reason why the run is stuck. For an action that is `waiting`,
  * it is the id of its agent's first open run.
  */
 export const foundSchema = v.strictObject({ head: headSchema, outcome: v.optional(bytes()) });

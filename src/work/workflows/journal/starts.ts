@@ -150,7 +150,7 @@ function claimed({ declared }: Change, run: Run, previous: number | undefined, a
   return done(hasNamedKeys ? [...claim, true] : claim);
 }
 
-/** Queues the call of a durable method. Only the holder of the agent's record can, so none outlives a deletion. */
+/** Queues the call of an action. Only the holder of the agent's record can, so none outlives a deletion. */
 export function startCall(
   change: Change,
   node: NodeId,

@@ -565,7 +565,7 @@ export class Execution implements Tenure {
     this.tell({ type: 'closed', end });
   }
 
-  /** Takes the place of the code of a durable method or an answer that the agent does not have. */
+  /** Takes the place of the code of an action or an answer that the agent does not have. */
   lacksCode(method: string, misfit?: string): Promise<never> {
     this.tell({ type: 'refuse', why: { call: 0, was: method, ...(misfit && { misfit }) } });
     return new Promise(() => undefined);

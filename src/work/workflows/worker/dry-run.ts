@@ -54,7 +54,7 @@ export interface Replayed extends Verdict {
   readonly changes?: Value;
 }
 
-/** The code that a process has for runs: its workflows, or the durable methods of its kinds. */
+/** The code that a process has for runs: its workflows, or the actions of its kinds. */
 export interface Replayer {
   /** Returns whether this process is meant to run this workflow or kind. */
   defines(run: RunToReplay): boolean;

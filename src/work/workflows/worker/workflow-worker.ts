@@ -48,7 +48,7 @@ export interface WorkerParts {
   ) => Promise<void>;
 }
 
-/** What differs between the runs of workflows and those of durable methods. */
+/** What differs between the runs of workflows and those of actions. */
 type Hosting = Pick<Definition, 'code' | 'slots' | 'optimistic' | 'patches' | 'limits'> &
   Pick<
     HostedRun,

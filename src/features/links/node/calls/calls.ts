@@ -164,7 +164,7 @@ export async function callPatiently(
       if (deadline.signal.aborted) throw unknown ?? obstacle ?? linkDown(peer, agent);
     }
     try {
-      // The lost call may have run, so only a durable method may be resent. `NAME.start` fails for any other.
+      // The lost call may have run, so only an action may be resent. `NAME.start` fails for any other.
       if (unknown !== undefined && isDurable === undefined)
         await call.send({ ...rest(), method: method + startSuffix });
       return await call.send(rest());

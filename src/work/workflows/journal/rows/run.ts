@@ -106,13 +106,13 @@ export interface Run {
   hasDiverged: boolean;
   /** The agreed time at which the run's waits are next checked for timeouts. */
   timeoutAt: number | undefined;
-  /** For a durable method (`owners.ts`): its agent, and the token of the record that its latest owner held. */
+  /** For an action (`owners.ts`): its agent, and the token of the record that its latest owner held. */
   agent: string | undefined;
   hold: number | undefined;
   parkedUntil: number | undefined;
   /** The date that `parkedUntil` stands for, if that differs from it. */
   parkedDate: number | undefined;
-  /** For a workflow that a durable method has started, also through others: the agent with which it is deleted. */
+  /** For a workflow that an action has started, also through others: the agent with which it is deleted. */
   forAgent: string | undefined;
   /** The user for whom the run works. */
   subject: string | undefined;
