@@ -275,7 +275,6 @@ const attempts: Record<string, (send: Send, victim: Victim, from: string, to: st
   'mirror.match': onName({ digest: 0 }),
   'mirror.difference': onName({ fingerprints: [] }),
   'mirror.entry': onName({ key: 'k' }),
-  'mirror.value': onName({ key: 'k' }),
   'mirror.variable': onName({}),
   'mirror.content': onName({ digest: 'x'.repeat(22) }),
   'mirror.parcel': onName({ id: 1, sums: new Uint8Array() }),
