@@ -8,7 +8,7 @@ const { mesh, serve } = await servedMesh();
 afterAll(() => mesh.stop());
 
 const agent = (name: string) => ({ type: 'agent', name, methods: { '': {} } });
-const kind = (name: string) => ({ type: 'kind', name, methods: {}, idleMs: 1_000 });
+const kind = (name: string) => ({ type: 'kind', name, methods: { go: { durable: true } }, idleMs: 1_000 });
 
 it('needs the verb on all agents of a kind, and no internal name', async () => {
   expect((await serve(kind('chat'), { agents: [{ prefix: '', can: ['manage'] }] })).status).toBe(403);

@@ -18,7 +18,10 @@ const granted: Record<string, string> = { agent: 'echo', map: 'm', name: 's', ke
 const request = fc.noBias(fc.constantFrom(...servedRoutes(false))).chain(([op, { input }]) => {
   const names = Object.keys(input);
   const fields = Object.fromEntries(names.map((name) => [name, name in granted ? fc.constant(granted[name]) : value]));
-  const args = fc.record(fields, { requiredKeys: names.filter((name) => input[name]?.isRequired) });
+  const requiredKeys = names.filter((name) => input[name]?.isRequired);
+  // Almost any random option is refused, so some requests have none, and get further.
+  const least = Object.fromEntries(Object.entries(fields).filter(([name]) => requiredKeys.includes(name)));
+  const args = fc.oneof(fc.record(fields, { requiredKeys }), fc.record(least));
   return fc
     .record({ id, args, key: fc.option(fc.string()) })
     .map((rest) => JSON.stringify({ type: 'request', ...rest, op }));

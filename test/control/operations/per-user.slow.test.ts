@@ -92,7 +92,6 @@ it('searches awake and sleeping agents by criteria, and for a client only below 
   );
   expect(await quorate(`${line} --limit 1`)).toMatch(/\njudge\/ada .*\nMore .* --after judge\/ada\n$/);
   expect(await quorate(`${line} --prefix judge/c`)).toBe('4 No agent matches.\n');
-  expect(await quorate('agents search')).toMatch(/^4 .*no agent 'search'/);
 
   const api = await apiOf(mesh);
   const typed = await api.send('agents/search', {
@@ -141,18 +140,19 @@ it('shows an operator who called whom and who holds a lock, and a client neither
   await mesh.workflows.get(`${taking}`).cancel();
 });
 
-it.each(['get', 'delete', 'pause', 'resume', 'groups', 'limit'])("'tasks %s' alone lists that queue", async (name) => {
-  await mesh.coordination.tasks(name).add([{ key: 'the-key', input: 1 }]);
-  for (const flags of ['', ' --state ready --json --timeout=9000']) {
-    expect(await quorate(`tasks ${name}${flags}`)).toMatch(/^0 .*the-key/s);
-  }
-});
+it.each(['delete', 'pause'])(
+  "a queue or an agent named '%s' is reached by 'tasks list' and 'agents id='",
+  async (name) => {
+    await mesh.coordination.tasks(name).add([{ key: 'the-key', input: 1 }]);
+    expect(await quorate(`tasks list ${name}`)).toMatch(/^0 .*the-key/s);
+    mesh.agents.define(`of-${name}`, () => () => 'hi');
+    await mesh.agents.start(`of-${name}`, { id: name });
+    expect(await quorate(`agents id=${name}`)).toMatch(new RegExp(`^0 AGENT.*\\n${name} `));
+  },
+);
 
-it("'tasks pause QUEUE' pauses, and 'agents delete' alone shows that agent", async () => {
+it("'tasks pause QUEUE' pauses", async () => {
   expect(await quorate('tasks pause --timeout 9000 mail')).toMatch(/^0 mail is paused/);
-  mesh.agents.define('plain', () => () => 'hi');
-  await mesh.agents.start('plain', { id: 'delete' });
-  expect(await quorate('agents delete')).toMatch(/^0 AGENT.*\ndelete /);
 });
 
 describe('durable agents', () => {

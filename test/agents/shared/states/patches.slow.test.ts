@@ -204,7 +204,12 @@ it('takes a fold only from validators, and from most of them if they may not hos
 it('charges the payer of the state, who can save at the limit, and stops when another subject writes', async () => {
   const { take, host, ask, pass, lastPatch } = scene();
   const record = await take();
-  const write = (subject: string, state: Value) => record.write(() => ({ state, subject }));
+  // A host of 0.6.0 names the subject in the write. Otherwise it is that of the run which ends.
+  const repeat = host.client.repeat.bind(host.client);
+  async function write(subject: string, state: Value): Promise<void> {
+    using _ = vi.spyOn(host.client, 'repeat').mockImplementation((sent, how) => repeat({ ...sent, subject }, how));
+    await record.save(state);
+  }
   const use = () => ask({ kind: 'subjects.use', of: 'a' });
   const none = await use();
   await write('a', book(0));
