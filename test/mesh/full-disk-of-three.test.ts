@@ -8,7 +8,7 @@ import { beside, directory } from './mesh-nodes.ts';
 /** All other directories have 30 GB free. */
 function fillDisk(full: string): void {
   const statfs = vi.spyOn(files, 'statfs');
-  statfs.mockImplementation(async (path) => ({ bavail: path === full ? 0 : 30e9, bsize: 1 }) as never);
+  statfs.mockImplementation(async (path) => ({ bavail: path === full ? 0 : 30e9, frsize: 1 }) as never);
   syncBuiltinESMExports();
   onTestFinished(() => {
     statfs.mockRestore();

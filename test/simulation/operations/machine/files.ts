@@ -116,7 +116,7 @@ export const fsPromises = inPlaceOf(realPromises, {
   stat: (path: string) => call((disk) => statsOf(disk.get(path))),
   // The disk has no links, and heeds case.
   realpath: (path: string) => call((disk) => disk.get(path) && path),
-  statfs: () => call((disk) => ({ bsize: 4096, bavail: disk.isFull ? 0 : 1 << 22 })),
+  statfs: () => call((disk) => ({ frsize: 4096, bavail: disk.isFull ? 0 : 1 << 22 })),
   readdir: (path: string, options?: { withFileTypes?: boolean }) =>
     call((disk) =>
       [...disk.directory(path)].map(([name, entry]) => (options?.withFileTypes ? { name, ...statsOf(entry) } : name)),
