@@ -281,7 +281,7 @@ describe('the files of a chat', () => {
     expect(JSON.stringify(model.doStreamCalls[1]?.prompt.at(-1))).toContain(btoa('<svg/>'));
   });
 
-  it('are data URLs for programs and pages that expect those, and are not kept of a refused turn', async () => {
+  it('are data URLs if the chat asks for those, and are not kept of a refused turn', async () => {
     const chat = chatWith(() => ({ model: scripted(() => says('Nice.')) }), { files: 'data-urls' });
     const t = await chatWorld(chat);
     t.mesh.infrastructure.rateLimiter({
@@ -295,9 +295,9 @@ describe('the files of a chat', () => {
     await t.ask(file('image/png'));
     for (const type of ['image/png', 'image/gif']) expect((await t.post(file(type))).status).toBe(429);
     expect(await Array.fromAsync(t.mesh.streams.list({ prefix: 'chat/ada/1/file-' }))).toHaveLength(1);
-    const { messages } = await t.mesh.agents.get(chat, t.key).view({});
-    for (const [question] of [messages, await t.chats.messages(t.key)])
-      expect(question?.parts).toEqual([file('image/png')]);
+    const [question] = await t.chats.messages(t.key);
+    expect(question?.parts).toEqual([file('image/png')]);
+    expect(await t.mesh.agents.get(chat, t.key).view({ loadsFiles: true })).toMatchObject({ wantsDataUrls: true });
   });
 });
 
