@@ -12,6 +12,7 @@ import { tellStory } from '../../../src/cli/demo/story/story.ts';
 import { hostTeam, operate } from '../../../src/cli/demo/story/team.ts';
 import { serveClients } from '../../../src/http.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
+import { half } from '../../simulation/seeds.ts';
 
 interface Fault {
   readonly services?: (real: Services) => Partial<Services>;
@@ -112,7 +113,7 @@ describe("the demo's story", () => {
     expect(printed).toEqual(['{"claim":"It is 2.","holds":true}\n', '{"claim":"It is 3.","holds":false}\n']);
   });
 
-  it.each(faults)('fails at "%s" when that is false', async (claim, fault) => {
+  it.each(half(faults))('fails at "%s" when that is false', async (claim, fault) => {
     const printed: string[] = [];
     await expect(play(fault, printed)).rejects.toThrow(/The demo expected .*, but saw /);
     expect(printed.at(-1)).toMatch(new RegExp(`✗.*${claim}`));

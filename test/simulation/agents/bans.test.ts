@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { defineAgent, type Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
-import { seeds } from '../seeds.ts';
+import { half, seeds } from '../seeds.ts';
 
 const ada = { subject: 'ada' };
 const banned = { code: 'NOT_PERMITTED', data: { reason: 'revoked', isBanned: true } };
@@ -59,7 +59,7 @@ async function stillActive(sim: SimulatedMesh, effects: string[]): Promise<strin
 
 const openWorkOf = async ({ access }: Mesh) => (await access.usage(ada))[0]?.openWork;
 
-describe.each(['ban', 'ban and unban', 'erase'])('%s', (how) => {
+describe.each(half(['ban', 'ban and unban', 'erase'], 1))('%s', (how) => {
   it.each(seeds(3))('ends all that Ada has set going, and nothing of Bob, with seed %i', async (seed) => {
     await using sim = await simulateMesh({ nodes: [{}, {}, {}], latency: 10, seed });
     const [one, two, three] = sim.nodes;

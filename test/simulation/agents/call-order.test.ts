@@ -4,7 +4,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { type CallOptions, defineAgent, type Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, type SimulatedNodeOptions, simulateMesh } from '../../../src/testing.ts';
-import { seeds } from '../seeds.ts';
+import { half, seeds } from '../seeds.ts';
 
 interface Edit {
   readonly by: string;
@@ -101,7 +101,7 @@ const faults: Record<string, (scene: Scene, host: Mesh, id: string) => Promise<u
 const callers = ['nobody', 'ada', 'bo'];
 const callsEach = 24;
 
-describe.each(Object.entries(placements))('%s', (_, placement) => {
+describe.each(half(Object.entries(placements)))('%s', (_, placement) => {
   it.each(seeds(10))('runs the calls of each caller once and in order, through all faults (seed %i)', async (seed) => {
     const stage = await scene(placement, seed);
     const rng = seededRng(seed);

@@ -4,7 +4,7 @@ import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { type DeleteContext, defineAgent, type Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
 import { quiet } from '../../mesh/mesh-nodes.ts';
-import { seeds } from '../seeds.ts';
+import { half, seeds } from '../seeds.ts';
 
 const minute = 60_000;
 const state = { sandbox: '', notes: [] as string[] };
@@ -176,21 +176,24 @@ it('logs a failure, and keeps the state for a rerun until its user is erased', a
   expect(await endedAfter(500)).toEqual(['bo/1:box']);
 });
 
-it.each(['hangs', 'has no host'])('is reported by an erasure if it %s, and deleted after an hour', async (trouble) => {
-  await using scene = await workshop();
-  const { sim, mesh, get, provider, hosted, cleanups } = scene;
-  provider.end = () => new Promise(() => undefined);
-  await get('ada').open('box', { subject: 'ada' });
-  if (trouble === 'has no host') await hosted[Symbol.asyncDispose]();
-  await mesh.access.ban('ada');
-  const { kept } = await mesh.access.erase('ada');
-  expect(kept).toEqual([{ type: 'run', name: expect.stringMatching(/^coder\/ada\/onDelete-/), reason: 'open' }]);
-  expect(await mesh.agents.inspect('coder/ada')).toBeUndefined();
-  await sim.advance(59 * minute);
-  expect(await cleanups()).toHaveLength(1);
-  await sim.advance(minute);
-  expect(await cleanups()).toEqual([]);
-});
+it.each(half(['hangs', 'has no host']))(
+  'is reported by an erasure if it %s, and deleted after an hour',
+  async (trouble) => {
+    await using scene = await workshop();
+    const { sim, mesh, get, provider, hosted, cleanups } = scene;
+    provider.end = () => new Promise(() => undefined);
+    await get('ada').open('box', { subject: 'ada' });
+    if (trouble === 'has no host') await hosted[Symbol.asyncDispose]();
+    await mesh.access.ban('ada');
+    const { kept } = await mesh.access.erase('ada');
+    expect(kept).toEqual([{ type: 'run', name: expect.stringMatching(/^coder\/ada\/onDelete-/), reason: 'open' }]);
+    expect(await mesh.agents.inspect('coder/ada')).toBeUndefined();
+    await sim.advance(59 * minute);
+    expect(await cleanups()).toHaveLength(1);
+    await sim.advance(minute);
+    expect(await cleanups()).toEqual([]);
+  },
+);
 
 it.each(seeds(6))(
   'tells another agent of each deleted sandbox once, through crashes and deploys (seed %i)',

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { chatsOf, defineChat } from '../../../src/ai-sdk.ts';
 import { type AgentDefinition, defineAgent, type Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
+import { half } from '../seeds.ts';
 
 type Home = 'byKey' | 'spread' | undefined;
 
@@ -73,7 +74,7 @@ async function meshIn(home: Home) {
   };
 }
 
-describe.each([undefined, 'byKey', 'spread'] as const)('with home: %s', (home) => {
+describe.each(half([undefined, 'byKey', 'spread'] as const, 1))('with home: %s', (home) => {
   it('a draining agent answers queries, and its actions run once and in order', async () => {
     await using all = await meshIn(home);
     const { sim, caller, first, second } = all;

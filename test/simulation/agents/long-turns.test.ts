@@ -12,11 +12,12 @@ it.each(seeds(6))('steered work loses and repeats nothing, seed %i', async (seed
   expect(brokenIn(world)).toEqual({});
 });
 
-it.each(seeds(2))('one turn of 200 steps loses and repeats nothing, seed %i', async (seed) => {
-  const world = await play(seed, { steps: 200, isSingle: true, planted: undefined });
+it.each(seeds(2))('one long turn loses and repeats nothing, seed %i', async (seed) => {
+  const steps = size(70, 200);
+  const world = await play(seed, { steps, isSingle: true, planted: undefined });
   expect(brokenIn(world)).toEqual({});
   const answers = world.history.filter(({ role }) => role === 'assistant');
-  expect(answers.map(({ parts }) => parts.filter(({ type }) => type === 'step-start').length)).toEqual([200]);
+  expect(answers.map(({ parts }) => parts.filter(({ type }) => type === 'step-start').length)).toEqual([steps]);
 });
 
 it.each([

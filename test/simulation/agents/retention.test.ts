@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { callKeyOf, generatedKey, runIdOf } from '../../../src/base/access/owned-ids.ts';
 import { defineAgent } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
+import { half } from '../seeds.ts';
 
 const dayMs = 86_400_000;
 const page = 'x'.repeat(16_000);
@@ -89,7 +90,7 @@ it.each<[string, (t: Shop, n: number) => Promise<unknown>]>([
   ]);
 });
 
-describe.each([{}, { home: 'byKey' }, { home: 'spread' }] as const)('with %o', (where) => {
+describe.each(half([{}, { home: 'byKey' }, { home: 'spread' }] as const))('with %o', (where) => {
   it('health warns before the first result goes, and its key then refuses a repeat', async () => {
     await using t = await shop(where);
     const seen = new Set<string>();

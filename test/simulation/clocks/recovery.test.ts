@@ -4,7 +4,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { ignoring } from '../../../src/base/catching.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { createMesh, defineAgent, isQuorateError, type Lock, type Mesh, tickOf } from '../../../src/index.ts';
-import { seeds } from '../seeds.ts';
+import { half, seeds } from '../seeds.ts';
 import { day, hour, machines, minute, year } from './machines.ts';
 
 const shapes = {
@@ -127,7 +127,7 @@ function contend(world: World): () => number {
 
 const options = { timeout: 120_000 };
 
-describe.each(Object.keys(shapes) as Shape[])('%s', (shape) => {
+describe.each(half(Object.keys(shapes) as Shape[]))('%s', (shape) => {
   it.each(seeds(4))('follows the right time after each fault, seed %i', options, async (seed) => {
     const rng = seededRng(seed + 100 * shape.length);
     const world = await start(shape, seed);

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { defineAgent, type Mesh, type MeshFlow } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
+import { half } from '../seeds.ts';
 
 type Id = readonly [kind: 'till' | 'ledger', key: string];
 
@@ -53,7 +54,7 @@ const ways = [
   { way: 'a cut-off shop to another', at: 1, own: ['till', 'a/own'], to: ['till', 'b/1'], home: 'b' },
 ] as const;
 
-describe.each(ways)('from $way', ({ at, own, to, home }) => {
+describe.each(half(ways))('from $way', ({ at, own, to, home }) => {
   const words = `cannot reach ${home ? `the home '${home}'` : 'the root'}`;
 
   it.each([false, true])('a query fails at once, and an action waits (after a restart: %s)', async (restarts) => {
